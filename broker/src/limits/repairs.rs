@@ -14,6 +14,10 @@ pub const REPAIR_AGAIN_TICKS: u64 = 6000;
 /// How long a request for records waits for their repair; then it is answered without them, and the client asks again.
 pub const REPAIR_WAIT_MS: u64 = 10_000;
 
+/// Partitions whose lost replicas are replaced at a time. Each is one failure from standing still, so more than when a broker is
+/// removed. `cluster.move_bytes_per_second` limits their traffic together.
+pub const REPLACEMENTS_AT_ONCE: usize = 64;
+
 /// The pause between two rounds of the scrub.
 pub const SCRUB_REST_MS: u64 = 300_000;
 

@@ -221,17 +221,12 @@ impl Node {
             }
             let Some(control) = &mut self.control else { return };
             control.heard.note_leader(&control.catalog, status, tick);
-            let waits = control.own_command > control.catalog.applied();
-            match finished(&control.catalog, status) {
-                // The leader repeats its status, and a second command for the same move has no effect. Many moves may end at
-                // once.
-                Some((partition, replicas)) => {
-                    self.propose_own(now, &Command::FinishMove { partition, replicas }, disk);
-                }
-                None if waits => {}
-                None => self.replace_lost(now, status, disk),
+            // The leader repeats its status, and a second command for the same move has no effect. Many moves may end at once.
+            if let Some((partition, replicas)) = finished(&control.catalog, status) {
+                self.propose_own(now, &Command::FinishMove { partition, replicas }, disk);
             }
         }
+        self.replace_lost(now, statuses, disk);
     }
 }
 

@@ -1,18 +1,19 @@
 //! Reports about partitions without a leader. Each broker reports the state of its own replicas to the leader of the control
 //! partition. A replica that lost synced entries is replaced as soon as its partition's leader is heard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_proto::peer;
 
 use super::Node;
+use super::control::Control;
 use super::event::{DiskSpace, Effect, Now};
 use super::partition::Partition;
 use super::shard_message::ShardMessage;
 use crate::consensus::{voters_from_peer, voters_to_peer};
 use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
 use crate::limits::{
-    ELECTION_TICKS, MOVES_AT_ONCE, REPORT_TICKS, REPORTS_PER_SECOND_MAX, SECOND_TICKS, STATUS_TICKS,
+    ELECTION_TICKS, REPLACEMENTS_AT_ONCE, REPORT_TICKS, REPORTS_PER_SECOND_MAX, SECOND_TICKS, STATUS_TICKS,
 };
 use crate::state::{Catalog, Command, Condition, Evidence, ReplicaReport};
 
@@ -141,29 +142,37 @@ impl Node {
         }
     }
 
-    /// Called when a leader has sent its status: replaces a replica of its partition that has lost synced entries. A majority
-    /// is alive, so this loses no further records.
+    /// Called when leaders have sent their statuses: replaces replicas of their partitions that have lost synced entries. A
+    /// majority is alive, so this loses no further records.
     pub(super) fn replace_lost(
         &mut self,
         now: Now,
-        status: &peer::PartitionStatus,
+        statuses: &[peer::PartitionStatus],
         disk: &mut dyn DiskSpace,
     ) {
-        let Some(control) = &self.control else { return };
-        let Some(id) = PartitionId::of_fields(&status.topic_id, status.partition) else { return };
-        let lost = |report: &&ReplicaReport| {
-            report.condition.is_lost()
-                && report.replica.0 != status.leader
-                && control.catalog.is_to_be_replaced(id, report.replica)
+        let Some(Control { catalog, heard, own_command, .. }) = &self.control else { return };
+        let lost_of = |status: &peer::PartitionStatus| {
+            let id = PartitionId::of_fields(&status.topic_id, status.partition)?;
+            let lost = heard.reports_of(id).find(|report| {
+                report.condition.is_lost()
+                    && report.replica.0 != status.leader
+                    && catalog.is_to_be_replaced(id, report.replica)
+            });
+            Some((id, lost?.replica))
         };
-        let Some(replica) = control.heard.reports_of(id).find(lost).map(|report| report.replica) else {
+        let lost: Vec<(PartitionId, ReplicaId)> = statuses.iter().filter_map(lost_of).collect();
+        if lost.is_empty() {
             return;
-        };
+        }
+        let moving: BTreeSet<PartitionId> = catalog.moving().collect();
+        // Each command that is not applied yet may begin a move. A second one for the same replica has no effect.
+        let unapplied = own_command.0.saturating_sub(catalog.applied().0) as usize;
+        let room = REPLACEMENTS_AT_ONCE.saturating_sub(unapplied);
         // A move in progress continues with the new replica.
-        let room =
-            control.catalog.moving().count() < MOVES_AT_ONCE || control.catalog.moving().any(|it| it == id);
-        if room {
-            self.propose_own(now, &Command::Replace { partition: id, replica }, disk);
+        let (moves, new): (Vec<_>, Vec<_>) = lost.into_iter().partition(|(id, _)| moving.contains(id));
+        let new = new.into_iter().take(room.saturating_sub(moving.len()));
+        for (partition, replica) in moves.into_iter().chain(new).take(room) {
+            self.propose_own(now, &Command::Replace { partition, replica }, disk);
         }
     }
 

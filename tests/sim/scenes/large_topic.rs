@@ -1,14 +1,15 @@
-//! A topic with many partitions is made, and deleted.
+//! A topic with many partitions is made, replaced on one broker, and deleted.
 
 use std::path::Path;
 
 use caudal_broker::ids::TopicId;
-use caudal_broker::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE};
+use caudal_broker::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE, REPLACEMENTS_AT_ONCE, STATUS_TICKS};
 use caudal_broker::log::{Fs, paths};
 use caudal_broker::state::{NewTopic, Request};
 use caudal_harness::lying_fs::ROOT;
 
 use super::*;
+use crate::agreement::catalog;
 
 fn topic() -> TopicId {
     TopicId::from_slice(&[7; 16]).expect("an id")
@@ -21,18 +22,23 @@ impl World {
         world.turns = turns;
         world.found();
         world.pulses(30);
+        world.ask_for_topic(partitions);
+        world
+    }
+
+    /// Asks for a topic with a replica on every broker.
+    fn ask_for_topic(&mut self, partitions: i32) {
         let (name, configs) = ("many".to_owned(), Default::default());
         let new = NewTopic {
             id: topic(),
             name,
             partitions: Some(partitions),
-            replicas: Some(1),
+            replicas: Some(self.hosts.len() as i32),
             chosen: vec![],
             configs,
         };
         let request = Request::CreateTopics { topics: vec![new], if_not_exists: false, validate_only: false };
-        world.ask_control(Waiting::Scene, request);
-        world
+        self.ask_control(Waiting::Scene, request);
     }
 }
 
@@ -70,4 +76,26 @@ fn the_logs_of_a_large_topic_go_over_several_rounds() {
     let fs = &world.hosts[0].fs;
     assert!(!fs.exists(&paths::topic_dir(Path::new(ROOT), topic())).expect("the disk answers"));
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
+
+#[test]
+fn many_lost_replicas_are_replaced_together_up_to_a_limit() {
+    let (mut world, partitions) = (three(false), REPLACEMENTS_AT_ONCE as i32 + 6);
+    world.ask_for_topic(partitions);
+    world.pulses(50);
+    world.crash_as(2, Crash::ProcessDies);
+    world.hosts[2].fs.remove_dir_all(&paths::topic_dir(Path::new(ROOT), topic())).expect("a disk that works");
+    world.start(2);
+    let mut most = 0;
+    // Leaders tell their status twice for the two parts, and each move takes some seconds.
+    for _ in 0..5 * STATUS_TICKS {
+        world.pulse();
+        most = most.max(catalog(&world.hosts).map_or(0, |catalog| catalog.moving().count()));
+    }
+    assert!((REPLACEMENTS_AT_ONCE / 2..=REPLACEMENTS_AT_ONCE).contains(&most), "{most} at a time");
+    assert_eq!(catalog(&world.hosts).expect("a catalog").moving().count(), 0);
+    let ids = (0..partitions).map(|partition| PartitionId { topic: topic(), partition });
+    assert_eq!(ids.filter(|id| world.probe(2, *id).is_none()).count(), 0, "all take part again");
+    let wrong = std::mem::take(&mut world.wrong);
+    assert!(wrong.iter().all(|why| why.contains("log is lost")), "{wrong:?}");
 }
