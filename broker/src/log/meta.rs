@@ -195,7 +195,8 @@ impl MetaLog {
             }
             let grown = log.end + bytes > log.limit;
             let written = if grown { None } else { log.write(&changed)? };
-            log.partitions.append(&mut changed);
+            // Not `append`, which builds the whole map anew.
+            log.partitions.extend(changed);
             if written.is_none() { log.rewrite() } else { Ok(()) }
         })
     }

@@ -103,7 +103,8 @@ pub struct Shard {
     control: ReplicaId,
     fs: Arc<dyn Fs>,
     root: PathBuf,
-    logs: BTreeMap<PartitionId, OpenLog>,
+    /// Boxed: the nodes of the map are half empty, and a log is large.
+    logs: BTreeMap<PartitionId, Box<OpenLog>>,
     recovered: BTreeMap<PartitionId, (PartitionMeta, Result<Recovered, OpenError>)>,
     deleted: BTreeMap<PartitionId, ReplicaId>,
     /// Logs that are being created.

@@ -56,7 +56,8 @@ impl Shard {
         vote: u64,
         snapshot: Box<peer::Snapshot>,
     ) {
-        let Some(OpenLog { log, config, topic, meta, .. }) = self.logs.remove(&partition) else { return };
+        let Some(open) = self.logs.remove(&partition) else { return };
+        let OpenLog { log, config, topic, meta, .. } = *open;
         drop(log);
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);

@@ -375,7 +375,7 @@ impl Shard {
             start,
         };
         let missed = replica_start.lost_end && !may_come_back && open.meta.durable_index <= open.written.0.0;
-        self.logs.insert(partition, open);
+        self.logs.insert(partition, Box::new(open));
         if missed {
             // The next start may not notice any more that entries are missing.
             self.change(partition, MetaField::Durable { index: Index(MARK_UNKNOWN), term: Term(0) });

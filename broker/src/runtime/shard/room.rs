@@ -10,7 +10,7 @@ use crate::node::{DiskSpace, LogEvent, Now};
 
 /// The logs of a shard, while its state machine decides.
 pub(super) struct Logs<'a> {
-    pub(super) open: &'a mut BTreeMap<PartitionId, OpenLog>,
+    pub(super) open: &'a mut BTreeMap<PartitionId, Box<OpenLog>>,
     /// Logs without space for records, and how many bytes were refused.
     pub(super) full: &'a mut BTreeMap<PartitionId, u64>,
 }
