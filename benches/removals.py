@@ -25,6 +25,8 @@ from cluster import in_folder
 RECORD_BYTES = 1024
 # Retention leaves the newest segments.
 LEFT_BYTES_MAX = 512 << 20
+# A disk is slow for a while after many writes, which would hide what the removal costs.
+SETTLE_SECONDS = 5
 
 
 def commands(records):
@@ -54,13 +56,15 @@ def measure(cluster, way, gb, seconds):
     cluster.must("topic", "create", way, "-p", "1")
     most = used_bytes(data) + LEFT_BYTES_MAX
     cluster.must("bench", "produce", "--topic", way, "--records", str(records), "--no-verify")
+    latencies(cluster, SETTLE_SECONDS)
     before = latencies(cluster, seconds)
     with ThreadPoolExecutor(1) as pool:
         during = pool.submit(latencies, cluster, seconds)
         time.sleep(1)
         since = time.monotonic()
         cluster.must("topic", *commands(records)[way])
-        while used_bytes(data) > most:
+        # Twice: a walk misses a folder that is renamed meanwhile.
+        while used_bytes(data) > most or used_bytes(data) > most:
             if during.done():
                 raise clients.Broken(f"the removal takes longer than the {seconds} s of writes: raise --seconds")
             time.sleep(0.1)

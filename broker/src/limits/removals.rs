@@ -7,7 +7,7 @@ pub const RETENTION_TICKS: u64 = 100;
 pub const LOGS_REMOVED_AT_ONCE: usize = 32;
 
 /// Bytes that are cut off a removed file at a time: a sync may have to wait for one such step.
-pub const REMOVAL_STEP_BYTES: u64 = 32 * 1024 * 1024;
+pub const REMOVAL_STEP_BYTES: u64 = 8 * 1024 * 1024;
 
 /// After this many ms a removed file that readers still use is tried again.
 pub const REMOVAL_IN_USE_MS: u64 = 1000;

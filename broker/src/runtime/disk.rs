@@ -46,7 +46,7 @@ pub fn start(
     let needed = life.needs("the disk thread");
     // Before any shard writes: until the sweep has synced them, a power cut can undo the removals of an earlier process.
     let swept = disk.sweep();
-    let remover = Remover::start(disk.removals(REMOVAL_STEP_BYTES), &life)?;
+    let remover = Remover::start(disk.removals(REMOVAL_STEP_BYTES), &life, clock)?;
     let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(move || {
         let _needed = needed;
         match swept {

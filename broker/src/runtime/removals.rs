@@ -2,10 +2,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use super::clock::Clock;
 use super::lifecycle::Lifecycle;
 use crate::limits::{REMOVAL_IN_USE_MS, REMOVAL_RETRY_MS};
 use crate::log::{Left, Removals};
@@ -21,12 +22,12 @@ impl Remover {
     ///
     /// # Errors
     /// The system cannot start the thread.
-    pub(super) fn start(removals: Removals, life: &Arc<Lifecycle>) -> io::Result<Remover> {
+    pub(super) fn start(removals: Removals, life: &Arc<Lifecycle>, clock: Clock) -> io::Result<Remover> {
         let (woken, waits) = sync_channel(1);
         let needed = life.needs("the thread that removes files");
         let thread = std::thread::Builder::new().name("removals".to_owned()).spawn(move || {
             let _needed = needed;
-            serve(removals, &waits);
+            serve(removals, &waits, clock);
         })?;
         Ok(Remover { woken, thread })
     }
@@ -45,11 +46,12 @@ impl Remover {
     }
 }
 
-fn serve(mut removals: Removals, woken: &Receiver<()>) {
+fn serve(mut removals: Removals, woken: &Receiver<()>, clock: Clock) {
     loop {
+        let begun = clock.micros();
         let wait_ms = match removals.step() {
-            Ok(Left::More) if woken.try_recv() == Err(TryRecvError::Disconnected) => return,
-            Ok(Left::More) => continue,
+            // As long as the step took: a round needs the disk several times, and would wait for a step each time.
+            Ok(Left::More) => (clock.micros() - begun) / 1000,
             Ok(Left::InUse) => REMOVAL_IN_USE_MS,
             Ok(Left::Nothing) if woken.recv().is_err() => return,
             Ok(Left::Nothing) => continue,
