@@ -178,10 +178,11 @@ impl Batcher {
 
     /// Adds a record. Its bytes are copied.
     ///
-    /// `now_ms` is the time of day. A record without a timestamp gets it; any other timestamp is compared with it.
+    /// `now_ms` is the time of day. A record without a timestamp gets it; any other timestamp is compared with it. `now` is
+    /// only read for the first record of a batch.
     pub(crate) fn push(
         &mut self,
-        now: Instant,
+        now: impl FnOnce() -> Instant,
         now_ms: i64,
         record: &NewRecord<'_>,
     ) -> Result<(Delivery, Wake), PushError> {
@@ -212,7 +213,7 @@ impl Batcher {
         }
         if joined.is_none() {
             slot.seal(partition, &mut self.random);
-            self.open(TopicPartition { topic: index, partition }, is_ahead, now);
+            self.open(TopicPartition { topic: index, partition }, is_ahead, now());
         }
         let slot = &mut self.slots[index];
         let Some(open) = slot.queues[at(partition)].open.as_mut() else { return Err(PushError::Full) };

@@ -31,15 +31,15 @@ fn a_batch_goes_when_its_linger_is_over_or_it_is_sealed() {
     let now = crate::clock::now();
     let mut batcher = batcher(10_000, 100_000, 5);
     let record = NewRecord::to("t").partition(0).value("v");
-    assert_eq!(batcher.push(now, 0, &record).unwrap().1, Wake::Yes, "the linger begins");
-    assert_eq!(batcher.push(now, 0, &record).unwrap().1, Wake::No);
+    assert_eq!(batcher.push(|| now, 0, &record).unwrap().1, Wake::Yes, "the linger begins");
+    assert_eq!(batcher.push(|| now, 0, &record).unwrap().1, Wake::No);
     let due = now + Duration::from_millis(5);
     assert_eq!(batcher.due(P0), Some(due));
     assert!(batcher.take(P0, now + Duration::from_millis(4)).is_none());
     assert_eq!(batcher.take(P0, due).unwrap().builder.len(), 2);
     assert_eq!(batcher.active().next(), None);
 
-    drop(batcher.push(now, 0, &record).unwrap());
+    drop(batcher.push(|| now, 0, &record).unwrap());
     batcher.seal_all();
     assert_eq!(batcher.due(P0), Some(now));
     let sealed = batcher.take(P0, now).unwrap();
@@ -52,13 +52,13 @@ fn topics_are_given_forgotten_and_grow() {
     let now = crate::clock::now();
     let mut batcher = batcher(10_000, 100_000, 5);
     let unknown = |pushed| matches!(pushed, Err(PushError::UnknownTopic));
-    assert!(unknown(batcher.push(now, 0, &NewRecord::to("u"))));
+    assert!(unknown(batcher.push(|| now, 0, &NewRecord::to("u"))));
     let record = NewRecord::to("t").partition(4);
-    assert!(matches!(batcher.push(now, 0, &record), Err(PushError::Refused(_))));
+    assert!(matches!(batcher.push(|| now, 0, &record), Err(PushError::Refused(_))));
     batcher.set_topic(topic(5, 1_000_000));
-    drop(batcher.push(now, 0, &record).unwrap());
+    drop(batcher.push(|| now, 0, &record).unwrap());
     batcher.forget_topic("t");
-    assert!(unknown(batcher.push(now, 0, &record)));
+    assert!(unknown(batcher.push(|| now, 0, &record)));
     assert_eq!(batcher.topic_names().count(), 0);
     assert_eq!(batcher.take_any(TopicPartition { topic: 0, partition: 4 }).unwrap().builder.len(), 1);
 }
@@ -75,7 +75,7 @@ fn a_record_that_is_dated_too_far_ahead_takes_no_other_with_it() {
     let mut batcher = batcher(10_000, 100_000, 5);
     let mut push = |ahead: i64| {
         let record = NewRecord::to("t").partition(0).timestamp_ms(now_ms + ahead * minute);
-        drop(batcher.push(now, now_ms, &record).unwrap());
+        drop(batcher.push(|| now, now_ms, &record).unwrap());
     };
     [0, -500_000, 45, 120, 130, 0, 0, 58, 62, 0].into_iter().for_each(&mut push);
     assert_eq!(
@@ -93,9 +93,9 @@ fn a_limit_is_of_the_batch_as_it_is_sent() {
         let mut batcher = Batcher::new(&config, 1);
         batcher.set_topic(topic(1, 10_000));
         let small = NewRecord::to("t").value("v");
-        drop(batcher.push(now, 0, &small).unwrap());
+        drop(batcher.push(|| now, 0, &small).unwrap());
         let value = vec![7; 50_000];
-        match batcher.push(now, 0, &NewRecord::to("t").value(&value)) {
+        match batcher.push(|| now, 0, &NewRecord::to("t").value(&value)) {
             Ok(_) => assert!(taken),
             Err(PushError::Refused(error)) => {
                 assert_eq!((taken, error.reason()), (false, Some(Reason::MessageTooLarge)), "{error}");
@@ -103,7 +103,7 @@ fn a_limit_is_of_the_batch_as_it_is_sent() {
             }
             Err(error) => panic!("{error:?}"),
         }
-        drop(batcher.push(now, 0, &small).unwrap());
+        drop(batcher.push(|| now, 0, &small).unwrap());
         assert_eq!(sizes(&mut batcher), [1, 1, 1], "it goes alone");
     }
 }
@@ -132,7 +132,7 @@ proptest! {
             if with_header {
                 record = record.headers(&header);
             }
-            match batcher.push(now, 0, &record) {
+            match batcher.push(|| now, 0, &record) {
                 Ok((delivery, _)) => sent.entry(delivery.partition()).or_default().push(size),
                 Err(PushError::Full) => {
                     prop_assert!(batcher.buffered() + size + limit > buffer);
@@ -147,7 +147,7 @@ proptest! {
                         open(&mut got, sealed, limit);
                     }
                     prop_assert_eq!(batcher.buffered(), 0);
-                    let retried = batcher.push(now, 0, &record);
+                    let retried = batcher.push(|| now, 0, &record);
                     let (delivery, _) = retried.map_err(|e| TestCaseError::fail(format!("{e:?}")))?;
                     sent.entry(delivery.partition()).or_default().push(size);
                 }

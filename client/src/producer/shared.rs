@@ -152,13 +152,12 @@ impl State {
 impl Entry {
     /// Accepts a record if that is possible without waiting.
     pub(super) fn try_send(&self, record: &NewRecord<'_>) -> Result<Delivery, TrySendError> {
-        let now = clock::now();
         let now_ms = clock::wall_ms();
         let mut state = self.0.lock();
         if state.closing {
             return Err(TrySendError::Failed(closed()));
         }
-        let pushed = state.batcher.push(now, now_ms, record);
+        let pushed = state.batcher.push(clock::now, now_ms, record);
         if let Err(PushError::UnknownTopic) = pushed {
             if !state.wanted.contains(record.topic) {
                 state.failed_topics.remove(record.topic);
@@ -171,10 +170,10 @@ impl Entry {
         // The topic may have more partitions or a higher limit by now.
         if let Err(PushError::Refused(error)) = &pushed
             && (error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::MessageTooLarge))
-            && state.recheck_until <= now
+            && state.recheck_until <= clock::now()
             && state.wanted.insert(Arc::from(record.topic))
         {
-            state.recheck_until = now + RECHECK;
+            state.recheck_until = clock::now() + RECHECK;
             self.0.wake.notify_one();
         }
         drop(state);

@@ -113,6 +113,7 @@ impl Builder {
         (count, bytes + varint::size(count) as u64)
     }
 
+    #[inline]
     fn size_with(&self, body: u64) -> u64 {
         self.buffer.len() as u64 + varint::size(body as i64) as u64 + body
     }
@@ -215,10 +216,12 @@ pub fn gap(offsets: std::ops::Range<i64>, leader_epoch: i32) -> Bytes {
     batch.into()
 }
 
+#[inline]
 fn nullable_size(bytes: Option<&[u8]>) -> u64 {
     bytes.map_or(1, |bytes| (varint::size(bytes.len() as i64) + bytes.len()) as u64)
 }
 
+#[inline]
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => varint::put(out, -1),

@@ -102,6 +102,7 @@ fn check_records(header: &Header, mut rest: &[u8]) -> Result<(), Error> {
 }
 
 /// The timestamp of a record of this batch, in ms since the epoch.
+#[inline]
 pub(super) fn timestamp(header: &Header, record: &RawRecord<'_>) -> Result<i64, Lie> {
     let delta = record.timestamp_delta;
     header.base_timestamp.checked_add(delta).ok_or(Lie::Timestamp { delta })

@@ -15,6 +15,7 @@ pub struct Headers {
 }
 
 impl Headers {
+    #[inline]
     pub(super) fn new(headers: RawHeaders<'_>, within: &Bytes) -> Headers {
         Headers { count: headers.count, bytes: within.slice_ref(headers.bytes) }
     }

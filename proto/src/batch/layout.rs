@@ -25,6 +25,7 @@ pub(super) struct RawHeaders<'a> {
 }
 
 /// Reads the record at the beginning of `bytes`, and moves `bytes` to the next one.
+#[inline]
 pub(super) fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RawRecord<'a>, Lie> {
     let length = length(varint::take_i32(bytes)?)?;
     let mut rest = take_bytes(bytes, length)?;
@@ -55,6 +56,7 @@ pub(super) fn take_header<'a>(bytes: &mut &'a [u8]) -> Result<(&'a [u8], Option<
     Ok((key, take_nullable(bytes)?))
 }
 
+#[inline]
 fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Lie> {
     match varint::take_i32(bytes)? {
         -1 => Ok(None),
@@ -62,10 +64,12 @@ fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Lie> {
     }
 }
 
+#[inline]
 fn length(claimed: i32) -> Result<usize, Lie> {
     usize::try_from(claimed).map_err(|_| Lie::NegativeLength)
 }
 
+#[inline]
 fn take_bytes<'a>(bytes: &mut &'a [u8], count: usize) -> Result<&'a [u8], Lie> {
     let (taken, rest) = bytes.split_at_checked(count).ok_or(Lie::Ends)?;
     *bytes = rest;
