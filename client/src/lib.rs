@@ -23,6 +23,7 @@
 //! output: `client`, `connection`, `security`, `producer/`, `consumer/`, `admin`, `offsets`.
 
 mod admin;
+mod alarm;
 mod background;
 mod batcher;
 mod client;

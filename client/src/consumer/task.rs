@@ -18,6 +18,7 @@ use super::buffer::Shared;
 use super::decode::unreadable;
 use super::streams::{self, Answers, Link};
 use super::subscription::Subscriptions;
+use crate::alarm::Alarm;
 use crate::client::Client;
 use crate::clock;
 use crate::config::{CREDIT_BYTES_MIN, FETCH_SILENT_HEARTBEATS, METADATA_PATIENCE};
@@ -92,6 +93,7 @@ pub(super) async fn run(client: Client, shared: Arc<Shared>) {
 
 impl Task {
     async fn run(mut self) {
+        let mut alarm = Alarm::new(clock::now() + IDLE);
         while !self.shared.lock().closing {
             let now = clock::now();
             self.drop_silent(now);
@@ -120,7 +122,7 @@ impl Task {
                         Err(_) => {}
                     }
                 }
-                () = tokio::time::sleep_until(wake_at.into()) => {}
+                () = alarm.by(wake_at) => {}
             }
         }
     }

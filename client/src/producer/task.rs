@@ -16,6 +16,7 @@ use tokio_stream::{StreamExt as _, StreamMap, StreamNotifyClose};
 use super::brokers::{Brokers, StreamId};
 use super::shared::Shared;
 use super::stream::{self, Answers, Opened};
+use crate::alarm::Alarm;
 use crate::batcher::TopicPartition;
 use crate::client::{Client, Repeat};
 use crate::clock;
@@ -105,6 +106,7 @@ impl Drop for Stop {
 
 impl Task {
     async fn run(mut self) {
+        let mut alarm = Alarm::new(clock::now() + IDLE);
         loop {
             let now = clock::now();
             let due = self.pass(now);
@@ -133,7 +135,7 @@ impl Task {
                         Err(_) => {}
                     }
                 }
-                () = tokio::time::sleep_until(wake_at.into()) => {}
+                () = alarm.by(wake_at) => {}
             }
         }
         self.close().await;
