@@ -1,10 +1,14 @@
 //! Connections: turns an address into an HTTP/2 channel with suitable settings.
 
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::codegen::http::Request;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Endpoint;
 
@@ -20,6 +24,26 @@ pub(crate) type Connection = tonic::transport::Channel;
 
 /// A connection whose requests carry the client's login: see `Client::request`.
 pub(crate) type Channel = InterceptedService<Connection, Authorization>;
+
+/// A channel for one request, which sends `body` in place of the messages that tonic encodes.
+pub(crate) struct WithBody {
+    pub(crate) channel: Channel,
+    pub(crate) body: Option<Body>,
+}
+
+impl Service<Request<Body>> for WithBody {
+    type Response = <Channel as Service<Request<Body>>>::Response;
+    type Error = <Channel as Service<Request<Body>>>::Error;
+    type Future = <Channel as Service<Request<Body>>>::Future;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Service::<Request<Body>>::poll_ready(&mut self.channel, cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        self.channel.call(request.map(|encoded| self.body.take().unwrap_or(encoded)))
+    }
+}
 
 /// An endpoint for `HOST:PORT`, with settings for large frames and many bytes in flight.
 fn endpoint(config: &ClientConfig, address: &str) -> Result<Endpoint, Error> {

@@ -4,6 +4,7 @@
 //! * [`peer`]: the messages between brokers, generated from `caudal/peer/v1/peer.proto`; not for clients.
 //! * [`DESCRIPTORS`]: the same as an encoded `FileDescriptorSet`, for reflection.
 //! * [`batch`]: the record batch, the format in which records are sent and stored.
+//! * [`body`]: gRPC messages that are sent without a copy of their batches.
 //! * [`authority`] and [`tls`]: the cluster key, its certificates, and how both sides of a connection verify them.
 //! * [`name`]: checked names of topics and groups.
 //! * [`scram`]: how a user proves its password; [`secret`]: text that is never printed.
@@ -35,6 +36,7 @@ pub mod peer {
 
 pub mod authority;
 pub mod batch;
+pub mod body;
 pub mod name;
 pub mod scram;
 pub mod secret;

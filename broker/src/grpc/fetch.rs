@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::answers::Answers;
 use super::status::status;
-use super::{fetch_stream, plain};
+use super::{fetch_stream, own_body, plain};
 use crate::api::poll::{Item, Poll, PollResult};
 use crate::api::reasons::partition_error;
 use crate::api::{RequestContext, list_offsets, locate};
@@ -28,18 +28,19 @@ impl FetchService for Fetch {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
         let context = self.context.serving(&request);
         let call = Call::new(&context, request.into_inner()).map_err(|refusal| status(&refusal))?;
-        let results = call.results().await;
-        Ok(Response::new(v1::FetchResponse { results }))
+        let answer = v1::FetchResponse { results: call.results().await };
+        Ok(own_body::response(v1::FetchResponse::default(), tokio_stream::once(Ok(answer))))
     }
 
-    type FetchStreamStream = Answers<v1::FetchStreamResponse>;
+    type FetchStreamStream = tokio_stream::Empty<Result<v1::FetchStreamResponse, Status>>;
 
     async fn fetch_stream(
         &self,
         request: Request<Streaming<v1::FetchStreamRequest>>,
     ) -> Result<Response<Self::FetchStreamStream>, Status> {
         let (context, requests) = (self.context.serving(&request), request.into_inner());
-        Ok(Response::new(Answers::of(move |outlet| fetch_stream::serve(context, requests, outlet))))
+        let answers = Answers::of(move |outlet| fetch_stream::serve(context, requests, outlet));
+        Ok(own_body::response(tokio_stream::empty(), answers))
     }
 
     async fn list_offsets(

@@ -16,11 +16,11 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tonic::server::NamedService;
 use tonic::transport::server::Connected;
 
-use super::counted;
 use super::incoming::Measured;
 use super::login::{Logins, StreamLogin};
 use super::status::{status, understood};
 use super::weight::Weight;
+use super::{counted, own_body};
 use crate::api::access::Security;
 use crate::api::inflating::Inflating;
 use crate::api::slots::{Origin, RequestSlot, RequestSlots};
@@ -146,6 +146,7 @@ where
         if let Some(status) = response.extensions().get::<tonic::Status>().and_then(understood) {
             response = status.into_http();
         }
+        own_body::replace(&mut response);
         Ok(response.map(|body| Body::new(Watched { body, progress: taking, slot, login })))
     }
 }
@@ -168,12 +169,15 @@ impl HttpBody for Watched {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, tonic::Status>>> {
         let this = self.get_mut();
-        if !this.progress.asked(cx.waker()) {
+        // A message that leaves in pieces counts as a whole, and so needs no more room once it has begun.
+        let is_between_messages = this.body.size_hint().lower() == 0;
+        if !this.progress.asked(cx.waker()) && is_between_messages {
             return Poll::Pending;
         }
         let frame = Pin::new(&mut this.body).poll_frame(cx);
         // After the body: a refusal in it for this reason must not reach the client, which only has to log in again.
-        if let Some(refusal) = this.login.as_mut().and_then(|login| login.ended(cx)) {
+        let login = this.login.as_mut().filter(|_| is_between_messages);
+        if let Some(refusal) = login.and_then(|login| login.ended(cx)) {
             (this.body, this.login) = (Body::empty(), None);
             let mut trailers = HeaderMap::new();
             return Poll::Ready(Some(
@@ -183,7 +187,7 @@ impl HttpBody for Watched {
         if let Poll::Ready(Some(Ok(frame))) = &frame
             && let Some(data) = frame.data_ref()
         {
-            this.progress.handed_out(data.len());
+            this.progress.handed_out(data.len() + this.body.size_hint().lower() as usize);
             this.slot.built(0);
         }
         frame

@@ -23,6 +23,7 @@ pub mod incoming;
 pub mod login;
 pub mod members;
 pub mod metadata;
+mod own_body;
 pub mod plain;
 mod problems;
 pub mod produce;

@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use caudal_proto::body::Messages;
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use tokio::sync::Notify;
+use tokio_stream::StreamExt as _;
 use tonic::Streaming;
+use tonic::body::Body;
 use wire::produce_stream_request::Message;
 use wire::produce_stream_response::Message as Answer;
 
 use crate::batcher::TopicPartition;
 use crate::client::Client;
 use crate::config::{Acks, GRPC_MESSAGE_BYTES_MAX, PRODUCE_SILENCE_MAX, STREAM_QUEUE_BATCHES};
-use crate::connection::Channel;
+use crate::connection::{Channel, WithBody};
 use crate::error::Error;
 use crate::outgoing::{self, Outgoing};
 use crate::partition_queue::Batch;
@@ -62,10 +65,10 @@ pub(super) async fn open(
         let (queue, requests) = outgoing::queue(STREAM_QUEUE_BATCHES, drained.clone());
         let opening = wire::ProduceOpen { acks: acks.wire() };
         queue.put(wire::ProduceStreamRequest { message: Some(Message::Open(opening)) });
-        let mut service = ProduceServiceClient::new(channel.clone())
-            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        let mut answers = service.produce_stream(requests).await?.into_inner();
+        let body = Some(Body::new(Messages::request(requests.map(Ok))));
+        let mut service = ProduceServiceClient::new(WithBody { channel: channel.clone(), body })
+            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
+        let mut answers = service.produce_stream(tokio_stream::empty()).await?.into_inner();
         Ok((answers.message().await?, answers, queue, channel))
     });
     let (first, answers, queue, channel) = opening.await?;

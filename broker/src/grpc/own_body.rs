@@ -1,0 +1,31 @@
+//! Lets a method answer with a body that does not copy batches. Generated services take only messages, so the body travels in
+//! the response's extensions, and [`replace`] puts it in the place of what tonic would encode.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use caudal_proto::body::{Messages, WithBatches};
+use tokio_stream::Stream;
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::{Response, Status};
+
+/// An extension must be `Clone` and `Sync`.
+#[derive(Clone)]
+struct OwnBody(Arc<Mutex<Body>>);
+
+/// The response with these messages. `unsent` is what the generated service demands.
+pub(super) fn response<T, M: WithBatches>(
+    unsent: T,
+    messages: impl Stream<Item = Result<M, Status>> + Send + Unpin + 'static,
+) -> Response<T> {
+    let mut response = Response::new(unsent);
+    response.extensions_mut().insert(OwnBody(Arc::new(Body::new(Messages::response(messages)).into())));
+    response
+}
+
+/// Gives a response the body that its method has made, if there is one.
+pub(super) fn replace(response: &mut http::Response<Body>) {
+    if let Some(OwnBody(own)) = response.extensions_mut().remove() {
+        std::mem::swap(response.body_mut(), &mut own.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+}
