@@ -155,8 +155,9 @@ pub const TEXT_BYTES_MAX: usize = 1024 * 1024;
 /// Smaller gRPC messages are decoded without estimating first what memory they take.
 pub const WEIGHED_FROM_BYTES: usize = 16 * 1024;
 
-/// HTTP/2 flow-control window of a stream: what a client may send before the broker reads it.
-pub const STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// HTTP/2 flow-control window of a stream: what a client may send before the broker reads it. It lies in memory for each
+/// producer that has to wait. A stream carries this much in a round trip at most.
+pub const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 
 /// HTTP/2 flow-control window of a connection.
 pub const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;

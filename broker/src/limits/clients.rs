@@ -32,8 +32,24 @@ pub const REQUESTS_PER_SHARD_MAX: usize = 32 * 1024;
 /// The same for one client: an idle stream takes some 30 KB.
 pub const REQUESTS_PER_CLIENT_MAX: usize = REQUESTS_PER_SHARD_MAX / 4;
 
-/// The largest HTTP/2 frame accepted. It is far above the default of 16 KiB, which makes transfers three times as fast.
-pub const HTTP2_FRAME_BYTES_MAX: u32 = 1024 * 1024;
+/// How long a shard works on long requests before it serves others, in µs.
+pub const TURN_MICROS: u64 = 200;
+
+/// How often it then looks at its sockets and runs what is ready: a short request passes about as many tasks.
+pub const REST_ROUNDS: usize = 12;
+
+/// A busy shard ends that rest after this many µs, so that long requests go on.
+pub const REST_MICROS: u64 = 3 * TURN_MICROS;
+
+/// Bytes of a large request that are read in one step, after which its turn may be over.
+pub const STEP_BYTES: usize = 16 * 1024;
+
+/// The same for partitions that are read or described.
+pub const STEP_ITEMS: usize = 64;
+
+/// The largest HTTP/2 frame accepted. It is far above the default of 16 KiB, which makes transfers three times as fast. Each
+/// busy connection has a buffer of this size.
+pub const HTTP2_FRAME_BYTES_MAX: u32 = 256 * 1024;
 
 /// The header lists of one request.
 pub const HTTP2_HEADERS_BYTES_MAX: u32 = 16 * 1024;

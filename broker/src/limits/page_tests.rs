@@ -43,6 +43,7 @@ fn the_page_of_limits_says_what_holds() {
         ("the same of one client", bytes(INCOMPLETE_BYTES_PER_CLIENT_MAX)),
         ("answers that a connection has not taken", bytes(RESPONSE_BYTES_MAX)),
         ("the same of one client", bytes(RESPONSE_BYTES_PER_CLIENT_MAX)),
+        ("what a gRPC stream may send", bytes(STREAM_WINDOW_BYTES as usize)),
         ("members of a group", number(GROUP_MEMBERS_MAX)),
         ("partitions of a group", number(GROUP_PARTITIONS_MAX)),
         ("groups of each", number(GROUPS_MAX)),
