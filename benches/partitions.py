@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""What thousands of partitions cost a cluster of three brokers on this machine.
+"""What thousands of partitions cost a cluster on this machine.
 
-usage: partitions.py CAUDAL [--partitions N] [--dir FOLDER]
+usage: partitions.py CAUDAL [--partitions N] [--brokers N] [--dir FOLDER]
 
-Creates one topic with three replicas of each partition, waits until every partition has a leader, watches the idle brokers
-for ten seconds, then kills one and starts it again. Prints one line of JSON. Memory is RssAnon, of the largest broker.
+Creates one topic with a replica of each partition on every broker, waits until every partition has a leader, watches the idle
+brokers for ten seconds, then kills one and starts it again. At last it deletes the topic, beside writes to another one. Prints
+one line of JSON. Memory is RssAnon, of the largest broker.
 """
 
 import argparse
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "faults"))
 
@@ -21,8 +23,10 @@ import clients
 import lifeline
 from catchup import memory, processor
 from cluster import in_folder
+from removals import latencies
 
 IDLE_SECONDS = 10
+WRITE_SECONDS = 8
 
 
 def blocks(folder):
@@ -35,11 +39,24 @@ def log_of(broker):
         return log.read()
 
 
+def delete(cluster):
+    cluster.wait_until_well()
+    cluster.must("topic", "create", "other", "-p", "1")
+    before = latencies(cluster, WRITE_SECONDS)
+    with ThreadPoolExecutor(1) as pool:
+        during = pool.submit(latencies, cluster, WRITE_SECONDS)
+        time.sleep(1)
+        since = time.monotonic()
+        cluster.must("topic", "delete", "many", "--yes")
+        took = time.monotonic() - since
+    return {"delete_seconds": round(took, 2), "writes_before_us": before, "writes_during_delete_us": during.result()}
+
+
 def measure(cluster, partitions):
     brokers = cluster.brokers
     empty, since = blocks(brokers[0].data), time.monotonic()
     spent = [processor(broker) for broker in brokers]
-    cluster.must("--timeout", "120s", "topic", "create", "many", "-p", str(partitions), "-r", "3")
+    cluster.must("--timeout", "120s", "topic", "create", "many", "-p", str(partitions), "-r", str(len(brokers)))
     cluster.wait_until_well()
     took = time.monotonic() - since
     spent = [processor(broker) - was for broker, was in zip(brokers, spent)]
@@ -61,6 +78,7 @@ def measure(cluster, partitions):
         "rss_anon_mib": most,
         "disk_kib_per_replica": round(disk / partitions, 1),
         "start_seconds": round(time.monotonic() - since, 2),
+        **delete(cluster),
     }
 
 
@@ -68,11 +86,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("caudal")
     parser.add_argument("--partitions", type=int, default=9_700)
+    parser.add_argument("--brokers", type=int, default=3)
     parser.add_argument("--dir")
     asked = parser.parse_args()
     clients.PATIENCE = 300
     with tempfile.TemporaryDirectory(prefix="caudal-partitions-", dir=asked.dir) as folder:
-        cluster = in_folder(os.path.abspath(asked.caudal), folder, 3)
+        cluster = in_folder(os.path.abspath(asked.caudal), folder, asked.brokers)
         try:
             cluster.start()
             figures = measure(cluster, asked.partitions)
