@@ -60,8 +60,8 @@ pub const PARTITIONS_TOLD_MAX: usize = 200_000;
 /// Memory that the description of one partition takes, about.
 pub const PARTITION_TOLD_BYTES: usize = 200;
 
-/// Partitions that a shard describes before it serves other requests.
-pub const PARTITIONS_TOLD_AT_ONCE: usize = 2_000;
+/// An answer that describes more partitions waits until its client has read enough of its other answers.
+pub const PARTITIONS_TOLD_UNCOUNTED: usize = 2_000;
 
 /// Partitions named in one produce or fetch request.
 pub const ITEMS_PER_REQUEST_MAX: usize = 10_000;
@@ -69,14 +69,14 @@ pub const ITEMS_PER_REQUEST_MAX: usize = 10_000;
 /// Bytes of one produce call that are under way together. The records of all others wait for the sync that carries them.
 pub const PRODUCE_CALL_BYTES_AT_ONCE: u64 = 4 * 1024 * 1024;
 
-/// Partitions that one fetch reads before the shard serves other requests.
-pub const ITEMS_READ_AT_ONCE: usize = 500;
-
 /// Subscriptions of one fetch stream.
 pub const SUBSCRIPTIONS_PER_STREAM_MAX: usize = 10_000;
 
 /// Plain records in one item of a unary produce: the shard's thread encodes them.
 pub const PLAIN_RECORDS_MAX: usize = 100_000;
+
+/// Uncompressed batches up to this size are made into plain records by the shard's thread, once for each fetch.
+pub const PLAIN_AT_ONCE_BYTES: usize = 4 * 1024;
 
 /// The largest size that one compressed batch may inflate to: what readers accept.
 pub const INFLATE_BYTES_MAX: usize = caudal_proto::batch::INFLATE_BYTES_MAX;
@@ -112,6 +112,12 @@ pub const FETCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Bytes of batches in one message of a fetch stream: small enough that streams share a connection.
 pub const FETCH_STREAM_MESSAGE_BYTES: usize = 1024 * 1024;
+
+/// After a read of this size, the next one of the same partition is begun before the client asks. So a fetch begins 64 at most.
+pub const READ_AHEAD_FROM_BYTES: usize = FETCH_BYTES_MAX / 64;
+
+/// How long the result of such a read waits for its fetch.
+pub const READ_AHEAD_KEPT_MS: u64 = 1_000;
 
 /// The longest wait of a unary fetch.
 pub const FETCH_WAIT_MS_MAX: u32 = 60_000;

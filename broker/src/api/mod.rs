@@ -25,6 +25,7 @@ pub mod moves;
 pub mod permits;
 pub mod poll;
 pub mod producers;
+pub mod read_ahead;
 pub mod reading;
 pub mod reasons;
 pub mod rules;
@@ -35,6 +36,7 @@ pub mod steps;
 pub mod subscribing;
 pub mod topics;
 pub mod trim;
+pub mod turns;
 pub mod users;
 
 use std::sync::Arc;
@@ -44,6 +46,7 @@ use self::inflating::Inflating;
 use self::permits::Permits;
 use self::shards::Shards;
 use self::slots::RequestSlot;
+use self::turns::Turns;
 use crate::ids::ShardId;
 use crate::refusal::Refusal;
 use crate::runtime::clock::Clock;
@@ -77,6 +80,8 @@ pub struct RequestContext {
     pub inflating: Inflating,
     /// Limits how many groups are described at a time for this shard's connections.
     pub describing: Arc<Permits>,
+    /// Lets clients with long requests take turns.
+    pub turns: Turns,
     /// The client, or [`Caller::NOBODY`].
     pub caller: Caller,
     /// The request's slot, which counts the memory of its answer; `None` for requests of the broker itself.

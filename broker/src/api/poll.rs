@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tokio::time::{Sleep, sleep};
 
 use super::RequestContext;
+use super::read_ahead::{ReadAhead, Wanted};
 use super::reading::{self, Failure};
 use crate::ids::Offset;
 use crate::limits;
@@ -63,6 +64,8 @@ pub struct Poll<'a> {
     pub min_bytes: usize,
     /// How many bytes all items together may return, about.
     pub max_bytes: usize,
+    /// Set if the next poll of the same connection is likely to go on after this one.
+    pub ahead: Option<&'a ReadAhead>,
 }
 
 impl Poll<'_> {
@@ -127,35 +130,56 @@ impl Poll<'_> {
 
     async fn read_all(&self) -> Vec<PollResult> {
         let mut left = self.max_bytes;
-        let mut all = Vec::with_capacity(self.items.len());
-        for (at, item) in self.items.iter().enumerate() {
-            if at % limits::ITEMS_READ_AT_ONCE == limits::ITEMS_READ_AT_ONCE - 1 {
-                tokio::task::yield_now().await;
-            }
+        let (mut all, mut next) = (Vec::with_capacity(self.items.len()), Vec::new());
+        let mut steps = self.context.steps();
+        for item in &self.items {
+            steps.item().await;
             let found = match left {
                 0 => item.unread(),
-                _ => self.read(item, left).await.unwrap_or_else(PollResult::Refused),
+                _ => self.read(item, left, &mut next).await.unwrap_or_else(PollResult::Refused),
             };
             left = left.saturating_sub(found.bytes());
             all.push(found);
         }
+        // After a full answer other partitions have their turn.
+        if let Some(ahead) = self.ahead.filter(|_| left > 0 && !next.is_empty()) {
+            ahead.begin(&self.context.readers, next);
+        }
         all
     }
 
-    async fn read(&self, item: &Item, left: usize) -> Result<PollResult, Refusal> {
+    /// Reads one item. If it is worth reading ahead, `next` gets the read that follows.
+    async fn read(
+        &self,
+        item: &Item,
+        left: usize,
+        next: &mut Vec<(Wanted, Offset)>,
+    ) -> Result<PollResult, Refusal> {
         let view = item.view.as_ref().map_err(Clone::clone)?;
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch)? else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });
         };
-        let max_bytes = item.max_bytes.min(left);
-        let read = self.context.readers.read(&readable.reader, item.offset, readable.end, max_bytes).await;
-        let read = read.map_err(|error| Refusal::Internal { why: error.to_string() })?;
+        let (reader, from, max_bytes) = (readable.reader, item.offset, item.max_bytes.min(left));
+        let wanted = Wanted { partition: view.id, reader, from, max_bytes };
+        let read = if let Some(ahead) = self.ahead
+            && let Some(read) = ahead.take(&wanted).await
+        {
+            Ok(read)
+        } else {
+            let read = self.context.readers.read(&wanted.reader, from, readable.end, max_bytes).await;
+            read.map_err(|error| Refusal::Internal { why: error.to_string() })?
+        };
         match read {
             Ok(read) if read.batches.is_empty() && read.next_offset > item.offset => {
                 Ok(PollResult::Gap(read.next_offset))
             }
-            Ok(read) => Ok(PollResult::Batches(read.batches)),
+            Ok(read) => {
+                if read.bytes >= limits::READ_AHEAD_FROM_BYTES {
+                    next.push((Wanted { from: read.next_offset, ..wanted }, readable.end));
+                }
+                Ok(PollResult::Batches(read.batches))
+            }
             Err(error) => match reading::failure(self.context, view, item.offset, error) {
                 Failure::Repair(_) => Ok(PollResult::Damage),
                 Failure::Refused(refusal) => Err(refusal),

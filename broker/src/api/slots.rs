@@ -207,6 +207,11 @@ impl RequestSlot {
         self.share.answers.change(self.answer.swap(bytes, Ordering::Relaxed), bytes);
     }
 
+    /// The size of the answer, if it was set.
+    pub fn answer_bytes(&self) -> usize {
+        self.answer.load(Ordering::Relaxed)
+    }
+
     /// Sets how many bytes of an incomplete message lie in memory.
     ///
     /// # Errors

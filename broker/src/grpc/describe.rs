@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use caudal_proto::v1;
-use tokio::task::yield_now;
 
 use crate::api::forward::ForwardHeaders;
 use crate::api::reasons::partition_error;
+use crate::api::turns::Steps;
 use crate::api::{RequestContext, locate, missing};
 use crate::ids::PartitionId;
 use crate::limits::{
-    PARTITION_TOLD_BYTES, PARTITIONS_TOLD_AT_ONCE, PARTITIONS_TOLD_MAX, TOPICS_PER_REQUEST_MAX,
+    PARTITION_TOLD_BYTES, PARTITIONS_TOLD_MAX, PARTITIONS_TOLD_UNCOUNTED, TOPICS_PER_REQUEST_MAX,
 };
 use crate::refusal::Refusal;
 use crate::rights::{Operation, Right};
@@ -42,15 +42,12 @@ pub async fn describe(
 ) -> Result<v1::DescribeTopicsResponse, Refusal> {
     locate::check_count("names", names.len(), TOPICS_PER_REQUEST_MAX)?;
     let found: Vec<_> = names.iter().map(|name| locate::any_topic(context, name)).collect();
-    let mut pace = Pace::of(context, "names", found.iter().flatten()).await?;
+    room_for(context, "names", found.iter().flatten()).await?;
     missing::confirm(context, headers, &found, |at| locate::named(&names[at])).await?;
-    let mut topics = Vec::with_capacity(names.len());
+    let (mut topics, mut steps) = (Vec::with_capacity(names.len()), context.steps());
     for (name, topic) in names.iter().zip(found) {
         topics.push(match topic {
-            Ok(topic) => {
-                pace.tell(&topic).await;
-                describe_topic(context, &topic)
-            }
+            Ok(topic) => describe_topic(context, &topic, &mut steps).await,
             Err(refusal) => v1::TopicDescription {
                 name: locate::shown(name),
                 error: Some(partition_error(&refusal)),
@@ -61,46 +58,36 @@ pub async fn describe(
     Ok(v1::DescribeTopicsResponse { topics })
 }
 
-/// Limits how many partitions are described at a time, so that the shard serves others in between.
-pub struct Pace {
-    told: usize,
+/// Waits until there is room for an answer that describes all partitions of these topics: until the client has read enough of its
+/// other answers. `field` is the request's field that names them.
+///
+/// # Errors
+/// There are more partitions than one answer may describe.
+pub async fn room_for<'a>(
+    context: &RequestContext,
+    field: &str,
+    topics: impl Iterator<Item = &'a Arc<Topic>>,
+) -> Result<(), Refusal> {
+    let partitions = topics.map(|topic| topic.partitions.len()).sum::<usize>();
+    if partitions > PARTITIONS_TOLD_MAX {
+        let why = format!(
+            "they have {partitions} partitions, more than the {PARTITIONS_TOLD_MAX} of one answer: name fewer"
+        );
+        return Err(locate::invalid(field, why));
+    }
+    if let Some(slot) = context.slot.as_ref().filter(|_| partitions > PARTITIONS_TOLD_UNCOUNTED) {
+        slot.builds(partitions * PARTITION_TOLD_BYTES).await;
+    }
+    Ok(())
 }
 
-impl Pace {
-    /// For an answer that describes all partitions of these topics; `field` is the request's field that names them. Waits until
-    /// the client has read enough of its other answers.
-    ///
-    /// # Errors
-    /// There are more partitions than one answer may describe.
-    pub async fn of<'a>(
-        context: &RequestContext,
-        field: &str,
-        topics: impl Iterator<Item = &'a Arc<Topic>>,
-    ) -> Result<Pace, Refusal> {
-        let partitions = topics.map(|topic| topic.partitions.len()).sum::<usize>();
-        if partitions > PARTITIONS_TOLD_MAX {
-            let why = format!(
-                "they have {partitions} partitions, more than the {PARTITIONS_TOLD_MAX} of one answer: name fewer"
-            );
-            return Err(locate::invalid(field, why));
-        }
-        if let Some(slot) = context.slot.as_ref().filter(|_| partitions > PARTITIONS_TOLD_AT_ONCE) {
-            slot.builds(partitions * PARTITION_TOLD_BYTES).await;
-        }
-        Ok(Pace { told: 0 })
-    }
-
-    /// Called before each topic is described.
-    pub async fn tell(&mut self, topic: &Topic) {
-        self.told += topic.partitions.len();
-        if self.told > PARTITIONS_TOLD_AT_ONCE {
-            self.told = 0;
-            yield_now().await;
-        }
-    }
-}
-
-fn describe_topic(context: &RequestContext, topic: &Topic) -> v1::TopicDescription {
+async fn describe_topic(
+    context: &RequestContext,
+    topic: &Topic,
+    steps: &mut Steps<'_>,
+) -> v1::TopicDescription {
+    let partitions =
+        steps.map(topic.placements(), |(id, placement)| describe_partition(context, id, placement)).await;
     let shows_configs = context.may(Right::topic(Operation::DescribeConfigs, &topic.name));
     let configs = topic.describe().into_iter().filter(|_| shows_configs).map(|(key, value)| {
         v1::ConfigEntry { key: key.to_owned(), value: value.value, source: source(value.source).into() }
@@ -111,10 +98,7 @@ fn describe_topic(context: &RequestContext, topic: &Topic) -> v1::TopicDescripti
         replicas: topic.replica_count(),
         internal: topic.internal,
         configs: configs.collect(),
-        partitions: topic
-            .placements()
-            .map(|(id, placement)| describe_partition(context, id, placement))
-            .collect(),
+        partitions,
         error: None,
     }
 }

@@ -82,6 +82,7 @@ impl<'a> Call<'a> {
             max_wait: Duration::from_millis(u64::from(request.max_wait_ms)),
             min_bytes: request.min_bytes as usize,
             max_bytes: at_most(request.max_bytes),
+            ahead: None,
         };
         Ok(Call { poll, format })
     }
@@ -129,22 +130,21 @@ impl<'a> Call<'a> {
         left: &mut usize,
     ) -> Result<Vec<v1::FetchedRecord>, v1::PartitionError> {
         let (room, is_first) = (*left, *left == limits::FETCH_BYTES_MAX);
-        if let Some(slot) = self.poll.context.slot.as_ref().filter(|_| is_first) {
+        let context = self.poll.context;
+        if let Some(slot) = context.slot.as_ref().filter(|_| is_first) {
             slot.builds(limits::INFLATE_BYTES_MAX).await;
         }
-        // Inflating is slow, so a thread of the reader pool does it.
-        let decoded = self
-            .poll
-            .context
-            .inflating
-            .run(self.poll.context.caller.address, move || plain::decode(&batches, from, room));
-        let plain::Decoded { records, left: rest } = match decoded.await {
-            Ok(decoded) => decoded?,
-            Err(refusal) => return Err(partition_error(&refusal)),
+        let decoded = if is_first && plain::is_quick(&batches) {
+            plain::decode(&batches, from, room)
+        } else {
+            let decoded =
+                context.inflating.run(context.caller.address, move || plain::decode(&batches, from, room));
+            decoded.await.map_err(|refusal| partition_error(&refusal))?
         };
+        let plain::Decoded { records, left: rest } = decoded?;
         *left = rest;
         // If some records had no room, the others are slices of a batch that may be much larger.
-        if let Some(slot) = self.poll.context.slot.as_ref().filter(|_| rest > 0) {
+        if let Some(slot) = context.slot.as_ref().filter(|_| rest > 0) {
             slot.built(limits::FETCH_BYTES_MAX - rest);
         }
         Ok(records)

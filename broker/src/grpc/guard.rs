@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -16,6 +16,7 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tonic::server::NamedService;
 use tonic::transport::server::Connected;
 
+use super::in_steps::InSteps;
 use super::incoming::Measured;
 use super::login::{Logins, StreamLogin};
 use super::status::{status, understood};
@@ -25,6 +26,8 @@ use crate::api::access::Security;
 use crate::api::inflating::Inflating;
 use crate::api::slots::{Origin, RequestSlot, RequestSlots};
 use crate::api::steps::{self, Next};
+use crate::api::turns::Turns;
+use crate::limits::LONG_FROM_BYTES;
 use crate::refusal::Refusal;
 use crate::runtime::clock::Clock;
 use crate::runtime::connections::{Closer, Connection};
@@ -77,6 +80,8 @@ pub struct Guarded<S> {
     pub slots: Arc<RequestSlots>,
     /// Where messages that take long are decoded.
     pub inflating: Inflating,
+    /// Large messages are read in steps.
+    pub turns: Turns,
     /// Measures how long requests take.
     pub clock: Clock,
     pub security: Arc<Security>,
@@ -139,6 +144,8 @@ where
             self.meter.stalls.watch(outstanding, is_bulk, Arc::clone(&client.closer))
         });
         let next = Arc::new(Next::default());
+        // A stream stops reading when it likes, and would keep its client's turn meanwhile.
+        let body = if may_last { body } else { Body::new(InSteps::new(body, &self.turns, client.peer.ip())) };
         let body =
             Measured::new(body, Weight::of(head.uri.path()), Arc::clone(&slot), sending, Arc::clone(&next));
         let response = self.service.call(Request::from_parts(head, Body::new(body)));
@@ -147,12 +154,27 @@ where
             response = status.into_http();
         }
         own_body::replace(&mut response);
-        Ok(response.map(|body| Body::new(Watched { body, progress: taking, slot, login })))
+        let (head, mut body) = response.into_parts();
+        let mut first = None;
+        if slot.answer_bytes() >= LONG_FROM_BYTES {
+            (first, body) = self.inflating.run(client.peer.ip(), move || encode(body)).await?;
+        }
+        Ok(Response::from_parts(head, Body::new(Watched { first, body, progress: taking, slot, login })))
+    }
+}
+
+/// Takes the first frame of a body with one message, which encodes all of it.
+fn encode(mut body: Body) -> (Option<Result<Frame<Bytes>, tonic::Status>>, Body) {
+    match Pin::new(&mut body).poll_frame(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(first) => (first, body),
+        Poll::Pending => (None, body),
     }
 }
 
 /// A response's body that reports its progress.
 struct Watched {
+    /// What was taken from `body` beside the shard's thread.
+    first: Option<Result<Frame<Bytes>, tonic::Status>>,
     body: Body,
     progress: Arc<Progress>,
     /// Held until the response is complete.
@@ -174,7 +196,10 @@ impl HttpBody for Watched {
         if !this.progress.asked(cx.waker()) && is_between_messages {
             return Poll::Pending;
         }
-        let frame = Pin::new(&mut this.body).poll_frame(cx);
+        let frame = match this.first.take() {
+            Some(first) => Poll::Ready(Some(first)),
+            None => Pin::new(&mut this.body).poll_frame(cx),
+        };
         // After the body: a refusal in it for this reason must not reach the client, which only has to log in again.
         let login = this.login.as_mut().filter(|_| is_between_messages);
         if let Some(refusal) = login.and_then(|login| login.ended(cx)) {
@@ -194,7 +219,7 @@ impl HttpBody for Watched {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.first.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -261,6 +286,7 @@ mod tests {
             security: Arc::new(Security::new(Mode::Open, Arc::new(Views::new(1)), clock, None, 1)),
             slots: Arc::new(RequestSlots::new(Arc::clone(&meter), Arc::default())),
             inflating: Inflating::new(Readers::start(clock).unwrap()),
+            turns: Turns::new(clock),
             meter,
             clock,
         };

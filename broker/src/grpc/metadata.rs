@@ -4,10 +4,11 @@ use caudal_proto::v1;
 use caudal_proto::v1::metadata_service_server::MetadataService;
 use tonic::{Request, Response, Status};
 
-use super::describe::Pace;
+use super::describe::room_for;
 use super::status::status;
 use crate::api::forward::ForwardHeaders;
 use crate::api::reasons::partition_error;
+use crate::api::turns::Steps;
 use crate::api::{RequestContext, locate, missing};
 use crate::ids::PartitionId;
 use crate::limits;
@@ -67,26 +68,23 @@ async fn topics(
 ) -> Result<Vec<v1::TopicMetadata>, Refusal> {
     locate::check_count("topics", asked.len(), limits::TOPICS_PER_REQUEST_MAX)?;
     let found: Vec<_> = asked.iter().map(|topic| locate::topic(context, Some(topic))).collect();
-    let mut pace = Pace::of(context, "topics", found.iter().flatten()).await?;
+    room_for(context, "topics", found.iter().flatten()).await?;
     missing::confirm(context, headers, &found, |at| asked[at].clone()).await?;
-    let mut topics = Vec::with_capacity(asked.len());
+    let (mut topics, mut steps) = (Vec::with_capacity(asked.len()), context.steps());
     for (reference, topic) in asked.iter().zip(found) {
         topics.push(match topic {
-            Ok(topic) => {
-                pace.tell(&topic).await;
-                known(context, &topic)
-            }
+            Ok(topic) => known(context, &topic, &mut steps).await,
             Err(refusal) => unknown(reference, &refusal),
         });
     }
     Ok(topics)
 }
 
-fn known(context: &RequestContext, topic: &Topic) -> v1::TopicMetadata {
+async fn known(context: &RequestContext, topic: &Topic, steps: &mut Steps<'_>) -> v1::TopicMetadata {
     v1::TopicMetadata {
         name: topic.name.to_string(),
         topic_id: locate::topic_id(topic.id),
-        partitions: topic.placements().map(|(id, placement)| partition(context, id, placement)).collect(),
+        partitions: steps.map(topic.placements(), |(id, placement)| partition(context, id, placement)).await,
         max_message_bytes: u32::try_from(topic.config.max_message_bytes).unwrap_or(u32::MAX),
         error: None,
     }

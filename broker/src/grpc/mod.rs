@@ -19,6 +19,7 @@ mod forward;
 pub mod groups;
 pub mod guard;
 pub mod in_order;
+mod in_steps;
 pub mod incoming;
 pub mod login;
 pub mod members;
@@ -103,7 +104,8 @@ pub async fn serve<H: Health>(
     access: Access,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (meter, clock) = (Arc::clone(&context.meter), context.clock);
-    let (inflating, security) = (context.inflating.clone(), Arc::clone(&context.security));
+    let (inflating, turns) = (context.inflating.clone(), context.turns.clone());
+    let security = Arc::clone(&context.security);
     let connections = ReceiverStream::new(connections).map(|accepted| {
         accepted.inspect(|connection| {
             if !matches!(connection.proof(), Proof::Broker | Proof::Operator) {
@@ -131,6 +133,7 @@ pub async fn serve<H: Health>(
                 meter: Arc::clone(&meter),
                 slots: Arc::clone(&slots),
                 inflating: inflating.clone(),
+                turns: turns.clone(),
                 security: Arc::clone(&security),
                 clock,
             }

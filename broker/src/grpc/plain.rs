@@ -1,12 +1,12 @@
 //! Decodes stored batches for clients that want plain records: as many as one request has room for.
 
 use bytes::Bytes;
-use caudal_proto::batch::{self, Header, Record};
+use caudal_proto::batch::{self, Codec, Header, Record};
 use caudal_proto::v1;
 
 use crate::api::reasons::partition_error;
 use crate::grpc::convert;
-use crate::limits::{FETCH_BYTES_MAX, INFLATE_BYTES_MAX};
+use crate::limits::{FETCH_BYTES_MAX, INFLATE_BYTES_MAX, PLAIN_AT_ONCE_BYTES};
 
 /// Decoded records, and the room left for the request's other partitions.
 #[derive(Debug, Default, PartialEq)]
@@ -49,6 +49,13 @@ pub fn decode(batches: &[Bytes], from: i64, room: usize) -> Result<Decoded, v1::
         }
     }
     Ok(decoded)
+}
+
+/// Whether decoding these batches takes less than handing them to another thread.
+pub fn is_quick(batches: &[Bytes]) -> bool {
+    let is_uncompressed = |batch: &Bytes| Header::parse(batch).is_ok_and(|it| it.codec() == Ok(Codec::None));
+    batches.iter().map(Bytes::len).sum::<usize>() <= PLAIN_AT_ONCE_BYTES
+        && batches.iter().all(is_uncompressed)
 }
 
 fn full(decoded: Decoded) -> Decoded {

@@ -244,6 +244,9 @@ impl Session {
             // It counts as an answer now: the client's next large request need not wait for what this one waits for.
             self.partial.holds(self.received.len())?;
         }
+        if body.len() > READ_BYTES {
+            self.kafka.context.end_step().await;
+        }
         // Boxed: otherwise every idle connection would have room for the largest of all handlers.
         let answering = Box::pin(table::answer(&self.kafka, &header, body, &mut self.output));
         let answered = tokio::select! {

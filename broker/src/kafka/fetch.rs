@@ -66,11 +66,11 @@ impl<'a> FetchCall<'a> {
     /// Reads the partitions that the request names.
     async fn all(&self) -> Response {
         let FetchCall { kafka, request, .. } = self;
-        let mut items = Vec::new();
+        let (mut items, mut steps) = (Vec::new(), kafka.context.steps());
         for topic in &request.topics {
             let found = named::topic(&kafka.context, &topic.topic, topic.topic_id);
             let view = |wanted: &Partition| named::view(&kafka.context.views, &found, wanted.partition);
-            items.extend(topic.partitions.iter().map(|wanted| item(view(wanted), wanted)));
+            items.extend(steps.map(&topic.partitions, |wanted| item(view(wanted), wanted)).await);
         }
         let poll = self.poll(items);
         let mut found = poll.run().await.into_iter().zip(&poll.items);
@@ -79,6 +79,7 @@ impl<'a> FetchCall<'a> {
         for topic in &request.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (wanted, (found, item)) in topic.partitions.iter().zip(&mut found) {
+                steps.item().await;
                 let result = self.result(found, item, &mut response.node_endpoints);
                 partitions.push(PartitionResult { partition_index: wanted.partition, ..result });
             }
@@ -125,6 +126,7 @@ impl<'a> FetchCall<'a> {
             max_wait: self.max_wait(),
             min_bytes: usize::try_from(self.request.min_bytes).unwrap_or(0),
             max_bytes: at_most(self.request.max_bytes),
+            ahead: Some(&self.kafka.session.ahead),
         }
     }
 

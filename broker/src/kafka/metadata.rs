@@ -7,14 +7,13 @@ use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::metadata::{Broker, PartitionResult, Request, Response, Topic, TopicResult};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
-use tokio::task::yield_now;
 
 use super::{Kafka, allowed, codes, named};
 use crate::api::access::Needs;
 use crate::api::forward::ForwardHeaders;
+use crate::api::turns::Steps;
 use crate::api::{locate, missing, topics};
 use crate::ids::{NodeId, PartitionId, ReplicaId};
-use crate::limits::PARTITIONS_TOLD_AT_ONCE;
 use crate::refusal::Refusal;
 use crate::rights::Operation;
 use crate::state::{PartitionPlacement, Topic as KnownTopic};
@@ -54,21 +53,11 @@ pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request
 
 async fn all(kafka: &Kafka, brokers: &[NodeEndpoint]) -> Vec<TopicResult> {
     let catalog = kafka.context.views.catalog();
-    let (mut topics, mut told) = (Vec::new(), 0);
+    let (mut topics, mut steps) = (Vec::new(), kafka.context.steps());
     for topic in catalog.topics().filter(|topic| !topic.internal && kafka.context.shows_topic(&topic.name)) {
-        topics.push(known(kafka, brokers, topic));
-        pause(topic, &mut told).await;
+        topics.push(known(kafka, brokers, topic, &mut steps).await);
     }
     topics
-}
-
-/// Counts a topic as described. Lets the shard do other work in between.
-async fn pause(topic: &KnownTopic, told: &mut usize) {
-    *told += topic.partitions.len();
-    if *told >= PARTITIONS_TOLD_AT_ONCE {
-        *told = 0;
-        yield_now().await;
-    }
 }
 
 async fn these(
@@ -101,13 +90,10 @@ async fn these(
     })
     .await
     .is_err();
-    let (mut topics, mut told) = (Vec::with_capacity(asked.len()), 0);
+    let (mut topics, mut steps) = (Vec::with_capacity(asked.len()), kafka.context.steps());
     for (topic, found) in asked.into_iter().zip(found) {
         topics.push(match found {
-            Ok(topic) => {
-                pause(&topic, &mut told).await;
-                known(kafka, brokers, &topic)
-            }
+            Ok(topic) => known(kafka, brokers, &topic, &mut steps).await,
             Err(refusal) => {
                 let name = topic.name.as_deref().unwrap_or_default();
                 let error_code = made.get(name).copied().unwrap_or_else(|| unknown(&refusal, doubt));
@@ -167,13 +153,18 @@ async fn create(kafka: &Kafka, names: Vec<String>) -> BTreeMap<String, ErrorCode
     }
 }
 
-fn known(kafka: &Kafka, brokers: &[NodeEndpoint], topic: &KnownTopic) -> TopicResult {
+async fn known(
+    kafka: &Kafka,
+    brokers: &[NodeEndpoint],
+    topic: &KnownTopic,
+    steps: &mut Steps<'_>,
+) -> TopicResult {
     let partition = |(id, placement)| partition(kafka, brokers, id, placement);
     TopicResult {
         name: Some((&*topic.name).into()),
         topic_id: topic.id.0,
         is_internal: topic.internal,
-        partitions: topic.placements().map(partition).collect(),
+        partitions: steps.map(topic.placements(), partition).await,
         ..TopicResult::default()
     }
 }

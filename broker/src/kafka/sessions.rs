@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::limits::SESSION_PARTITIONS_MAX;
 use super::{fetch, named};
 use crate::api::poll::Item;
+use crate::api::read_ahead::ReadAhead;
 use crate::api::{RequestContext, reading};
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::runtime::partition_view::{PartitionView, Watch};
@@ -22,17 +23,19 @@ use crate::runtime::partition_view::{PartitionView, Watch};
 use crate::runtime::watcher::Watcher;
 
 /// The session of one connection, if its client has begun one.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct FetchSession {
     /// How many partitions the sessions of the shard's connections have.
     partitions: Arc<AtomicUsize>,
     current: Mutex<Option<Session>>,
+    /// What is read for the connection's next fetch, with a session or without.
+    pub(super) ahead: ReadAhead,
 }
 
 impl FetchSession {
     /// The session of the shard's next connection.
     pub(super) fn of_next(&self) -> FetchSession {
-        FetchSession { partitions: Arc::clone(&self.partitions), current: Mutex::default() }
+        FetchSession { partitions: Arc::clone(&self.partitions), ..FetchSession::default() }
     }
 
     /// Takes the session for a request: one request uses it at a time.

@@ -17,6 +17,7 @@ use crate::api::channels::Channels;
 use crate::api::ends::Ends;
 use crate::api::inflating::Inflating;
 use crate::api::permits::Permits;
+use crate::api::turns::Turns;
 use crate::api::{self, RequestContext};
 use crate::http::{HttpState, RunningBroker};
 use crate::ids::ShardId;
@@ -119,6 +120,7 @@ impl Shards {
                 readers: broker.readers.clone(),
                 inflating: inflating.clone(),
                 describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
+                turns: Turns::new(broker.clock),
                 caller: Caller::NOBODY,
                 slot: None,
                 clock: broker.clock,

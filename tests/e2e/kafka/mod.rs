@@ -3,6 +3,7 @@
 mod admin;
 mod bad_input;
 mod both_protocols;
+mod catch_up;
 pub(crate) mod client;
 mod consumer_groups;
 mod gaps;

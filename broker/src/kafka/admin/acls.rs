@@ -7,7 +7,6 @@ use caudal_kafka::RequestHeader;
 use caudal_kafka::messages::delete_acls::Filter;
 use caudal_kafka::messages::{create_acls, delete_acls, describe_acls};
 use caudal_proto::v1;
-use tokio::task::yield_now;
 
 use super::outcome;
 use crate::api::forward::{Failed, ForwardHeaders};
@@ -85,7 +84,7 @@ pub(in crate::kafka) async fn create(
                 if checked.is_ok() { added.clone() } else { outcome(checked.map(drop)) };
             create_acls::AclResult { error_code, error_message }
         }));
-        yield_now().await;
+        kafka.context.end_step().await;
     }
     create_acls::Response { results, ..Default::default() }
 }
@@ -99,7 +98,7 @@ pub(in crate::kafka) async fn delete(
     for filter in &request.filters {
         let (matching_acls, error_code, error_message) = outcome(deleted(&kafka.context, filter).await);
         filter_results.push(delete_acls::FilterResult { error_code, error_message, matching_acls });
-        yield_now().await;
+        kafka.context.end_step().await;
     }
     delete_acls::Response { filter_results, ..Default::default() }
 }

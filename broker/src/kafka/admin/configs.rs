@@ -11,7 +11,6 @@ use caudal_kafka::messages::describe_configs::{
 use caudal_kafka::messages::{alter_configs, incremental_alter_configs, list_config_resources};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
-use tokio::task::yield_now;
 use uuid::Uuid;
 
 use super::broker_configs;
@@ -159,8 +158,7 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request
         };
         let (resource_type, resource_name) = (of.resource_type, of.resource_name.clone());
         results.push(ResourceResult { error_code, error_message, resource_type, resource_name, configs });
-        // Lets the shard do other work in between.
-        yield_now().await;
+        kafka.context.end_step().await;
     }
     Response { results, ..Response::default() }
 }

@@ -9,7 +9,6 @@ use caudal_kafka::messages::describe_user_scram_credentials::{Credential, Reques
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::scram::{Keys, Mechanism};
 use caudal_proto::v1;
-use tokio::task::yield_now;
 
 use super::outcome;
 use crate::api::forward::{Failed, ForwardHeaders};
@@ -80,7 +79,7 @@ pub(in crate::kafka) async fn alter(
         let error_code =
             if code == ErrorCode::INVALID_REQUEST { ErrorCode::UNACCEPTABLE_CREDENTIAL } else { code };
         results.push(alter::UserResult { user, error_code, error_message });
-        yield_now().await;
+        kafka.context.end_step().await;
     }
     alter::Response { results, ..Default::default() }
 }

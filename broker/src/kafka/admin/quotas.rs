@@ -4,7 +4,6 @@ use caudal_kafka::RequestHeader;
 use caudal_kafka::messages::alter_client_quotas as alter;
 use caudal_kafka::messages::describe_client_quotas::{Entity, Entry, Request, Response, Value};
 use caudal_proto::v1;
-use tokio::task::yield_now;
 
 use super::outcome;
 use crate::api::forward::{Failed, ForwardHeaders};
@@ -57,7 +56,7 @@ pub(in crate::kafka) async fn alter(
         let ((), error_code, error_message) =
             outcome(alter_one(&kafka.context, &entry, request.validate_only).await);
         entries.push(alter::EntryResult { error_code, error_message, entity: entry.entity });
-        yield_now().await;
+        kafka.context.end_step().await;
     }
     alter::Response { entries, ..Default::default() }
 }

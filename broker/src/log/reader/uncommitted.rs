@@ -71,6 +71,11 @@ impl Hold<'_> {
 }
 
 impl Reader {
+    /// Records below this offset are never overwritten.
+    pub fn committed(&self) -> Offset {
+        Offset(self.tail.as_ref().map_or(i64::MAX, |tail| tail.committed.load(Ordering::SeqCst)))
+    }
+
     /// Keeps the records below `end` as they are; `None` if all of them are committed.
     pub(super) fn hold(&self, end: Offset) -> Result<Option<Hold<'_>>, ReadError> {
         let Some(tail) = &self.tail else { return Ok(None) };

@@ -1,0 +1,74 @@
+//! Reads what a consumer that is catching up will fetch next, while it handles its last answer. A client that waits for each
+//! answer would otherwise wait for the disk and the checksums every time.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::ids::{Offset, PartitionId};
+use crate::limits::READ_AHEAD_KEPT_MS;
+use crate::log::{ReadBatches, Reader};
+use crate::runtime::readers::Readers;
+
+/// A read of one partition.
+pub struct Wanted {
+    pub partition: PartitionId,
+    pub reader: Arc<Reader>,
+    pub from: Offset,
+    pub max_bytes: usize,
+}
+
+/// The reads that were begun for the next fetch of one connection.
+#[derive(Default)]
+pub struct ReadAhead(Mutex<BTreeMap<PartitionId, Begun>>);
+
+struct Begun {
+    /// Weak: the connection may stay silent for long, and the files of a deleted log must go.
+    reader: Weak<Reader>,
+    from: Offset,
+    max_bytes: usize,
+    /// Asks the task for its batches. It drops them when this is dropped, or after a while: they pin their segments.
+    ask: oneshot::Sender<()>,
+    task: JoinHandle<Option<ReadBatches>>,
+}
+
+impl ReadAhead {
+    /// Begins these reads, each up to its end at most, in place of all earlier ones. Only committed records that are not recent
+    /// are read: they cannot change, and take no memory.
+    pub fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
+        let begin = |(wanted, end): (Wanted, Offset)| {
+            let Wanted { partition, reader, from, max_bytes } = wanted;
+            let end = end.min(reader.committed());
+            if from >= end || reader.is_recent(from) {
+                return None;
+            }
+            let (readers, weak, (ask, asked)) =
+                (readers.clone(), Arc::downgrade(&reader), oneshot::channel());
+            let task = tokio::spawn(async move {
+                // The fetch meets an error again, and handles it.
+                let read = readers.read(&reader, from, end, max_bytes).await.ok()?.ok()?;
+                timeout(Duration::from_millis(READ_AHEAD_KEPT_MS), asked).await.ok()?.ok()?;
+                Some(read).filter(|read| !read.batches.is_empty())
+            });
+            Some((partition, Begun { reader: weak, from, max_bytes, ask, task }))
+        };
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            reads.into_iter().filter_map(begin).collect();
+    }
+
+    /// The batches of this read, if it was begun lately and has succeeded.
+    pub async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
+        let begun = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&wanted.partition)?;
+        let is_same = begun.reader.as_ptr() == Arc::as_ptr(&wanted.reader)
+            && (begun.from, begun.max_bytes) == (wanted.from, wanted.max_bytes);
+        if !is_same {
+            return None;
+        }
+        begun.ask.send(()).ok()?;
+        begun.task.await.ok()?
+    }
+}
