@@ -17,11 +17,18 @@ pub struct Readable {
     pub end: Offset,
 }
 
-/// Whether this broker serves readers: as a leader that has committed in its term, or because the partition is closed and its
-/// records stay readable. `false` asks the caller to wait.
+/// Whether this broker serves readers: as a leader that has committed in its term, or because its replica is closed and there is
+/// no other. `false` asks the caller to wait.
+///
+/// # Errors
+/// The topic is deleted, or readers must ask another broker.
 pub fn serves(views: &Views, view: &PartitionView, state: &PartitionState) -> Result<bool, Refusal> {
-    if view.is_gone() {
+    if view.is_gone() && views.topic_by_id(view.id.topic).is_none() {
         return Err(Refusal::UnknownTopicId { id: view.id.topic.to_string() });
+    }
+    // The replica was replaced or moved, or may lack records that others have: its end is not the partition's.
+    if view.is_gone() || (state.closed.is_some() && state.replicas.len() > 1) {
+        return Err(locate::not_leader(views, view.id));
     }
     if state.ready || state.closed.is_some() {
         return Ok(true);
@@ -141,5 +148,43 @@ pub fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal 
                 why: format!("the disk did not give the records from offset {from}: {error}"),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{NodeId, PartitionId, ShardId, TopicId};
+    use crate::state::{Catalog, Command, TopicSpec};
+
+    const ID: PartitionId = PartitionId { topic: TopicId(uuid::Uuid::from_u128(9)), partition: 0 };
+
+    fn view() -> PartitionView {
+        PartitionView::new(ID, "t".into(), Arc::default(), Arc::default(), (ShardId(0), 1))
+    }
+
+    #[test]
+    fn a_closed_replica_serves_readers_only_if_there_is_no_other() {
+        let (views, view) = (Views::new(1), view());
+        let closed = |replicas: i32| PartitionState {
+            closed: Some("its end is lost".into()),
+            replicas: (1..=replicas).map(NodeId).collect(),
+            ..PartitionState::clone(&view.state())
+        };
+        assert_eq!(serves(&views, &view, &closed(1)), Ok(true));
+        assert!(matches!(serves(&views, &view, &closed(3)), Err(Refusal::NotLeader { .. })));
+    }
+
+    #[test]
+    fn a_replica_that_is_replaced_does_not_call_its_topic_deleted() {
+        let (views, view, mut catalog) = (Views::new(1), view(), Catalog::default());
+        view.close();
+        assert!(matches!(serves(&views, &view, &view.state()), Err(Refusal::UnknownTopicId { .. })));
+        let partitions = Vec::new();
+        let topics =
+            vec![TopicSpec { id: ID.topic, name: "t".into(), partitions, values: Default::default() }];
+        catalog.apply(Command::CreateTopics { topics, if_not_exists: false });
+        views.set_catalog(Arc::new(catalog));
+        assert!(matches!(serves(&views, &view, &view.state()), Err(Refusal::NotLeader { .. })));
     }
 }

@@ -152,7 +152,7 @@ impl PartitionView {
         self.config.store(config);
     }
 
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.gone.store(true, Ordering::SeqCst);
         self.reader.store(None);
     }

@@ -185,7 +185,7 @@ impl Views {
         self.note_change();
     }
 
-    pub(super) fn set_catalog(&self, catalog: Arc<Catalog>) {
+    pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
         let before = self.catalog.swap(Arc::clone(&catalog));
         let deleted = |id: TopicId| before.topic_by_id(id).is_some() && catalog.topic_by_id(id).is_none();
         let mut statuses = self.statuses.write().unwrap_or_else(PoisonError::into_inner);
