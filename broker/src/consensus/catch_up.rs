@@ -13,7 +13,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::replica::Replica;
 use super::store::PendingRead;
-use crate::ids::{Index, ReplicaId};
+use crate::ids::{Index, ReplicaId, Term};
 use crate::limits::PEER_MESSAGES_IN_FLIGHT;
 
 /// The followers that catch up from the disk, each with the last entry that was sent to it or requested for it.
@@ -68,6 +68,11 @@ impl Replica {
         self.catching_up.remove(&message.to);
         self.raw_mut().raft.adjust_max_inflight_msgs(message.to, PEER_MESSAGES_IN_FLIGHT);
         Class::Appends
+    }
+
+    /// Takes in the terms of repaired entries, each with its first index. With other terms they could not be sent to a follower.
+    pub fn correct_terms(&mut self, found: &[(Index, Term)]) {
+        self.raw_mut().mut_store().correct_terms(found);
     }
 
     /// Called when leadership is lost: no follower catches up from here any more.

@@ -53,7 +53,7 @@ pub use meta_change::{Inherited, Jumped, MARK_UNKNOWN, MetaChange, MetaField, Pa
 pub use producers::ProducerFrame;
 pub use reader::{Dates, ReadBatches, ReadError, Reader, UncommittedTail};
 pub use recovery::{OpenError, Recovered};
-pub use repair::{Built, Progress, Rebuild, Stretch};
+pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
 pub use round::{Job, JobDone, LogStart, Round, RoundDone, SyncFile};
 pub use scrub::{Pace, Scrubbed};
 pub use segment::{SegmentFacts, SegmentHeader};

@@ -69,7 +69,30 @@ pub enum Progress {
 
 /// A new file that can be installed.
 #[derive(Debug)]
-pub struct Built(Sealed);
+pub struct Built {
+    sealed: Box<Sealed>,
+    /// The terms that begin in it, each with its first index.
+    terms: Vec<(Index, Term)>,
+}
+
+impl Built {
+    /// The terms that begin in the file, each with its first index.
+    pub fn terms(&self) -> &[(Index, Term)] {
+        &self.terms
+    }
+}
+
+/// Adds the terms of repaired entries to those of a log; both lists have the first index of each term. A start takes entries that
+/// it cannot read to have the term of the entry before them, which may be too low.
+pub fn correct_terms(known: &mut Vec<(Index, Term)>, found: &[(Index, Term)]) {
+    for &(first, term) in found {
+        let at = known.partition_point(|(begins, _)| *begins < first);
+        let not_above = known[at..].partition_point(|(_, later)| *later <= term);
+        if known[..at].last().is_none_or(|(_, before)| *before < term) {
+            known.splice(at..at + not_above, [(first, term)]);
+        }
+    }
+}
 
 /// A new file that is being written.
 pub struct Rebuild {
@@ -124,7 +147,10 @@ impl Rebuild {
         match self.build(received) {
             Ok(Some(run)) => Ok(Progress::Lacks(self, run)),
             Ok(None) if self.has_old_content() => match self.finish() {
-                Ok(()) => Ok(Progress::Built(Built(Sealed::new(self.stretch.header, &self.contents)))),
+                Ok(()) => {
+                    let sealed = Box::new(Sealed::new(self.stretch.header, &self.contents));
+                    Ok(Progress::Built(Built { sealed, terms: self.contents.terms }))
+                }
                 Err(error) => Err(self.fail(error)),
             },
             Ok(None) => Ok(Progress::Differs(self)),
@@ -391,8 +417,9 @@ impl Log {
     }
 
     /// Notes that a rebuilt file was installed.
-    pub fn installed(&mut self, stretch: &Stretch, Built(sealed): Built) {
+    pub fn installed(&mut self, stretch: &Stretch, Built { sealed, terms }: Built) {
         let (sequence, tip) = (sealed.header.sequence, sealed.tip);
+        correct_terms(&mut self.terms, &terms);
         self.shared.forget(sequence);
         if tip.index < self.start.first_index {
             // Retention has removed the segment in the meantime.
@@ -402,8 +429,8 @@ impl Log {
         let segments = self.shared.segments();
         let mut all = segments.sealed.clone();
         match all.binary_search_by_key(&sequence, |other| other.header.sequence) {
-            Ok(at) => all[at] = Arc::new(sealed),
-            Err(at) => all.insert(at, Arc::new(sealed)),
+            Ok(at) => all[at] = Arc::from(sealed),
+            Err(at) => all.insert(at, Arc::from(sealed)),
         }
         // The segment after a missing file knew only the chain value before it.
         for after in all.iter_mut().filter(|after| after.base.index == tip.index && after.base != tip) {

@@ -157,6 +157,8 @@ pub enum LogEvent {
         /// Replicas that do not have them.
         without: Vec<ReplicaId>,
     },
+    /// Damaged entries are repaired. These terms begin among them, each at its index.
+    Repaired(Vec<(Index, Term)>),
     /// The log was read to its end without finding damage. If this replica leads, the others compare their logs with it.
     Compare,
     /// Entries that were read for another replica that lost them; empty if they cannot be read.

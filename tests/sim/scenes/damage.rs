@@ -1,4 +1,4 @@
-//! A disk loses acknowledged entries that the durable mark does not cover yet.
+//! Disks lose acknowledged entries: some that the durable mark does not cover yet, or a whole segment.
 
 use std::path::Path;
 
@@ -45,4 +45,41 @@ fn a_follower_that_lost_entries_above_its_durable_mark_is_replaced() {
         assert!(after.replica > before.replica && after.last >= before.last);
         assert!(world.is_acknowledged(partition));
     }
+}
+
+#[test]
+fn a_leader_feeds_a_new_replica_through_a_repaired_segment_in_which_a_term_began() {
+    let (mut world, partition, root) = (three(false), partition_id(0), Path::new("/data"));
+    world.write_segments(partition);
+    let leader = world.leader(partition).expect("a leader");
+    world.crash_as(leader, Crash::ProcessDies);
+    world.start(leader);
+    world.pulses(60);
+    world.write_segments(partition);
+    world.pulses(20);
+    let leader = world.leader(partition).expect("a leader");
+    let (repaired, replaced) = ((leader + 1) % 3, (leader + 2) % 3);
+
+    world.crash_as(repaired, Crash::ProcessDies);
+    let fs = &*world.hosts[repaired].fs;
+    let generation = MetaLog::peek(fs, root).expect("a meta log")[&partition].generation;
+    let dir = paths::partition_dir(root, partition, generation);
+    fs.remove_file(&paths::segment_path(&dir, 3)).expect("a segment");
+    world.start(repaired);
+    world.pulses(60);
+    let ticket = world.ticket(leader, Waiting::Scene);
+    let transfer = Input::Call(ticket, Call::Transfer { partition, to: node(repaired) });
+    world.input(leader, partition, ShardInput::Machine(transfer));
+    world.pulses(20);
+    assert_eq!(world.leader(partition), Some(repaired));
+
+    let before = world.probe(replaced, partition).expect("a replica");
+    world.crash_as(replaced, Crash::ProcessDies);
+    world.hosts[replaced].fs.remove_dir_all(&paths::partition_home(root, partition)).expect("a log");
+    world.start(replaced);
+    // Less than until the leadership goes back by itself: another leader knows the terms.
+    world.pulses(200);
+    let after = world.probe(replaced, partition).expect("a replica");
+    assert!(after.replica > before.replica && after.last >= before.last, "{:?}", after.last);
+    assert_eq!(world.leader(partition), Some(repaired));
 }

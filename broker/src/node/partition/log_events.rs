@@ -36,6 +36,7 @@ impl Partition {
             LogEvent::RepairRead { to, first, entries } => {
                 self.send_repair_entries(to, first, &entries, shard)
             }
+            LogEvent::Repaired(terms) => self.with_live(|live| live.replica.correct_terms(&terms)),
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
             LogEvent::Room(has_room) => {
                 self.with_live(|live| live.full_disks.note(live.replica.id(), has_room));

@@ -258,12 +258,13 @@ impl Shard {
     }
 
     /// Called when a new segment has taken the place of a damaged one.
-    pub(super) fn installed(&mut self, partition: PartitionId, number: u64, done: &JobDone) {
+    pub(super) fn installed(&mut self, now: Now, partition: PartitionId, number: u64, done: &JobDone) {
         let Some(repair) = self.take_repair(partition, number) else { return };
         let Some(open) = self.logs.get_mut(&partition) else { return };
         match (done, repair.waits) {
             (JobDone::Done, Waits::Place(built)) => {
                 let ((first, next), segment) = (repair.stretch.offsets(), repair.stretch.sequence());
+                let terms = built.terms().to_vec();
                 open.log.installed(&repair.stretch, built);
                 let place = format!("{}:{}", open.topic, partition.partition);
                 match repair.gives_up {
@@ -274,6 +275,7 @@ impl Shard {
                         tracing::info!(partition = %place, segment, %first, %next, "a damaged segment is repaired")
                     }
                 }
+                self.log_event(now, partition, LogEvent::Repaired(terms));
                 self.mended(partition);
             }
             _ => open.log.put_off(&repair.stretch, self.ticks + REPAIR_RETRY_TICKS),

@@ -80,7 +80,7 @@ impl Shard {
                 Owner::Create(partition, replica) => self.create_done(now, partition, replica, &job),
                 Owner::Snapshot(partition) => self.snapshot_done(now, partition, &job),
                 Owner::Restart(partition) => self.restart_job_done(partition, &job),
-                Owner::Install(partition, sequence) => self.installed(partition, sequence, &job),
+                Owner::Install(partition, sequence) => self.installed(now, partition, sequence, &job),
                 Owner::Nobody => {}
             }
         }
