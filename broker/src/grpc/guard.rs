@@ -252,7 +252,7 @@ mod tests {
         }
     }
 
-    /// A service that reports on which thread it gets its message, which is where it would decode it.
+    /// A service that reports on which thread it gets the end of its message, which is where it would decode it.
     #[derive(Clone)]
     struct Told(tokio::sync::watch::Sender<Option<ThreadId>>);
 
@@ -268,9 +268,10 @@ mod tests {
         fn call(&mut self, request: Request<Body>) -> Self::Future {
             let (mut body, told) = (request.into_body(), self.0.clone());
             Box::pin(async move {
-                let frame = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
-                assert!(matches!(frame, Some(Ok(_))));
-                told.send_replace(Some(thread::current().id()));
+                while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+                    assert!(frame.is_ok());
+                    told.send_replace(Some(thread::current().id()));
+                }
                 Ok(Response::new(Body::empty()))
             })
         }
