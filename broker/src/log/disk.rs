@@ -2,6 +2,7 @@
 
 mod creation;
 mod job;
+mod parallel;
 mod removals;
 mod removed;
 mod reserve;
@@ -10,9 +11,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use self::parallel::each;
 pub use self::removals::{Left, RemovalError, Removals};
 use self::removed::Removed;
 use self::reserve::Reserve;
@@ -146,36 +147,6 @@ pub fn sync_files<'a>(fs: &dyn Fs, files: impl Iterator<Item = &'a SyncFile>) ->
     let mut seen = BTreeSet::new();
     let files: Vec<&SyncFile> = files.filter(|sync| seen.insert(address(&sync.file))).collect();
     each(fs, &files, |sync| sync_file(sync))
-}
-
-/// Calls `sync` for each item, for as many at a time as the file system asks for.
-fn each<T: Sync>(
-    fs: &dyn Fs,
-    things: &[T],
-    sync: impl Fn(&T) -> Result<(), Fatal> + Sync,
-) -> Result<(), Fatal> {
-    let threads = fs.parallel_syncs().min(things.len());
-    if threads <= 1 {
-        return things.iter().try_for_each(sync);
-    }
-    let next = AtomicUsize::new(0);
-    let failed = Mutex::new(None);
-    let work = || {
-        while let Some(thing) = things.get(next.fetch_add(1, Ordering::Relaxed)) {
-            if let Err(error) = sync(thing) {
-                let mut failed = failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-                failed.get_or_insert(error);
-            }
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 1..threads {
-            scope.spawn(work);
-        }
-        work();
-    });
-    let failed = failed.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    failed.map_or(Ok(()), Err)
 }
 
 fn sync_file(sync: &SyncFile) -> Result<(), Fatal> {

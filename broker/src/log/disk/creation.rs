@@ -21,7 +21,8 @@ pub(super) fn create(fs: &dyn Fs, root: &Path, logs: &[NewLog]) -> Result<Vec<Jo
         match log.make(fs, root) {
             Ok(file) => {
                 files.push(SyncFile { partition: log.partition, file });
-                folders.extend(log.folders(root));
+                // As plain bytes: paths are compared part by part, which is slow.
+                folders.extend(log.folders(root).map(PathBuf::into_os_string));
                 done.push(JobDone::Done);
             }
             Err(error) if is_no_space(&error) => {
@@ -31,7 +32,7 @@ pub(super) fn create(fs: &dyn Fs, root: &Path, logs: &[NewLog]) -> Result<Vec<Jo
             Err(error) => return Err(log.failed(error)),
         }
     }
-    let folders: Vec<PathBuf> = folders.into_iter().collect();
+    let folders: Vec<PathBuf> = folders.into_iter().map(PathBuf::from).collect();
     let sync_folder = |folder: &PathBuf| fs.sync_dir(folder).map_err(|e| Fatal::file("sync", folder, e));
     match sync_files(fs, files.iter()).and_then(|()| each(fs, &folders, sync_folder)) {
         // It is not known which of them had no room, so all are removed. They will be created again together.

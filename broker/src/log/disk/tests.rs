@@ -1,12 +1,13 @@
 //! The order of a round, and what jobs leave on the disk. Crashes between two steps are in `tests/model/`.
 
 use std::io::IoSlice;
+use std::sync::Mutex;
 
 use bytes::Bytes;
 
 use super::*;
 use crate::ids::{Index, Offset, ReplicaId, Term, TopicId};
-use crate::limits::RESERVE_BYTES;
+use crate::limits::{LOGS_MADE_AT_ONCE, RESERVE_BYTES};
 use crate::log::{
     DiskFs, Job, JobDone, Log, LogConfig, LogStart, Map, MetaField, OpenMode, ProducerFrame, Recovered,
     Voters,
@@ -223,7 +224,8 @@ fn logs_that_are_made_together_sync_each_folder_once() {
     assert!(done[0].jobs.len() == 300 && done[0].jobs.iter().all(|job| matches!(job, JobDone::Done)));
     let steps = setup.steps();
     let count = |what: &str| steps.iter().filter(|step| step.starts_with(what)).count();
-    assert_eq!((count("sync 0000000001.log"), count("sync folder topics")), (300, 2), "once for each 256");
+    let together = 300usize.div_ceil(LOGS_MADE_AT_ONCE);
+    assert_eq!((count("sync 0000000001.log"), count("sync folder topics")), (300, together));
     let last_made = steps.iter().rposition(|step| step.starts_with("write")).unwrap();
     assert!(steps[last_made..].contains(&"sync folder topics".to_owned()));
 }
