@@ -40,7 +40,7 @@ pub struct RaftStart {
     pub terms: Vec<(Index, Term)>,
     /// The offset and time after each entry, from `commit` to the last.
     pub entry_ends: Vec<EntryEnd>,
-    /// The entries above `applied` that are not batches.
+    /// The entries above `applied` that are not batches; committed no-ops may be missing.
     pub entries: Vec<Entry>,
     pub guard: Guard,
 }
@@ -50,7 +50,7 @@ pub(super) struct Store {
     hard_state: HardState,
     voters: Voters,
     terms: Terms,
-    /// The entries above `applied`, without gaps except for batches from before the start.
+    /// The entries above `applied`, without gaps except for batches and no-ops from before the start.
     tail: VecDeque<Entry>,
     /// The offsets and times after the uncommitted entries.
     entry_ends: EntryEnds,

@@ -21,6 +21,9 @@ const DIRECT_ALIGNMENT: usize = 4096;
 /// The largest direct read, in bytes.
 const DIRECT_CHUNK: usize = 1024 * 1024;
 
+/// Files up to this size are compared with the cache after a direct read.
+const COMPARED_BYTES_MAX: usize = 64 * 1024;
+
 /// The unit in which the system counts the blocks of a file.
 const BLOCK_BYTES: u64 = 512;
 
@@ -141,7 +144,8 @@ impl File for DiskFile {
         if let Some(bytes) = self.read_direct(position, length)? {
             let skipped = position % DIRECT_ALIGNMENT as u64;
             let pages = (skipped + length as u64).next_multiple_of(DIRECT_ALIGNMENT as u64);
-            if let Some(pages) = NonZero::new(pages).filter(|_| length > 0) {
+            let is_cached = bytes.len() as u64 == size && self.cache_agrees(&bytes);
+            if let Some(pages) = NonZero::new(pages).filter(|_| length > 0 && !is_cached) {
                 rustix::fs::fadvise(&self.file, position - skipped, Some(pages), Advice::DontNeed)?;
             }
             return Ok((bytes, true));
@@ -212,6 +216,13 @@ impl File for DiskFile {
 }
 
 impl DiskFile {
+    /// Whether a short file has exactly these bytes in the cache. Then they stay there, which saves the next read from the disk.
+    fn cache_agrees(&self, whole: &[u8]) -> bool {
+        let mut cached = vec![0; whole.len().min(COMPARED_BYTES_MAX)];
+        cached.len() == whole.len()
+            && read_full(&self.file, &mut cached, 0).is_ok_and(|read| cached[..read] == *whole)
+    }
+
     /// Reads past the cache; `None` if the file system refuses that.
     fn read_direct(&self, position: u64, length: usize) -> io::Result<Option<Vec<u8>>> {
         let Ok(Some(direct)) = open_direct(&self.path) else { return Ok(None) };

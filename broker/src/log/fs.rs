@@ -61,7 +61,7 @@ pub trait File: Send + Sync {
     /// Reads up to `buffer.len()` bytes through the cache. It reads fewer only at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
     /// Reads up to `length` bytes from `position` on, from the disk and not from the cache. It reads fewer only at the end of
-    /// the file. Then it drops these bytes from the cache. So later reads and maps see what the disk has, and a later write
+    /// the file. Then the cache has the same bytes, or none. So later reads and maps see what the disk has, and a later write
     /// does not bring back what the disk had lost.
     ///
     /// Call it only after [`File::sync`] and before [`File::map`]. If the file system cannot read past the cache, it returns

@@ -52,7 +52,8 @@ pub struct Recovered {
     pub entry_ends: Vec<EntryEnd>,
     /// The last batches of each idempotent producer, in log order.
     pub producers: Vec<ProducerFrame>,
-    /// Every entry that is not a batch and lies above both the newest snapshot and the last applied configuration.
+    /// Every entry that is not a batch and lies above both the newest snapshot and the last applied configuration. A log of
+    /// records leaves out committed no-ops: it has one for each election there ever was.
     pub control: Vec<Entry>,
     /// Commands above the newest snapshot, up to the last applied configuration.
     pub commands: Vec<Entry>,
@@ -246,7 +247,7 @@ fn read(
     if fold.lost_end && survey.take_stray(&**fs, &dir)? {
         return read(from, fs, root, partition, meta, config, distrusted);
     }
-    let (entries, commands) = others(&mut fold, &survey, &active, meta)?;
+    let (entries, commands) = others(&mut fold, &survey, &active, partition, meta)?;
     let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(next, from))?;
     Ok(assemble(
         Parts { fs: fs.clone(), dir: dir.clone(), partition, meta, config, next, unfit: survey.unfit },
@@ -390,10 +391,12 @@ fn others(
     fold: &mut Fold<'_>,
     survey: &Survey,
     active: &Active,
+    partition: PartitionId,
     meta: &PartitionMeta,
 ) -> Result<(Vec<Entry>, Vec<Entry>), OpenError> {
     let snapshot = Index(meta.snapshot_index);
     let applied = Index(meta.applied).max(snapshot);
+    let noops_after = if partition.topic.holds_state() { applied } else { meta.known_commit() };
     let mut above = Vec::new();
     let mut commands = Vec::new();
     let mut holes = Vec::new();
@@ -401,7 +404,8 @@ fn others(
     for (others, segment) in sealed.chain([(&active.contents.others, &survey.segments[survey.active])]) {
         let wanted = others
             .iter()
-            .filter(|other| other.index > applied || (other.kind == Kind::Command && other.index > snapshot));
+            .filter(|other| other.index > applied || (other.kind == Kind::Command && other.index > snapshot))
+            .filter(|other| other.kind != Kind::Noop || other.index > noops_after);
         for other in wanted {
             let Some(entry) = read_entry(segment, other.position.0).map_err(OpenError::io(&segment.path))?
             else {

@@ -23,6 +23,13 @@ pub fn raise_files() -> u64 {
     files()
 }
 
+/// Makes room for this many descriptors in one step. Otherwise the kernel doubles its table again and again, and each time all
+/// threads that open files wait for tens of milliseconds.
+pub fn expect_files(count: u64) {
+    // A failure only costs that time.
+    let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), i32::try_from(count).unwrap_or(0));
+}
+
 /// How many files this process may open.
 pub fn files() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)

@@ -72,7 +72,7 @@ impl Begin<'_> {
         self.life.wait_for("logs are being recovered".to_owned());
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
         let meta = self.open_meta(folder, &mut home, &fs).await?;
-        check_files(&meta)?;
+        prepare_files(&meta)?;
         let logs = recovery::open_logs(&fs, folder.root(), &meta, shards).map_err(ServeError::Thread)?;
         if let Some(why) = recovery::unread_control(&logs) {
             return Err(ServeError::Unread { why });
@@ -195,12 +195,13 @@ impl Begin<'_> {
 }
 
 /// Refuses a start that would run out of file descriptors half-way, which looks like a failing disk.
-fn check_files(meta: &MetaLog) -> Result<(), ServeError> {
+fn prepare_files(meta: &MetaLog) -> Result<(), ServeError> {
     let logs = meta.partitions().values().filter(|log| !log.removed).count() as u64;
     let files = system_limits::files();
     if files < logs + FILES_BESIDE_LOGS_MIN {
         return Err(ServeError::FewFiles { files, logs, advised: 2 * (logs + FILES_RESERVED) });
     }
+    system_limits::expect_files(logs);
     Ok(())
 }
 

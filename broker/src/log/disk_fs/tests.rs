@@ -85,6 +85,16 @@ fn the_disk_is_read_at_any_place_and_length() {
 }
 
 #[test]
+fn only_a_cache_with_the_very_bytes_of_the_disk_is_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("file");
+    fs::write(&path, b"cached").unwrap();
+    let file = DiskFile { file: Arc::new(fs::File::open(&path).unwrap()), path, direct: None };
+    assert!(file.cache_agrees(b"cached"));
+    assert!(!file.cache_agrees(b"cachet") && !file.cache_agrees(b"cached\0"));
+}
+
+#[test]
 fn a_short_read_of_the_disk_takes_the_pages_it_lies_in() {
     let asked = |position, length| {
         let mut asked = Vec::new();

@@ -355,3 +355,16 @@ fn segments_below_the_start_are_swept_when_their_removal_was_cut_short() {
     assert!(kept.iter().all(|(path, _)| !path.exists()));
     assert!(recovered.damage.is_empty());
 }
+
+#[test]
+fn the_no_ops_of_past_elections_are_not_read_again() {
+    let mut rig = Rig::new(SMALL);
+    let mut script = Script::start();
+    let entries = [script.noop(), script.command("change"), script.noop(), script.noop()];
+    rig.append(&entries);
+    rig.settle();
+    let what = crate::log::MetaField::Commit(entries[2].index);
+    let meta = vec![crate::log::MetaChange { partition: PARTITION, what }];
+    rig.disk.run(vec![crate::log::Round { meta, ..Default::default() }]).unwrap();
+    assert_eq!(rig.restart().control, [entries[1].clone(), entries[3].clone()]);
+}
