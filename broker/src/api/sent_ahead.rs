@@ -16,18 +16,21 @@ pub const LOOK: Duration = Duration::from_millis(100);
 pub struct SentAhead {
     meter: Arc<ShardMeter>,
     bytes: u64,
+    /// The size of its last batch.
+    last: u64,
 }
 
 impl SentAhead {
     /// Adds a producer to those of a shard's connections.
     pub fn new(meter: Arc<ShardMeter>) -> SentAhead {
         meter.senders.fetch_add(1, Ordering::Relaxed);
-        SentAhead { meter, bytes: 0 }
+        SentAhead { meter, bytes: 0, last: 0 }
     }
 
     /// Counts a batch that is under way.
     pub fn add(&mut self, bytes: u64) {
         self.bytes += bytes;
+        self.last = bytes;
         self.meter.sent_ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -40,7 +43,7 @@ impl SentAhead {
     /// Whether it may send more.
     pub fn has_room(&self) -> bool {
         let all = self.meter.sent_ahead_bytes.load(Ordering::Relaxed);
-        has_room(self.bytes, all, self.meter.senders.load(Ordering::Relaxed))
+        has_room((self.bytes, self.last), all, self.meter.senders.load(Ordering::Relaxed))
     }
 }
 
@@ -52,11 +55,12 @@ impl Drop for SentAhead {
 }
 
 /// Whether a producer with `own` unanswered bytes may send more; `all` producers together have that many. A producer without
-/// any always may, because only its own answers wake it. Below its share it may too: the others may get no answers for long,
-/// and may wait for one of its batches.
-fn has_room(own: u64, all: u64, producers: u64) -> bool {
+/// any always may, because only its own answers wake it. It may too if a batch like its `last` one fits into its share: the
+/// others may get no answers for long, and may wait for one of its batches.
+fn has_room((own, last): (u64, u64), all: u64, producers: u64) -> bool {
     let share = limits::STREAMED_BYTES_MAX / producers.max(1);
-    own == 0 || (own < limits::PRODUCE_WINDOW_BYTES && (own < share || all < limits::STREAMED_BYTES_MAX))
+    own == 0
+        || (own < limits::PRODUCE_WINDOW_BYTES && (own + last <= share || all < limits::STREAMED_BYTES_MAX))
 }
 
 #[cfg(test)]
@@ -66,11 +70,12 @@ mod tests {
     #[test]
     fn many_producers_share_what_one_may_send_and_none_waits_for_others_alone() {
         let (window, all) = (limits::PRODUCE_WINDOW_BYTES, limits::STREAMED_BYTES_MAX);
-        assert!(has_room(window - 1, window - 1, 1) && !has_room(window, window, 1));
+        assert!(has_room((window - 1, 1), window - 1, 1) && !has_room((window, 1), window, 1));
         let (producers, share) = (64, all / 64);
-        assert!(has_room(share, all - 1, producers) && !has_room(share, all, producers));
-        assert!(has_room(share - 1, 2 * window, producers), "two that get no answers hold up no other");
-        assert!(has_room(0, all, u64::MAX));
+        assert!(has_room((share, 1), all - 1, producers) && !has_room((share, 1), all, producers));
+        assert!(!has_room((share - 1, share - 1), all, producers), "a second batch would double its share");
+        assert!(has_room((share - 1, 1), 2 * window, producers), "two that get no answers hold up no other");
+        assert!(has_room((0, window), all, u64::MAX));
     }
 
     #[test]
