@@ -22,21 +22,26 @@ pub(crate) struct Running<T>(oneshot::Receiver<Result<T, Failure>>);
 impl<T> Running<T> {
     /// Waits for the thread.
     pub(crate) async fn result(self) -> Result<T, Failure> {
-        self.0.await.unwrap_or_else(|_| Err(Failure::refused("a thread of the command panicked")))
+        self.0.await.unwrap_or_else(|_| Err(panicked()))
     }
+}
+
+fn panicked() -> Failure {
+    Failure::refused("a thread of the command panicked")
 }
 
 /// Runs a future on a new thread.
 pub(crate) fn spawn<F, Fut, T>(name: String, work: F) -> Result<Running<T>, Failure>
 where
     F: FnOnce() -> Fut + Send + 'static,
-    Fut: Future<Output = Result<T, Failure>>,
+    Fut: Future<Output = Result<T, Failure>> + Send + 'static,
     T: Send + 'static,
 {
     let (tell, result) = oneshot::channel();
     let run = move || {
         let outcome = runtime().and_then(|runtime| {
-            let outcome = runtime.block_on(work());
+            // As a task: waking the runtime's root future costs a system call, even from its own thread.
+            let outcome = runtime.block_on(runtime.spawn(work())).unwrap_or_else(|_| Err(panicked()));
             runtime.shutdown_background();
             outcome
         });

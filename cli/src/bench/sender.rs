@@ -86,6 +86,13 @@ impl Sender {
         let mut waiting = Waiting::new(load.acknowledged.clone(), began)?;
         let mut value = vec![0; load.pool.size()];
         let mut sequence = 0;
+        // One timer for the whole run: setting one for each record would cost a system call.
+        let mut end = std::pin::pin!(async {
+            match load.until {
+                Until::Duration(duration) => tokio::time::sleep_until((began + duration).into()).await,
+                Until::Records(_) => std::future::pending().await,
+            }
+        });
         loop {
             let now = clock::now().saturating_duration_since(began);
             let left = match load.until {
@@ -99,14 +106,10 @@ impl Sender {
                 break;
             }
             if room == 0 || due == 0 {
-                let end = match load.until {
-                    Until::Duration(duration) => began + duration,
-                    Until::Records(_) => now_plus_an_hour(began, now),
-                };
                 tokio::select! {
                     settled = waiting.settle() => settled?,
                     () = pacer.wait(sequence), if due == 0 && room > 0 => {}
-                    () = tokio::time::sleep_until(end.into()) => {}
+                    () = &mut end => break,
                 }
                 continue;
             }
@@ -128,10 +131,6 @@ impl Sender {
         let Waiting { latencies, ends, .. } = waiting;
         Ok(Sent { records: sequence, latencies, ends, ended: clock::now() })
     }
-}
-
-fn now_plus_an_hour(began: Instant, now: Duration) -> Instant {
-    began + now + Duration::from_secs(3600)
 }
 
 fn nanos(duration: Duration) -> u64 {
