@@ -61,6 +61,8 @@ def measure(cluster, partitions):
     took = time.monotonic() - since
     spent = [processor(broker) - was for broker, was in zip(brokers, spent)]
     silent = sum(log_of(broker).count("it is silent") for broker in brokers)
+    # The first election of a partition is not logged like this.
+    elections = sum(log_of(broker).count("stands for election") for broker in brokers)
     time.sleep(IDLE_SECONDS)  # heartbeats of idle partitions become fewer
     idle, since = sum(map(processor, brokers)), time.monotonic()
     time.sleep(IDLE_SECONDS)
@@ -74,6 +76,7 @@ def measure(cluster, partitions):
         "create_seconds": round(took, 1),
         "create_processor_seconds": round(max(spent), 1),
         "brokers_called_silent": silent,
+        "elections_logged": elections,
         "idle_percent_of_a_core": round(100 * idle, 1),
         "rss_anon_mib": most,
         "disk_kib_per_replica": round(disk / partitions, 1),

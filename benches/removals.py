@@ -3,8 +3,8 @@
 
 usage: removals.py CAUDAL [--gb N] [--by retention|trim|delete]... [--seconds S] [--dir FOLDER]
 
-One broker. For each way it fills a topic, and writes 200 records a second to another one: first while nothing else happens, then
-while the filled topic's records go. Prints one line of JSON for each way, with the latencies of both parts.
+One broker. For each way it writes 200 records a second to one topic: first while nothing else happens, then while the records of
+another topic go that it has filled in between. Prints one line of JSON for each way, with the latencies of both parts.
 """
 
 import argparse
@@ -25,8 +25,8 @@ from cluster import in_folder
 RECORD_BYTES = 1024
 # Retention leaves the newest segments.
 LEFT_BYTES_MAX = 512 << 20
-# A disk is slow for a while after many writes, which would hide what the removal costs.
-SETTLE_SECONDS = 5
+# A disk is slow for a while after many writes, which would look like a cost of the removal.
+SETTLE_SECONDS = 20
 
 
 def commands(records):
@@ -54,10 +54,10 @@ def latencies(cluster, seconds):
 def measure(cluster, way, gb, seconds):
     records, data = int(gb * 1e9) // RECORD_BYTES, cluster.brokers[0].data
     cluster.must("topic", "create", way, "-p", "1")
+    before = latencies(cluster, seconds)
     most = used_bytes(data) + LEFT_BYTES_MAX
     cluster.must("bench", "produce", "--topic", way, "--records", str(records), "--no-verify")
     latencies(cluster, SETTLE_SECONDS)
-    before = latencies(cluster, seconds)
     with ThreadPoolExecutor(1) as pool:
         during = pool.submit(latencies, cluster, seconds)
         time.sleep(1)
