@@ -186,6 +186,9 @@ pub const INPUTS_PER_PASS_MAX: usize = 1024;
 /// Partitions that one pass of a shard serves. The shard sends nothing during a pass, and other brokers must hear from it.
 pub const TURNS_PER_PASS_MAX: usize = 512;
 
+/// Replicas that one pass adds, changes or removes. A large topic brings thousands at once.
+pub const ASSIGNMENTS_PER_PASS_MAX: usize = 32;
+
 /// Inputs in a shard's mailbox; when it is full, senders wait.
 pub const SHARD_INBOX_MAX: usize = 16 * 1024;
 
@@ -225,6 +228,13 @@ pub const READS_WAITING_MAX: usize = 1024;
 /// sooner, because its broker is silent. A single lost heartbeat can start an election only at a replica that drew the shortest
 /// timeout.
 pub const HEARTBEAT_TICKS: usize = 5;
+
+/// Ticks between two heartbeats of a partition that rests.
+pub const REST_TICKS: u32 = 40;
+
+/// From this many replicas on a shard, its idle partitions rest. With fewer, heartbeats cost little, and are the sooner sign of
+/// a leader that fails while its broker lives.
+pub const RESTING_FROM_REPLICAS: usize = 500;
 
 /// Ticks without a leader before a replica stands for election: from this to twice this, at random.
 pub const ELECTION_TICKS: usize = 10;
@@ -276,8 +286,9 @@ pub const SEGMENT_EMPTY_BYTES: u64 = 8 * 1024;
 /// The first size of a segment file that takes records; it grows by doubling.
 pub const SEGMENT_FIRST_BYTES: u64 = 64 * 1024;
 
-/// Logs that a shard creates together before it opens them: until they are synced, each has a file open.
-pub const LOGS_MADE_AT_ONCE: usize = 256;
+/// Logs that a shard creates in one round. Writes wait for it, and so do the votes of the partitions that were created before:
+/// an election takes several rounds, and begins again if they take longer than its timeout.
+pub const LOGS_MADE_AT_ONCE: usize = 32;
 
 /// How far a durable mark may lag, in ms: within it a damaged frame looks like a torn one.
 pub const DURABLE_MARK_LAG_MS: i64 = 1000;

@@ -68,6 +68,7 @@ impl Broker {
                 identity,
                 defaults,
                 snapshot_entries: SNAPSHOT_ENTRIES,
+                resting_from: usize::MAX,
                 group_partitions,
                 replica_limit: Default::default(),
             };

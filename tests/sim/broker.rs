@@ -123,13 +123,27 @@ fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog) -> Vec<Logs> {
     recovered
 }
 
+fn options(shard: usize, identity: &Identity, seed: u64, rests: bool) -> Options {
+    Options {
+        shard: ShardId(shard as u32),
+        shards: SHARDS,
+        seed,
+        identity: identity.clone(),
+        defaults: TopicDefaults::default(),
+        snapshot_entries: 6,
+        resting_from: if rests { 0 } else { usize::MAX },
+        group_partitions: GROUP_PARTITIONS,
+        replica_limit: Default::default(),
+    }
+}
+
 impl Broker {
     /// Starts on whatever the disk holds, as the server does. `replaced` where it has another replica of the control partition
     /// than the one that was lost.
     pub(crate) fn start(
         fs: Arc<dyn Fs>,
         (memory, new_id): (Arc<dyn Fs>, impl FnMut() -> u64),
-        seed: u64,
+        (seed, rests): (u64, bool),
         identity: &Identity,
         replaced: bool,
         now_ms: i64,
@@ -162,16 +176,7 @@ impl Broker {
         let shards =
             recovered.into_iter().zip(ends).enumerate().map(|(number, (recovered, written_ends))| {
                 Shard::new(ShardOptions {
-                    node: Options {
-                        shard: ShardId(number as u32),
-                        shards: SHARDS,
-                        seed,
-                        identity: identity.clone(),
-                        defaults: TopicDefaults::default(),
-                        snapshot_entries: 6,
-                        group_partitions: GROUP_PARTITIONS,
-                        replica_limit: Default::default(),
-                    },
+                    node: options(number, identity, seed, rests),
                     fs: Arc::clone(&fs),
                     root: root(),
                     recovered,

@@ -108,7 +108,14 @@ impl World {
                 *memory_id += 1;
                 *memory_id
             };
-            match Broker::start(fs, (memory.clone(), new_id), seed, &identity, *replaced, self.now.wall_ms) {
+            match Broker::start(
+                fs,
+                (memory.clone(), new_id),
+                (seed, self.rests),
+                &identity,
+                *replaced,
+                self.now.wall_ms,
+            ) {
                 Ok(mut broker) => {
                     broker.turns = self.turns;
                     let ruined = std::mem::take(&mut self.hosts[at].control_ruined);

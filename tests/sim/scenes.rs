@@ -12,6 +12,7 @@ mod members;
 mod paced;
 mod quiet;
 mod removal;
+mod rest;
 
 use bytes::Bytes;
 use caudal_broker::ids::PartitionId;

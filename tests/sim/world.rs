@@ -64,6 +64,8 @@ pub(crate) struct World {
     pub(crate) power_cuts: bool,
     /// How many partitions a pass of a shard serves: in some lives each is served by a pass of its own.
     pub(crate) turns: usize,
+    /// Idle partitions rest, as they do on a broker with thousands.
+    pub(crate) rests: bool,
     pub(crate) steps: u64,
     /// Tenths of a second that the brokers were given; each may have missed some.
     pub(crate) ticks: u64,
@@ -131,6 +133,7 @@ impl World {
             memory,
             power_cuts,
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
+            rests: seed % 3 == 2,
             steps: 0,
             ticks: 0,
             members: Members::new(seed),

@@ -64,6 +64,13 @@ impl Replica {
         !self.raw().raft.msgs.is_empty()
     }
 
+    /// Frees the memory that Raft keeps for its next messages and entries: a tenth of an idle replica's.
+    pub fn free_buffers(&mut self) {
+        let raft = &mut self.raw_mut().raft;
+        raft.msgs.shrink_to_fit();
+        raft.raft_log.unstable.entries.shrink_to_fit();
+    }
+
     /// Takes Raft's messages if all of them are heartbeats or answers to heartbeats. Takes none while the term or the vote is
     /// being synced: a replica must never forget a term that it has told others.
     pub fn heartbeats(&mut self) -> impl Iterator<Item = Beat> {

@@ -52,7 +52,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         priority: message.priority,
         context: message.context,
         entries: message.entries.into_iter().map(entry_to_peer).collect(),
-        snapshot,
+        snapshot: snapshot.map(Box::new),
         announce: None,
         reports: Vec::new(),
         wanted: None,
@@ -256,7 +256,7 @@ mod tests {
             };
             let snapshot = peer::Snapshot::decode(&snapshot[..]).ok().filter(|_| kind == 7 || first == 0);
             let entries = (0..).zip(entries).map(entry).collect();
-            let message = peer::Message { r#type: kind, index, entries, snapshot, ..Default::default() };
+            let message = peer::Message { r#type: kind, index, entries, snapshot: snapshot.map(Box::new), ..Default::default() };
             if let Some(read) = from_peer(message) {
                 prop_assert_eq!(travelled(&read), Some(read));
             }
@@ -303,7 +303,7 @@ mod tests {
             None,
             "nothing follows the last index there can be"
         );
-        assert_eq!(forged(|message| message.snapshot = Some(peer::Snapshot::default())), None);
+        assert_eq!(forged(|message| message.snapshot = Some(Box::default())), None);
         assert_eq!(forged(|message| message.r#type = MessageType::MsgSnapshot as i32), None, "no snapshot");
         assert!(from_peer(sent()).is_some());
     }

@@ -56,7 +56,7 @@ impl Node {
         };
         let to = self.to_control_leader().map_or_else(|| self.to_control_voters(), |leader| vec![leader]);
         for (mut message, to) in to {
-            message.announce = Some(said.clone());
+            message.announce = Some(Box::new(said.clone()));
             self.shard.send(to, peer::Class::Control, message);
         }
     }

@@ -335,6 +335,7 @@ mod tests {
             identity: Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()),
             defaults: TopicDefaults::default(),
             snapshot_entries: 100,
+            resting_from: usize::MAX,
             group_partitions: 0,
             replica_limit: Default::default(),
         });

@@ -64,6 +64,7 @@ mod tests {
             identity: Identity::alone(Uuid::from_u128(1), "h:7171".into()),
             defaults: TopicDefaults::default(),
             snapshot_entries: 100,
+            resting_from: usize::MAX,
             group_partitions: 0,
             replica_limit: Default::default(),
         });

@@ -88,6 +88,8 @@ pub struct Options {
     pub defaults: TopicDefaults,
     /// How many commands a state machine applies between two snapshots.
     pub snapshot_entries: u64,
+    /// From how many replicas on this shard its idle partitions rest.
+    pub resting_from: usize,
     /// How many partitions for consumer groups a new cluster creates; 0 for none.
     pub group_partitions: i32,
     /// How many replicas this broker can hold. The other brokers are assumed to have the same limit.
@@ -149,6 +151,7 @@ impl Node {
             }
             Input::Statuses { statuses, .. } => self.statuses(now, &statuses, disk),
             Input::PeerUp(node) => {
+                self.partitions.values_mut().for_each(|partition| partition.wake(&self.shard));
                 self.shard.down.remove(&node);
                 self.shard.has_peers = true;
                 self.tell_anew();
@@ -274,6 +277,7 @@ impl Node {
         shard.ticks += 1;
         let stood_still = shard.has_stood_still(now);
         shard.ticked_ms = now.mono_ms;
+        shard.is_crowded = self.partitions.len() >= self.options.resting_from;
         if !shard.stopping {
             let of_groups = |partition| PartitionId { topic: TopicId::GROUPS, partition };
             for (_, partition) in self.partitions.range_mut(of_groups(0)..=of_groups(i32::MAX)) {
@@ -372,7 +376,7 @@ impl Node {
             return;
         }
         if let Some(said) = message.announce.take() {
-            return self.announced(now, id, from, said, disk);
+            return self.announced(now, id, from, *said, disk);
         }
         if !message.reports.is_empty() {
             return self.reports_from(id, from, message.reports);

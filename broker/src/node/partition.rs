@@ -6,7 +6,7 @@
 //! | `produce.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
-//! | `time.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
+//! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
 
@@ -20,6 +20,7 @@ mod log_start;
 mod messages;
 mod produce;
 mod repairs;
+mod rest;
 mod snapshot;
 mod status;
 mod time;
@@ -44,6 +45,7 @@ use self::high_watermark::HighWatermark;
 use self::idle_timer::IdleTimer;
 use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
+use self::rest::RestOffer;
 use self::uncommitted::Uncommitted;
 use self::voter_changes::VoterChanges;
 use self::waiters::Waiters;
@@ -101,6 +103,7 @@ struct OpenReplica {
     voter_changes: VoterChanges,
     full_disks: FullDisks,
     leadership: Leadership,
+    rest_offer: Option<RestOffer>,
     high_watermark: HighWatermark,
     log_start: LogStartOffset,
     /// Where the log on the disk begins.
@@ -210,6 +213,7 @@ impl Partition {
         live.replica.hold_back(shard.disk.is_stalled());
         live.replica.campaign_if_alone()?;
         self.idle_timer = IdleTimer::new(shard.ticks);
+        live.rest_if_new(&mut self.idle_timer, &self.placement, shard);
         self.state = ReplicaState::OpenReplica(Box::new(live));
         Ok(())
     }
@@ -277,6 +281,7 @@ impl OpenReplica {
             voter_changes: VoterChanges::new(replica_start.voters_index),
             full_disks: FullDisks::default(),
             leadership: Leadership::default(),
+            rest_offer: None,
             high_watermark: HighWatermark::new(start.log_start),
             log_start: LogStartOffset::new(start.log_start),
             start,

@@ -36,6 +36,8 @@ pub(super) struct ShardState {
     pub(super) unfit: Arc<BTreeSet<NodeId>>,
     /// Whether there has ever been another broker: if not, no statuses are sent.
     pub(super) has_peers: bool,
+    /// The shard has so many replicas that idle partitions rest.
+    pub(super) is_crowded: bool,
     pub(super) disk: DiskWatch,
     /// Uncommitted bytes of all partitions together.
     pub(super) uncommitted_bytes: u64,

@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
+use super::assignments::{Assignments, DiskJobs};
 use super::catch_up::CatchUpReader;
 use super::clock::Clock;
 use super::disk::Rounds;
@@ -68,6 +69,7 @@ pub struct EventLoop {
     own: BTreeMap<PartitionId, Arc<PartitionView>>,
     outgoing: Vec<Vec<Mail>>,
     calls: Vec<ShardCall>,
+    assignments: Assignments,
     /// The paced sync that runs, if there is one.
     paced_sync: JoinSet<Result<PacedSyncDone, Fatal>>,
     /// When the pass began, in microseconds.
@@ -88,6 +90,7 @@ impl EventLoop {
             own: BTreeMap::new(),
             outgoing,
             calls: Vec::new(),
+            assignments: Assignments::default(),
             paced_sync: JoinSet::new(),
             pass_micros: 0,
             ticked: false,
@@ -107,7 +110,11 @@ impl EventLoop {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.pass(None)?;
         self.send_round();
-        while !(self.stopping && self.parts.inbox.is_empty() && self.parts.shard.is_drained()) {
+        while !(self.stopping
+            && self.parts.inbox.is_empty()
+            && self.assignments.is_empty()
+            && self.parts.shard.is_drained())
+        {
             let done = self.gather(&mut tick).await?;
             let after_round = done.is_some();
             let speaks = self.pass(done)?;
@@ -117,7 +124,7 @@ impl EventLoop {
                 yield_now().await;
             }
             self.send_round();
-            if self.parts.shard.has_more() {
+            if self.has_more() {
                 // The connections are tasks of this thread: other brokers hear from it between two passes over many partitions.
                 yield_now().await;
             }
@@ -131,9 +138,14 @@ impl EventLoop {
         Ok(())
     }
 
+    fn has_more(&self) -> bool {
+        let jobs = DiskJobs { waiting: self.parts.shard.waiting_jobs(), moved: false };
+        self.parts.shard.has_more() || self.assignments.are_due(jobs)
+    }
+
     /// Waits until there is something to do, and takes the inputs that have arrived.
     async fn gather(&mut self, tick: &mut Interval) -> Result<Option<RoundDone>, Fatal> {
-        let more = self.parts.shard.has_more();
+        let more = self.has_more();
         let Parts { inbox, done, mailboxes, id, shard, clock, .. } = &mut self.parts;
         let mailbox = &mailboxes[id.0 as usize];
         let mut finished = None;
@@ -169,13 +181,16 @@ impl EventLoop {
     fn pass(&mut self, done: Option<RoundDone>) -> Result<bool, Fatal> {
         let now = self.parts.clock.now();
         self.pass_micros = self.parts.clock.micros();
+        let moved = done.is_some();
         if let Some(done) = done {
             self.parts.shard.round_done(now, done)?;
         }
         for mail in self.parts.mailboxes[self.parts.id.0 as usize].take() {
             match mail {
                 Mail::Message(message) => {
-                    self.parts.shard.handle(now, ShardInput::Machine(Input::Shard(message)))
+                    if let Some(message) = self.assignments.keep(message) {
+                        self.parts.shard.handle(now, ShardInput::Machine(Input::Shard(message)));
+                    }
                 }
                 Mail::Input(input) => self.parts.shard.handle(now, *input),
                 Mail::Wake(view) => view.wake(self.parts.id),
@@ -184,6 +199,9 @@ impl EventLoop {
                     tokio::spawn(incoming.read(Arc::clone(&self.parts.transport)));
                 }
             }
+        }
+        for message in self.assignments.take(DiskJobs { waiting: self.parts.shard.waiting_jobs(), moved }) {
+            self.parts.shard.handle(now, ShardInput::Machine(Input::Shard(message)));
         }
         if std::mem::take(&mut self.ticked) {
             self.parts.shard.handle(now, ShardInput::Machine(Input::Tick));

@@ -47,11 +47,17 @@ impl Remover {
 }
 
 fn serve(mut removals: Removals, woken: &Receiver<()>, clock: Clock) {
+    // Most steps of a topic with many partitions take less than the shortest pause.
+    let mut worked_micros = 0;
     loop {
         let begun = clock.micros();
         let wait_ms = match removals.step() {
             // As long as the step took: a round needs the disk several times, and would wait for a step each time.
-            Ok(Left::More) => (clock.micros() - begun) / 1000,
+            Ok(Left::More) => {
+                let worked = worked_micros + clock.micros() - begun;
+                worked_micros = worked % 1000;
+                worked / 1000
+            }
             Ok(Left::InUse) => REMOVAL_IN_USE_MS,
             Ok(Left::Nothing) if woken.recv().is_err() => return,
             Ok(Left::Nothing) => continue,

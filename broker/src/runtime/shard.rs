@@ -326,6 +326,11 @@ impl Shard {
         self.node.has_more()
     }
 
+    /// How many jobs wait for a round, such as logs to create or remove.
+    pub fn waiting_jobs(&self) -> usize {
+        self.gathering.jobs.len()
+    }
+
     /// What the runtime has to do, in order.
     pub fn effects(&mut self) -> impl Iterator<Item = ShardEffect> {
         self.effects.drain(..)

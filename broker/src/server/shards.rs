@@ -22,7 +22,10 @@ use crate::api::{self, RequestContext};
 use crate::http::{HttpState, RunningBroker};
 use crate::ids::ShardId;
 use crate::limits;
-use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, GROUP_PARTITIONS, SNAPSHOT_ENTRIES};
+use crate::limits::{
+    DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, GROUP_PARTITIONS, RESTING_FROM_REPLICAS,
+    SNAPSHOT_ENTRIES,
+};
 use crate::log::{Disk, MemoryFolder, MetaLog, WrittenEnds};
 use crate::node::Options;
 use crate::runtime::clock_watch;
@@ -180,6 +183,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         identity: broker.identity.clone(),
         defaults: broker.config.topic.clone(),
         snapshot_entries: SNAPSHOT_ENTRIES,
+        resting_from: RESTING_FROM_REPLICAS,
         group_partitions: GROUP_PARTITIONS,
         replica_limit: broker.replica_limit.clone(),
     }

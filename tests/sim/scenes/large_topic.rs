@@ -44,8 +44,8 @@ impl World {
 
 #[test]
 fn a_large_topic_is_made_over_several_rounds_and_passes() {
-    let partitions = LOGS_MADE_AT_ONCE as i32 + 9;
-    let mut world = World::with_topic(partitions, 50);
+    let partitions = 4 * LOGS_MADE_AT_ONCE as i32;
+    let mut world = World::with_topic(partitions, 20);
     let led = |world: &World| {
         let ids = (0..partitions).map(|partition| PartitionId { topic: topic(), partition });
         ids.filter(|id| world.probe(0, *id).is_some_and(|probe| probe.ready)).count()

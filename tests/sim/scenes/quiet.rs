@@ -6,7 +6,7 @@ use caudal_broker::node::Input;
 
 impl World {
     /// How many pulses came and went before the one in which something happened.
-    fn pulses_until(&mut self, happened: impl Fn(&World) -> bool) -> usize {
+    pub(super) fn pulses_until(&mut self, happened: impl Fn(&World) -> bool) -> usize {
         let waited = (0..100).find(|_| {
             self.pulse();
             happened(self)

@@ -86,9 +86,17 @@ impl Partition {
         handed_over: &mut bool,
         shard: &mut ShardState,
     ) -> Option<peer::PartitionStatus> {
-        let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else {
+        let repeats = shard.ticks.is_multiple_of(STATUS_TICKS);
+        let may_lead = !shard.stopping && !shard.disk.is_slow() && shard.unfit.is_empty();
+        if self.idle_timer.is_looked_after() && may_lead && !repeats {
+            return None;
+        }
+        let Partition { id, state: ReplicaState::OpenReplica(live), placement, idle_timer, .. } = self else {
             return None;
         };
+        if !live.replica.is_leader() || placement.voters.first() == Some(&placement.here) {
+            idle_timer.note_look(shard.ticks);
+        }
         let followers = live.followers();
         // Before the first commit too: a new leader may need followers that have just replaced their logs.
         live.replica.probe_snapshots(&followers);
@@ -114,7 +122,7 @@ impl Partition {
             shard.dirty.insert(*id);
         }
         let told = live.status(*id, placement, &followers, shard.ticks);
-        let is_due = shard.ticks.is_multiple_of(STATUS_TICKS) || live.leadership.told.as_ref() != Some(&told);
+        let is_due = repeats || live.leadership.told.as_ref() != Some(&told);
         if !(is_due && (shard.has_peers || told.level > 0)) {
             return None;
         }

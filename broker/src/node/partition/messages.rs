@@ -77,11 +77,14 @@ impl Partition {
             if live.replica.restarts_log() {
                 return Ok(());
             }
-            live.arriving = Some(Box::new(snapshot.clone()));
+            live.arriving = Some(snapshot.clone());
         }
         let (term, commit) = (Term(message.term), Index(message.committed));
         let stepped = live.replica.step(*message);
         live.high_watermark.note_commit(&live.replica, sender, term, commit);
+        if live.replica.leader() == Some(sender) {
+            live.end_rest(idle_timer, shard);
+        }
         stepped
     }
 
@@ -114,8 +117,9 @@ impl Partition {
         live.replica.hear(heartbeat);
         let (term, commit) = (Term(heartbeat.term), Index(heartbeat.committed));
         let is_news = live.high_watermark.note_commit(&live.replica, sender, term, commit);
+        let rest_ticks = live.hear_of_rest(heartbeat, idle_timer, placement, shard);
         if live.replica.has_messages() {
-            live.send_heartbeats(placement, shard);
+            live.send_heartbeats(rest_ticks, placement, shard);
         }
         if is_news || live.replica.has_ready() {
             shard.dirty.insert(*id);
@@ -158,8 +162,8 @@ impl Partition {
                     None => catalog.map(Replicated::to_snapshot),
                 };
                 // The snapshot may be older than the start of the log by now: Raft will ask again.
-                let Some(whole) = live.snapshot(raft, state) else { continue };
-                message.snapshot = Some(whole);
+                let Some(whole) = live.snapshot(*raft, state) else { continue };
+                message.snapshot = Some(Box::new(whole));
             }
             shard.send(to, class, message);
         }
@@ -167,15 +171,20 @@ impl Partition {
 }
 
 impl OpenReplica {
-    /// Sends this replica's heartbeats, and its answers to others.
-    pub(super) fn send_heartbeats(&mut self, placement: &ReplicaPlacement, shard: &mut ShardState) {
+    /// Sends this replica's heartbeats, and its answers to others, with the rest that it offers or accepts.
+    pub(super) fn send_heartbeats(
+        &mut self,
+        rest_ticks: u32,
+        placement: &ReplicaPlacement,
+        shard: &mut ShardState,
+    ) {
         let voters_index = self.voter_changes.kept_up_to(&self.replica).0;
         let committed = if self.replica.is_ready_leader() { self.replica.commit().0 } else { 0 };
         let lacks_room = self.full_disks.is_full(self.replica.id());
         let slow = shard.disk.is_slow();
         for heartbeat in self.replica.heartbeats() {
             if let Some(to) = placement.nodes.get(&ReplicaId(heartbeat.to)) {
-                let heartbeat = Beat { voters_index, committed, slow, lacks_room, ..heartbeat };
+                let heartbeat = Beat { voters_index, committed, slow, lacks_room, rest_ticks, ..heartbeat };
                 shard.heartbeats.entry(*to).or_default().push(heartbeat);
             }
         }

@@ -38,12 +38,17 @@ impl Partition {
             moved
         } else {
             let speaks = live.replica.has_messages();
-            if speaks {
-                live.send_heartbeats(placement, shard);
-            }
-            if (speaks || live.replica.is_alone()) && live.may_idle(placement, &shard.down) {
+            let is_due = speaks || live.replica.is_alone();
+            let mut rest_ticks = 0;
+            if (is_due || idle_timer.rests(shard.ticks)) && live.may_idle(placement, &shard.down) {
                 // Its next heartbeat is due then.
-                idle_timer.sleep_until(shard.ticks + HEARTBEAT_TICKS as u64);
+                idle_timer.sleep(shard.ticks, HEARTBEAT_TICKS as u64);
+                if is_due {
+                    rest_ticks = live.offer_rest(idle_timer, placement, shard);
+                }
+            }
+            if speaks {
+                live.send_heartbeats(rest_ticks, placement, shard);
             }
             shard.is_second() && placement.successor.is_some()
         };
@@ -67,11 +72,14 @@ impl Partition {
         }
     }
 
-    /// Gives the partition its missed ticks, and ends its idle time.
+    /// Gives the partition its missed ticks, and ends its idle time; a leader's rest too.
     pub(in crate::node) fn wake(&mut self, shard: &ShardState) {
         self.idle_timer.wake();
         if let Partition { state: ReplicaState::OpenReplica(live), placement, idle_timer, .. } = self {
             live.catch_up(idle_timer, placement, shard);
+            if live.replica.is_leader() {
+                live.end_rest(idle_timer, shard);
+            }
         }
     }
 
@@ -91,12 +99,17 @@ impl Partition {
 impl OpenReplica {
     /// A new partition need not wait for an election timeout: its preferred leader stands for election until there is a leader.
     fn campaign_if_first(&mut self, placement: &ReplicaPlacement, ticks: u64) {
-        let lacks_leader = self.replica.leader().is_none();
-        let new = lacks_leader && self.replica.last_index() < FIRST_INDEX && !placement.born.is_empty();
         let asks = asks_for_votes(self.replica.role(), ticks);
-        if new && asks && placement.voters.first() == Some(&placement.here) {
+        if self.is_new(placement) && asks && placement.voters.first() == Some(&placement.here) {
             self.replica.campaign();
         }
+    }
+
+    /// Whether the partition waits for its first leader.
+    pub(super) fn is_new(&self, placement: &ReplicaPlacement) -> bool {
+        self.replica.leader().is_none()
+            && self.replica.last_index() < FIRST_INDEX
+            && !placement.born.is_empty()
     }
 
     /// Gives the replica the ticks that it has missed. If its leader's broker is down, each tick counts several times, so that
@@ -108,9 +121,11 @@ impl OpenReplica {
         placement: &ReplicaPlacement,
         shard: &ShardState,
     ) -> bool {
-        let each = if self.is_leader_down(placement, &shard.down) { FAST_TICKS } else { 1 };
+        let is_down = self.is_leader_down(placement, &shard.down);
+        let may_rest = !is_down && (self.replica.leader().is_some() || self.is_new(placement));
+        let missed = idle_timer.take_missed(shard.ticks, may_rest);
         // Every one of them must run: any may begin an election.
-        (0..idle_timer.take_missed(shard.ticks) * each).fold(false, |moved, _| self.replica.tick() | moved)
+        (0..missed * if is_down { FAST_TICKS } else { 1 }).fold(false, |moved, _| self.replica.tick() | moved)
     }
 
     /// Called after a leader's heartbeat without anything new.
@@ -122,12 +137,12 @@ impl OpenReplica {
     ) {
         if self.may_idle(placement, &shard.down) {
             // The next heartbeat may arrive one tick late.
-            idle_timer.sleep_until(shard.ticks + HEARTBEAT_TICKS as u64 + 1);
+            idle_timer.sleep(shard.ticks, HEARTBEAT_TICKS as u64 + 1);
         }
     }
 
     /// Whether nothing is in progress that needs each tick or each second.
-    fn may_idle(&self, placement: &ReplicaPlacement, down: &BTreeSet<NodeId>) -> bool {
+    pub(super) fn may_idle(&self, placement: &ReplicaPlacement, down: &BTreeSet<NodeId>) -> bool {
         let commit = self.replica.commit();
         self.replica.is_persisted()
             && !self.replica.is_transferring()

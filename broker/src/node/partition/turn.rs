@@ -40,6 +40,9 @@ impl Partition {
     ) -> Result<Option<Drained>, String> {
         self.idle_timer.wake();
         let ReplicaState::OpenReplica(live) = &mut self.state else { return Ok(None) };
+        if live.replica.is_leader() {
+            live.end_rest(&mut self.idle_timer, shard);
+        }
         let (id, incarnation) = (self.id, self.incarnation);
         let mut drained = Drained::default();
         live.replica.set_time(now.wall_ms);

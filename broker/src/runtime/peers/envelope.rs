@@ -88,13 +88,15 @@ fn in_field(length: usize) -> usize {
 /// The memory of a decoded message, about.
 pub(super) fn held_bytes(message: &Message) -> usize {
     let entries: usize = message.entries.iter().map(|entry| size_of::<Entry>() + entry.data.len()).sum();
-    let snapshot = message
-        .snapshot
-        .as_ref()
-        .map_or(0, |snapshot| snapshot.state.len() + snapshot.producers.len() * size_of::<ProducerBatch>());
+    let snapshot = message.snapshot.as_ref().map_or(0, |snapshot| {
+        size_of_val(&**snapshot)
+            + snapshot.state.len()
+            + snapshot.producers.len() * size_of::<ProducerBatch>()
+    });
+    let announce = message.announce.as_deref().map_or(0, size_of_val);
     let reports = message.reports.len() * size_of::<ReplicaReport>();
     let lent: usize = message.lent.iter().map(|entry| size_of::<LentEntry>() + entry.payload.len()).sum();
-    size_of::<Message>() + entries + snapshot + reports + lent
+    size_of::<Message>() + entries + snapshot + announce + reports + lent
 }
 
 /// Why a frame is refused.

@@ -105,7 +105,7 @@ fn each_thing_in_an_envelope_is_counted() {
         envelope::decode(Bytes::from(frame)).map(|_| ()).map_err(|error| error.to_string())
     };
     let entries = |count| vec![Message { entries: vec![Entry::default(); count], ..Message::default() }];
-    let snapshot = |snapshot| vec![Message { snapshot: Some(snapshot), ..Message::default() }];
+    let snapshot = |snapshot| vec![Message { snapshot: Some(Box::new(snapshot)), ..Message::default() }];
     let producers =
         |count| snapshot(Snapshot { producers: vec![Default::default(); count], ..Default::default() });
     let voters = |count| Voters { voters: vec![1; count], ..Voters::default() };
