@@ -4,8 +4,8 @@
 usage: partitions.py CAUDAL [--partitions N] [--brokers N] [--dir FOLDER]
 
 Creates one topic with a replica of each partition on every broker, waits until every partition has a leader, watches the idle
-brokers for ten seconds, then kills one and starts it again. At last it deletes the topic, beside writes to another one. Prints
-one line of JSON. Memory is RssAnon, of the largest broker.
+brokers for ten seconds, then kills one and starts it again. At last it writes two records for each partition, and deletes
+the topic beside writes to another one. Prints one line of JSON. Memory is RssAnon, of the largest broker.
 """
 
 import argparse
@@ -39,8 +39,14 @@ def log_of(broker):
         return log.read()
 
 
-def delete(cluster):
+def write(cluster, partitions):
     cluster.wait_until_well()
+    lines, since = "".join(f"{key}:value\n" for key in range(2 * partitions)), time.monotonic()
+    cluster.must("produce", "many", "-f", "%k:%v\\n", stdin=lines.encode())
+    return round(time.monotonic() - since, 1)
+
+
+def delete(cluster):
     cluster.must("topic", "create", "other", "-p", "1")
     before = latencies(cluster, WRITE_SECONDS)
     with ThreadPoolExecutor(1) as pool:
@@ -81,6 +87,7 @@ def measure(cluster, partitions):
         "rss_anon_mib": most,
         "disk_kib_per_replica": round(disk / partitions, 1),
         "start_seconds": round(time.monotonic() - since, 2),
+        "write_seconds": write(cluster, partitions),
         **delete(cluster),
     }
 

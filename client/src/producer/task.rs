@@ -4,14 +4,17 @@
 //! Look-ups and connection attempts run beside the loop, so that a dead broker delays nothing.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio_stream::{StreamExt as _, StreamMap, StreamNotifyClose};
+use tokio_stream::{Stream as _, StreamExt as _, StreamMap, StreamNotifyClose};
 
 use super::brokers::{Brokers, StreamId};
 use super::shared::Shared;
@@ -30,6 +33,8 @@ use crate::topic_wire::malformed;
 
 /// How long the streams may take to end after the last record, if there are no answers that confirm its arrival.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Answers between two passes: what one stream may owe.
+const ANSWERS_PER_PASS_MAX: usize = 4096;
 /// If nothing happens, the loop checks its state this often.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -127,6 +132,7 @@ impl Task {
                 () = drained.notified() => {}
                 Some((stream, answer)) = self.answers.next(), if !self.answers.is_empty() => {
                     self.on_answer(stream, answer);
+                    self.take_further_answers().await;
                 }
                 Some(job) = self.jobs.join_next(), if !self.jobs.is_empty() => {
                     match job {
@@ -139,6 +145,16 @@ impl Task {
             }
         }
         self.close().await;
+    }
+
+    /// Handles the answers that have arrived, without waiting. A pass looks at all partitions, so one for each answer would cost
+    /// the square of their number.
+    async fn take_further_answers(&mut self) {
+        for _ in 0..ANSWERS_PER_PASS_MAX {
+            let next = poll_fn(|cx| Poll::Ready(Pin::new(&mut self.answers).poll_next(cx))).await;
+            let Poll::Ready(Some((stream, answer))) = next else { return };
+            self.on_answer(stream, answer);
+        }
     }
 
     /// Whether the producer is closing and nothing is left.
