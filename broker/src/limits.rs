@@ -186,7 +186,7 @@ pub const INPUTS_PER_PASS_MAX: usize = 1024;
 /// Partitions that one pass of a shard serves. The shard sends nothing during a pass, and other brokers must hear from it.
 pub const TURNS_PER_PASS_MAX: usize = 512;
 
-/// Replicas that one pass adds, changes or removes. A large topic brings thousands at once.
+/// Replicas that one pass adds or removes. A large topic brings thousands at once.
 pub const ASSIGNMENTS_PER_PASS_MAX: usize = 32;
 
 /// Inputs in a shard's mailbox; when it is full, senders wait.

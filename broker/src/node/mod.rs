@@ -230,6 +230,11 @@ impl Node {
         self.shard.dirty.begin_pass(turns);
     }
 
+    /// Whether the partition has a replica on this shard.
+    pub fn has(&self, partition: PartitionId) -> bool {
+        self.partitions.contains_key(&partition)
+    }
+
     /// Whether partitions wait for the next pass.
     pub fn has_more(&self) -> bool {
         !self.shard.dirty.is_empty()

@@ -188,7 +188,8 @@ impl EventLoop {
         for mail in self.parts.mailboxes[self.parts.id.0 as usize].take() {
             match mail {
                 Mail::Message(message) => {
-                    if let Some(message) = self.assignments.keep(message) {
+                    let is_here = |partition| self.parts.shard.node().has(partition);
+                    if let Some(message) = self.assignments.keep(message, is_here) {
                         self.parts.shard.handle(now, ShardInput::Machine(Input::Shard(message)));
                     }
                 }
