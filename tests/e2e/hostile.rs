@@ -1,7 +1,7 @@
 //! Clients that say nothing, nonsense, or too much: others are served, nothing changes.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, TcpStream};
 
 use bytes::Bytes;
 use caudal_proto::v1::{
@@ -13,13 +13,17 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::api::{Api, Stage, named};
+use crate::http::scrape;
 use crate::http2::PREFACE;
 
 /// Silent connections; the descriptors of both ends must fit what the system allows.
 const SILENT: usize = 10_000;
 
-/// What they may cost the broker meanwhile: a third of what the buffers of as many HTTP/2 connections would take.
-const SILENT_BYTES_MAX: u64 = 40 << 20;
+/// What one of them may cost the broker: a third of the buffers of an HTTP/2 connection.
+const SILENT_BYTES_MAX: u64 = 4 << 10;
+
+/// What the broker's memory may grow by without them.
+const NOISE_BYTES: u64 = 4 << 20;
 
 async fn still_serves(stage: &Stage) {
     let before = stage.api.offset("t", 0, OffsetAnchor::End).await;
@@ -39,38 +43,42 @@ fn open_files(pid: u32) -> usize {
     std::fs::read_dir(format!("/proc/{pid}/fd")).map_or(0, Iterator::count)
 }
 
+fn is_closed(mut stream: &TcpStream) -> bool {
+    stream.set_nonblocking(true).expect("a socket can be set so");
+    let closed = matches!(stream.read(&mut [0; 1]), Ok(0));
+    stream.set_nonblocking(false).expect("a socket can be set so");
+    closed
+}
+
 #[tokio::test]
 async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
     still_serves(&stage).await;
-    let (memory, files) = (stage.broker.memory(), open_files(stage.broker.pid()));
+    let accepted = || scrape(&stage.broker)["caudal_connections_accepted_total"] as usize;
+    let (earlier, memory, files) = (accepted(), stage.broker.memory(), open_files(stage.broker.pid()));
     let count = silent_connections();
     let silent: Vec<TcpStream> = (0..count)
         .map(|_| TcpStream::connect(stage.broker.address()).expect("it takes connections"))
         .collect();
-    // Where connecting takes longer than silence is borne, the first are gone before the last have come.
-    let is_closed = |mut stream: &TcpStream| {
-        stream.set_nonblocking(true).expect("a socket can be set so");
-        let closed = matches!(stream.read(&mut [0; 1]), Ok(0));
-        stream.set_nonblocking(false).expect("a socket can be set so");
-        closed
-    };
-    while open_files(stage.broker.pid()) < files + count && !is_closed(&silent[0]) {
+    // Those beyond their client's share are closed at once. The share depends on the limit of open files.
+    while accepted() - earlier + silent.iter().filter(|stream| is_closed(stream)).count() < count {
         tokio::task::yield_now().await;
     }
-    let grown = stage.broker.memory().saturating_sub(memory);
-    assert!(grown < SILENT_BYTES_MAX, "{count} silent connections cost {grown} bytes");
-    // One that comes later is served too.
-    let late = Api::connect(&stage.broker).await;
+    let (grown, held) = (stage.broker.memory().saturating_sub(memory), accepted() - earlier);
+    assert!(
+        grown < NOISE_BYTES + held as u64 * SILENT_BYTES_MAX,
+        "{held} silent connections cost {grown} bytes"
+    );
+    // Their own client may have no more, so this one comes from another address.
+    let late = Api::connect_from(&stage.broker, Ipv4Addr::new(127, 0, 0, 2)).await;
     let receipt = late.send_values("t", 0, &["late"]).await;
     let fetched = late.fetch_now("t", 0, receipt.base_offset, FetchFormat::Batches).await;
     assert_eq!(fetched.high_watermark, receipt.base_offset + 1);
     still_serves(&stage).await;
-    for mut stream in silent {
-        let said = stream.read(&mut [0; 1]).unwrap_or(0);
-        assert_eq!(said, 0, "the broker answers only who speaks");
-    }
+    let said =
+        move || silent.into_iter().map(|mut stream| stream.read(&mut [0; 1]).unwrap_or(0)).sum::<usize>();
+    assert_eq!(tokio::task::spawn_blocking(said).await.unwrap(), 0, "the broker answers only who speaks");
     while open_files(stage.broker.pid()) > files + 100 {
         tokio::task::yield_now().await;
     }
