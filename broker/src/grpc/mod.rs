@@ -63,7 +63,8 @@ use crate::api::access::Caller;
 use crate::api::slots::{RequestSlot, RequestSlots};
 use crate::ids::ShardId;
 use crate::limits;
-use crate::runtime::connections::{Connection, Greeting};
+use crate::runtime::accepting::Greeting;
+use crate::runtime::connections::Connection;
 use crate::runtime::lifecycle::Phase;
 use crate::runtime::tls::Proof;
 

@@ -20,7 +20,7 @@ use tonic::server::NamedService;
 use super::guard::Client;
 use super::{GREETING, SERVICES, server};
 use crate::limits::{CONNECTIONS_PER_SHARD_MAX, WAITS_QUIETLY_MS};
-use crate::runtime::connections::ClientListener;
+use crate::runtime::accepting::ClientListener;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::meters::ShardMeter;
 use crate::runtime::tls::{Acceptor, Mode, Port, Tls};

@@ -14,6 +14,7 @@
 //! * Every queue has a limit, and no shard waits for another.
 //! * Requests that wait for a partition are woken after every change of it: no wake-up is lost.
 
+pub mod accepting;
 mod assignments;
 pub mod catch_up;
 pub mod clock;

@@ -43,8 +43,8 @@ use std::sync::Arc;
 use caudal_proto::peer::{Beat, Class, Envelope, Message, PartitionStatus};
 use tokio::sync::watch;
 
+use super::accepting::FromBrokers;
 use super::clock::Clock;
-use super::connections::FromBrokers;
 use super::mailbox::{Mail, Mailbox};
 use crate::ids::{NodeId, ShardId};
 use envelope::{CLASSES, place};

@@ -15,7 +15,7 @@ use crate::api::slots::RequestSlots;
 use crate::config::Config;
 use crate::kafka::{Beginnings, Brokers, Kafka, NewTopics, Settings};
 use crate::log::Fatal;
-use crate::runtime::connections::{ClientListener, FromBrokers};
+use crate::runtime::accepting::{ClientListener, FromBrokers};
 use crate::runtime::lifecycle::Phase;
 use crate::runtime::meters::kafka::ConnectedClient;
 use crate::runtime::tls::{Acceptor, Port, Tls};

@@ -1,0 +1,306 @@
+//! Accepts connections within the limits of their listener, and passes them to its server when they have begun their protocol.
+
+mod clients;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::sleep;
+
+use self::clients::Clients;
+pub(super) use self::clients::Room;
+use super::connections::{Connection, Counted};
+use super::lifecycle::{Lifecycle, Phase};
+use super::meters::ShardMeter;
+use super::tls::{Acceptor, Detached, Proof, Stream};
+use crate::limits;
+
+/// The first bytes that clients of a listener send.
+#[derive(Debug, Clone, Copy)]
+pub struct Greeting {
+    /// The listener's configuration key.
+    pub key: &'static str,
+    pub first: u8,
+    /// How many bytes they send at once.
+    pub bytes: usize,
+}
+
+/// First bytes of clients that belong to another listener, with an explanation for operators.
+const STRANGERS: [(u8, &str); 4] = [
+    (0, "Kafka's protocol, whose clients connect at kafka.listen"),
+    (b'P', "gRPC, whose clients connect at grpc.listen"),
+    (b'G', "HTTP/1, which http.listen has: metrics and readiness"),
+    (0x16, "TLS, which needs a cluster key: `caudal security init` makes one"),
+];
+
+/// Logs once for each protocol that a client uses the wrong listener.
+#[derive(Debug)]
+struct Strangers {
+    greeting: Greeting,
+    /// Which of [`STRANGERS`] were logged, one bit each.
+    told: AtomicU8,
+}
+
+impl Strangers {
+    /// The explanation for a client with this first byte, unless it was logged before.
+    fn unheard(&self, first: u8) -> Option<&'static str> {
+        let at = STRANGERS.iter().position(|(known, _)| *known == first && first != self.greeting.first)?;
+        let bit = 1 << at;
+        (self.told.fetch_or(bit, Ordering::Relaxed) & bit == 0).then_some(STRANGERS[at].1)
+    }
+}
+
+/// Accepted connections that the server has not taken over yet.
+const ACCEPTED_WAITING: usize = 64;
+
+/// The pause after `accept` failed, usually because there are no free descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Connections for forwarded requests, on their way from the peer listener to the gRPC server of any shard.
+#[derive(Debug)]
+pub struct FromBrokers {
+    sender: mpsc::Sender<(Detached, SocketAddr, Room)>,
+    receiver: tokio::sync::Mutex<mpsc::Receiver<(Detached, SocketAddr, Room)>>,
+}
+
+impl Default for FromBrokers {
+    fn default() -> FromBrokers {
+        let (sender, receiver) = mpsc::channel(limits::FORWARD_CONNECTIONS_WAITING);
+        FromBrokers { sender, receiver: receiver.into() }
+    }
+}
+
+impl FromBrokers {
+    /// Queues a connection. `permit` is held as long as it is open.
+    pub(super) fn push(
+        &self,
+        stream: Stream,
+        from: SocketAddr,
+        permit: OwnedSemaphorePermit,
+    ) -> io::Result<()> {
+        let waiting = (stream.detach()?, from, Room::of_broker(permit));
+        self.sender.try_send(waiting).map_err(|_| io::Error::other("too many wait for a shard"))
+    }
+
+    /// The next connection, in the current runtime; `None` if it has failed.
+    async fn next(&self, meter: &Arc<ShardMeter>) -> Option<Connection> {
+        let (stream, from, room) = self.receiver.lock().await.recv().await?;
+        Some(Connection::new(stream.attach().ok()?, from, room, Counted::new(meter)))
+    }
+}
+
+/// Where a server gets its connections.
+pub type Accepted = mpsc::Receiver<io::Result<Connection>>;
+
+/// One socket that clients connect to.
+#[derive(Debug)]
+pub struct ClientListener {
+    pub socket: std::net::TcpListener,
+    /// Connections at a time; others wait in the kernel. One client may have half of them, and further ones are closed.
+    pub max: usize,
+    /// What clients must send in time.
+    pub greeting: Greeting,
+    pub acceptor: Acceptor,
+    pub meter: Arc<ShardMeter>,
+    /// Further connections for the same server.
+    pub brokers: Option<Arc<FromBrokers>>,
+}
+
+impl ClientListener {
+    /// Accepts connections from the phase `Serving` until the broker stops.
+    ///
+    /// # Errors
+    /// The socket cannot be used.
+    pub fn accept(self, life: Arc<Lifecycle>) -> io::Result<Accepted> {
+        let (connections, accepting) = self.accepting()?;
+        tokio::spawn(async move {
+            life.reached(Phase::Serving).await;
+            tokio::select! {
+                () = life.reached(Phase::Stopping) => {}
+                () = accepting => {}
+            }
+        });
+        Ok(connections)
+    }
+
+    /// The connections, and the future that accepts them until it is dropped.
+    ///
+    /// # Errors
+    /// The socket cannot be used.
+    pub fn accepting(self) -> io::Result<(Accepted, impl Future<Output = ()>)> {
+        let ClientListener { socket, max, greeting, acceptor, meter, brokers } = self;
+        let socket = TcpListener::from_std(socket)?;
+        let (accepted, connections) = mpsc::channel(ACCEPTED_WAITING);
+        let strangers = Strangers { greeting, told: AtomicU8::new(0) };
+        let this = Arc::new(Accepting {
+            acceptor,
+            strangers,
+            failure_told: AtomicBool::new(false),
+            meter,
+            accepted,
+        });
+        Ok((connections, async move {
+            tokio::join!(this.clients(socket, max), this.brokers(brokers));
+        }))
+    }
+}
+
+/// What the new connections of one listener share.
+struct Accepting {
+    acceptor: Acceptor,
+    strangers: Strangers,
+    /// A failed TLS handshake was logged as a warning.
+    failure_told: AtomicBool,
+    meter: Arc<ShardMeter>,
+    accepted: mpsc::Sender<io::Result<Connection>>,
+}
+
+impl Accepting {
+    async fn clients(self: &Arc<Self>, socket: TcpListener, max: usize) {
+        let permits = Arc::new(Semaphore::new(max));
+        let clients = Clients::new(max.div_ceil(2));
+        loop {
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+            match socket.accept().await {
+                Ok((tcp, peer)) => {
+                    let Some(room) = clients.room(peer.ip(), permit) else { continue };
+                    tokio::spawn(Arc::clone(self).hand_over(tcp, peer, room));
+                }
+                Err(error) => {
+                    tracing::warn!("cannot accept a connection: {error}; trying again");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn brokers(&self, brokers: Option<Arc<FromBrokers>>) {
+        let Some(brokers) = brokers else { return };
+        while let Ok(place) = self.accepted.reserve().await {
+            if let Some(connection) = brokers.next(&self.meter).await {
+                place.send(Ok(connection));
+            }
+        }
+    }
+
+    /// Passes a connection to the server once the client has sent its first bytes, or has finished its TLS handshake. Until then
+    /// it only costs a small task, and not the server's buffers, which are ten times as large. It counts all the same.
+    async fn hand_over(self: Arc<Self>, tcp: TcpStream, peer: SocketAddr, room: Room) {
+        let counted = Counted::new(&self.meter);
+        let mut overdue = Box::pin(sleep(Duration::from_millis(limits::HANDSHAKE_MS)));
+        let begun = tokio::select! {
+            begun = self.begin(tcp, peer) => begun,
+            () = overdue.as_mut() => return,
+            () = self.accepted.closed() => return,
+        };
+        let Greeting { key, bytes, .. } = self.strangers.greeting;
+        match begun {
+            Ok(io) => {
+                let connection = Connection::new(io, peer, room, counted).expecting(bytes, overdue);
+                // A server that has ended takes no connections.
+                let _ = self.accepted.send(Ok(connection)).await;
+            }
+            Err(error)
+                if error.kind() == io::ErrorKind::InvalidData
+                    && !self.failure_told.swap(true, Ordering::Relaxed) =>
+            {
+                tracing::warn!(client = %peer, "a TLS handshake at {key} failed: {error}; log.level=debug shows further ones");
+            }
+            Err(error) => tracing::debug!(client = %peer, "a connection at {key} ended as it began: {error}"),
+        }
+    }
+
+    async fn begin(&self, tcp: TcpStream, peer: SocketAddr) -> io::Result<Stream> {
+        tcp.set_nodelay(true)?;
+        let mut first = [0];
+        if tcp.peek(&mut first).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let io = self.acceptor.accept(tcp).await?;
+        if io.proof() == Proof::Plaintext
+            && let Some(speaks) = self.strangers.unheard(first[0])
+        {
+            tracing::warn!(client = %peer, "a client at {} speaks {speaks}", self.strangers.greeting.key);
+        }
+        Ok(io)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::io::Read;
+    use std::net::{Ipv4Addr, TcpStream};
+    use std::task::Poll;
+
+    use socket2::{Domain, Socket, Type};
+
+    use super::*;
+    use crate::runtime::tls::Port;
+
+    fn connect(from: Ipv4Addr, to: SocketAddr) -> TcpStream {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket.bind(&SocketAddr::from((from, 0)).into()).unwrap();
+        socket.connect(&to.into()).unwrap();
+        socket.into()
+    }
+
+    /// A listener for four connections.
+    fn listening() -> (SocketAddr, mpsc::Receiver<io::Result<Connection>>) {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let to = listener.local_addr().unwrap();
+        let greeting = Greeting { key: "grpc.listen", first: b'x', bytes: 1 };
+        let life = Arc::<Lifecycle>::default();
+        life.serve();
+        let (acceptor, meter) = (Acceptor::new(&Arc::default(), Port::Grpc), Arc::new(ShardMeter::new(&[])));
+        let listener = ClientListener { socket: listener, max: 4, greeting, acceptor, meter, brokers: None };
+        (to, listener.accept(life).unwrap())
+    }
+
+    #[tokio::test]
+    async fn an_end_is_noticed_behind_what_was_not_read() {
+        let (to, mut accepted) = listening();
+        let mut client = connect(Ipv4Addr::LOCALHOST, to);
+        io::Write::write_all(&mut client, b"x and more").unwrap();
+        let connection = accepted.recv().await.unwrap().unwrap();
+        let mut ended = std::pin::pin!(connection.ended());
+        assert!(poll_fn(|cx| Poll::Ready(ended.as_mut().poll(cx).is_pending())).await);
+        drop(client);
+        ended.await;
+    }
+
+    #[tokio::test]
+    async fn one_client_leaves_connections_for_others() {
+        let (to, mut accepted) = listening();
+        let (greedy, other) = (Ipv4Addr::new(127, 0, 0, 1), Ipv4Addr::new(127, 0, 0, 2));
+        let mut open = Vec::new();
+        for from in [greedy, greedy, other] {
+            let mut connection = connect(from, to);
+            io::Write::write_all(&mut connection, b"x").unwrap();
+            open.push((connection, accepted.recv().await.unwrap().unwrap()));
+        }
+        let mut more = connect(greedy, to);
+        let closed = tokio::task::spawn_blocking(move || more.read(&mut [0; 1])).await.unwrap();
+        assert!(matches!(closed, Ok(0) | Err(_)), "it has half of them");
+        open.remove(0);
+        let mut connection = connect(greedy, to);
+        io::Write::write_all(&mut connection, b"x").unwrap();
+        assert_eq!(accepted.recv().await.unwrap().unwrap().peer().ip(), greedy);
+    }
+
+    #[test]
+    fn each_protocol_at_the_wrong_port_is_told_once() {
+        let greeting = Greeting { key: "grpc.listen", first: b'P', bytes: 33 };
+        let strangers = Strangers { greeting, told: AtomicU8::new(0) };
+        assert_eq!(strangers.unheard(b'P'), None, "its own clients");
+        assert!(strangers.unheard(0).is_some_and(|speaks| speaks.contains("kafka.listen")));
+        assert!(strangers.unheard(0x16).is_some_and(|speaks| speaks.contains("TLS")));
+        assert_eq!((strangers.unheard(0), strangers.unheard(b'x')), (None, None));
+    }
+}
