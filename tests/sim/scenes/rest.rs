@@ -1,7 +1,9 @@
 //! Idle partitions on brokers with so many that they rest.
 
 use super::*;
+use caudal_broker::ids::TopicId;
 use caudal_broker::limits::{ELECTION_TICKS, FAST_TICKS, HEARTBEAT_TICKS, REST_TICKS, SECOND_TICKS};
+use caudal_broker::state::{NewTopic, Request};
 
 const REST: usize = REST_TICKS as usize;
 
@@ -134,4 +136,23 @@ fn a_follower_that_comes_back_does_not_wait_for_the_end_of_the_rest() {
     let last = |world: &World, at| world.probe(at, partition_id(0)).map(|probe| probe.last);
     let waited = world.pulses_until(|world| last(world, away) == last(world, leader));
     assert!(waited <= HEARTBEAT_TICKS, "after {waited} ticks");
+}
+
+#[test]
+fn the_followers_of_a_new_partition_give_its_preferred_leader_the_time_of_a_rest() {
+    let (mut world, ..) = resting();
+    let control = world.leader(PartitionId::CONTROL).expect("a leader");
+    let (slow, followers) = ((control + 1) % 3, [control, (control + 2) % 3]);
+    followers.into_iter().for_each(|follower| world.separate(slow, follower, false));
+    let new = PartitionId { topic: TopicId::from_slice(&[7; 16]).expect("an id"), partition: 0 };
+    let (name, configs) = ("new".to_owned(), Default::default());
+    let chosen = vec![[slow, followers[0], followers[1]].map(node).to_vec()];
+    let topics = vec![NewTopic { id: new.topic, name, partitions: None, replicas: None, chosen, configs }];
+    world.ask_control(
+        Waiting::Scene,
+        Request::CreateTopics { topics, if_not_exists: false, validate_only: false },
+    );
+    world.pulses_until(|world| world.probe(control, new).is_some());
+    let waited = world.pulses_until(|world| world.leader(new).is_some());
+    assert!(waited >= REST, "after {waited} ticks");
 }
