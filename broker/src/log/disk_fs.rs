@@ -218,9 +218,11 @@ impl File for DiskFile {
 impl DiskFile {
     /// Whether a short file has exactly these bytes in the cache. Then they stay there, which saves the next read from the disk.
     fn cache_agrees(&self, whole: &[u8]) -> bool {
-        let mut cached = vec![0; whole.len().min(COMPARED_BYTES_MAX)];
-        cached.len() == whole.len()
-            && read_full(&self.file, &mut cached, 0).is_ok_and(|read| cached[..read] == *whole)
+        if whole.len() > COMPARED_BYTES_MAX {
+            return false;
+        }
+        let mut cached = vec![0; whole.len()];
+        read_full(&self.file, &mut cached, 0).is_ok_and(|read| cached[..read] == *whole)
     }
 
     /// Reads past the cache; `None` if the file system refuses that.
