@@ -70,6 +70,8 @@ pub struct Config {
     pub node_rack: Option<String>,
     /// `shards`: threads that own partitions; 0 is one for each core.
     pub shards: u32,
+    /// `poll_us`: how long a busy shard polls before it sleeps, in microseconds.
+    pub poll_us: u64,
     /// `security.allow_insecure`: allows listening to the network without authentication.
     pub allow_insecure: bool,
     /// `security.*` and `tls.*`.
@@ -236,6 +238,7 @@ impl Draft {
             node_host: None,
             node_rack: None,
             shards: 0,
+            poll_us: 0,
             allow_insecure: false,
             security: Security::default(),
             oidc: None,

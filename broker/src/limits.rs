@@ -8,6 +8,7 @@ mod paced;
 #[cfg(test)]
 mod page_tests;
 mod peers;
+mod polling;
 mod removals;
 mod repairs;
 mod room;
@@ -20,6 +21,7 @@ pub use clocks::*;
 pub use groups::*;
 pub use paced::*;
 pub use peers::*;
+pub use polling::*;
 pub use removals::*;
 pub use repairs::*;
 pub use room::*;
@@ -186,8 +188,9 @@ pub const INPUTS_PER_PASS_MAX: usize = 1024;
 /// Partitions that one pass of a shard serves. The shard sends nothing during a pass, and other brokers must hear from it.
 pub const TURNS_PER_PASS_MAX: usize = 512;
 
-/// Replicas that one pass adds or removes. A large topic brings thousands at once.
-pub const ASSIGNMENTS_PER_PASS_MAX: usize = 32;
+/// Replicas that one pass adds or removes. A large topic brings thousands at once. More than the disk makes in a round would
+/// only wait there.
+pub const ASSIGNMENTS_PER_PASS_MAX: usize = LOGS_MADE_AT_ONCE;
 
 /// Inputs in a shard's mailbox; when it is full, senders wait.
 pub const SHARD_INBOX_MAX: usize = 16 * 1024;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::limits::{MOVE_BYTES_PER_SECOND_MIN, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX};
+use crate::limits::{MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX};
 
 use super::error::unknown;
 use super::host::with_port;
@@ -234,6 +234,21 @@ pub(super) const KEYS: &[Key] = &[
                 Ok(())
             }
             _ => Err(format!("a whole number from 0 to {SHARDS_MAX} is needed")),
+        },
+    },
+    Key {
+        name: "poll_us",
+        kind: Kind::Integer,
+        default: Some("200"),
+        example: "",
+        doc: "While requests come less than this many microseconds apart, a shard polls for the next one instead of \
+              sleeping. That shortens their latency and keeps its core busy. 0 turns it off.",
+        set: |config, text| match text.parse() {
+            Ok(micros) if micros <= POLL_MICROS_MAX => {
+                config.poll_us = micros;
+                Ok(())
+            }
+            _ => Err(format!("a whole number from 0 to {POLL_MICROS_MAX} is needed")),
         },
     },
     Key {

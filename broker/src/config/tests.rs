@@ -81,6 +81,7 @@ fn sections_dotted_keys_and_quoted_keys_mean_the_same() {
 /// A file that sets all keys.
 const ALL_KEYS: &str = r#"
 shards = 2
+poll_us = 7
 [data]
 dir = "/var/lib/caudal"
 [grpc]
@@ -145,6 +146,7 @@ fn every_key_reaches_its_place() {
         node_host: None,
         node_rack: Some("r".into()),
         shards: 2,
+        poll_us: 7,
         allow_insecure: true,
         security: Security { require: true, ..Security::default() },
         oidc: None,
@@ -210,6 +212,7 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
     for (set, why) in [
         ("shards=four", "whole number"),
         ("shards=1025", "to 1024"),
+        ("poll_us=10001", "from 0 to 10000"),
         ("cluster.move_bytes_per_second=1048575", "from 1048576"),
         ("cluster.move_bytes_per_second=0", "from 1048576"),
         ("scrub.bytes_per_second=0", "from 1048576"),

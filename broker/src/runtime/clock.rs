@@ -90,7 +90,7 @@ impl Clock {
         self.time().take_followed()
     }
 
-    /// Microseconds since the clock began: for measurements, never for decisions.
+    /// Microseconds since the clock began: for measurements and polling, never for decisions about records.
     pub fn micros(&self) -> u64 {
         u64::try_from(steady().saturating_sub(self.0.start).as_micros()).unwrap_or(u64::MAX)
     }

@@ -30,6 +30,7 @@ use super::mailbox::{Mail, Mailbox};
 use super::meters::ShardMeter;
 use super::partition_view::PartitionView;
 use super::peers::{Contact, PeerEvent, Peers, Transport, Undelivered};
+use super::polling::Polling;
 use super::problems::ProblemKind;
 use super::shard::{LogRead, PacedSyncDone, RepairStep, Shard, ShardEffect, ShardInput};
 use super::tickets::Tickets;
@@ -59,6 +60,7 @@ pub struct Parts {
     pub life: Arc<Lifecycle>,
     pub clock: Clock,
     pub meter: Arc<ShardMeter>,
+    pub polling: Polling,
 }
 
 pub struct EventLoop {
@@ -146,9 +148,9 @@ impl EventLoop {
     /// Waits until there is something to do, and takes the inputs that have arrived.
     async fn gather(&mut self, tick: &mut Interval) -> Result<Option<RoundDone>, Fatal> {
         let more = self.has_more();
-        let Parts { inbox, done, mailboxes, id, shard, clock, .. } = &mut self.parts;
+        let Parts { inbox, done, mailboxes, id, shard, clock, polling, .. } = &mut self.parts;
         let mailbox = &mailboxes[id.0 as usize];
-        let mut finished = None;
+        let (mut finished, since) = (None, clock.micros());
         tokio::select! {
             biased;
             Some(result) = self.paced_sync.join_next() => {
@@ -165,6 +167,7 @@ impl EventLoop {
             }
             () = mailbox.posted() => {}
             () = std::future::ready(()), if more => {}
+            never = polling.run(*clock, since) => match never {},
         }
         if finished.is_none() {
             finished = done.try_recv().ok();
@@ -172,6 +175,11 @@ impl EventLoop {
         while self.calls.len() < limits::INPUTS_PER_PASS_MAX {
             let Ok(call) = inbox.try_recv() else { break };
             self.calls.push(call);
+        }
+        if !self.calls.is_empty() {
+            polling.asked_after(clock.micros() - since);
+        } else if self.ticked {
+            polling.ticked();
         }
         Ok(finished)
     }

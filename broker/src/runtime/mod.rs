@@ -34,6 +34,7 @@ pub mod memory;
 pub mod meters;
 pub mod partition_view;
 pub mod peers;
+pub mod polling;
 pub mod problems;
 pub mod process;
 pub mod readers;

@@ -35,6 +35,7 @@ use crate::runtime::event_loop::{EventLoop, Parts};
 use crate::runtime::handle::{Handle, ShardCall};
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::peers::{PeerThread, Peers};
+use crate::runtime::polling::Polling;
 use crate::runtime::shard::{Shard, ShardOptions};
 
 /// The running threads.
@@ -115,6 +116,7 @@ impl Shards {
                 life: Arc::clone(&broker.life),
                 clock: broker.clock,
                 meter: Arc::clone(&meter),
+                polling: Polling::new(broker.config.poll_us),
             });
             let context = RequestContext {
                 shards: api::shards::Shards::new(handle.clone()),
