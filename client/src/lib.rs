@@ -36,6 +36,7 @@ mod cursor;
 mod delivery;
 mod error;
 mod group;
+mod incoming;
 mod membership;
 mod metadata;
 mod offsets;

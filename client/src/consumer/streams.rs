@@ -6,18 +6,19 @@ use std::time::Instant;
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use tokio::sync::Notify;
-use tonic::Streaming;
+use tokio_stream::StreamExt as _;
 use wire::fetch_stream_request::Message;
 use wire::fetch_stream_response::Message as Answer;
 
 use crate::client::Client;
-use crate::config::{FETCH_QUEUE_MESSAGES, GRPC_MESSAGE_BYTES_MAX};
+use crate::config::FETCH_QUEUE_MESSAGES;
 use crate::error::Error;
+use crate::incoming::Incoming;
 use crate::outgoing::{self, Outgoing};
 use crate::topic_wire::malformed;
 
 /// The messages from the broker.
-pub(super) type Answers = Streaming<wire::FetchStreamResponse>;
+pub(super) type Answers = Incoming<wire::FetchStreamResponse>;
 
 /// The sending side of a stream.
 pub(super) struct Link {
@@ -67,11 +68,9 @@ pub(super) async fn open(
         let (queue, requests) = outgoing::queue(FETCH_QUEUE_MESSAGES, drained.clone());
         let open = wire::FetchOpen { max_bytes: 0, heartbeat_ms, credit_bytes: credit.saturating_sub(held) };
         queue.put(wire::FetchStreamRequest { message: Some(Message::Open(open)) });
-        let mut service = FetchServiceClient::new(channel)
-            .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        let mut answers = service.fetch_stream(requests).await?.into_inner();
-        Ok((answers.message().await?, answers, queue))
+        let call = |channel| async { FetchServiceClient::new(channel).fetch_stream(requests).await };
+        let mut answers = Incoming::open(channel, call).await?;
+        Ok((answers.next().await.transpose()?, answers, queue))
     });
     let (first, answers, queue) = opening.await?;
     let Some(Answer::Opened(_)) = first.and_then(|first| first.message) else {
