@@ -25,17 +25,23 @@ pub(crate) fn by_name(topic: &str) -> wire::TopicRef {
 
 /// The metadata of one topic, requested now.
 pub(crate) async fn topic_metadata(client: &Client, topic: &str) -> Result<Arc<Topic>, Error> {
-    let (_, topic) = fresh(client, topic).await?;
-    Ok(topic)
+    Ok(leaders(client, topic).await?.topic)
 }
 
-async fn fresh(client: &Client, topic: &str) -> Result<(Metadata, Arc<Topic>), Error> {
+/// A topic with the addresses of its leaders.
+pub(crate) struct Leaders {
+    pub(crate) topic: Arc<Topic>,
+    metadata: Metadata,
+}
+
+/// The leaders of one topic, requested now.
+pub(crate) async fn leaders(client: &Client, topic: &str) -> Result<Leaders, Error> {
     let mut metadata = Metadata::default();
     let response = client.get_metadata(vec![by_name(topic)]).await?;
     let mut answers = metadata.update(clock::now(), response);
     match answers.pop() {
         Some((_, Err(error))) => Err(error),
-        Some((_, Ok(topic))) => Ok((metadata, topic)),
+        Some((_, Ok(topic))) => Ok(Leaders { topic, metadata }),
         None => Err(malformed("no metadata for a topic asked for")),
     }
 }
@@ -49,13 +55,15 @@ pub(crate) async fn list(
     topic: &str,
     wanted: &[(i32, OffsetSpec)],
 ) -> Result<EachPartition<ListedOffset>, Error> {
-    list_within(client, topic, wanted, client.config().request_timeout).await
+    list_within(client, topic, None, wanted, client.config().request_timeout).await
 }
 
-/// Like [`list`], but a partition whose leader does not answer within `patience` gets an error.
+/// Like [`list`], but a partition whose leader does not answer within `patience` gets an error. `known` leaders are asked
+/// first, which saves a look-up of the whole topic.
 async fn list_within(
     client: &Client,
     topic: &str,
+    mut known: Option<&Leaders>,
     wanted: &[(i32, OffsetSpec)],
     patience: Duration,
 ) -> Result<EachPartition<ListedOffset>, Error> {
@@ -63,7 +71,10 @@ async fn list_within(
     let mut open: BTreeMap<i32, OffsetSpec> = wanted.iter().copied().collect();
     let mut done: BTreeMap<i32, Result<ListedOffset, Error>> = BTreeMap::new();
     for round in 0u32.. {
-        let failed = ask_leaders(client, topic, &mut open, &mut done).await?;
+        let failed = match known.take() {
+            Some(known) => ask_leaders(client, known, &mut open, &mut done).await?,
+            None => ask_leaders(client, &leaders(client, topic).await?, &mut open, &mut done).await?,
+        };
         if open.is_empty() {
             break;
         }
@@ -82,36 +93,22 @@ async fn list_within(
     Ok(answers.collect())
 }
 
-/// The offsets at which reading starts in partitions of one topic. They always lie within the logs.
-///
-/// # Errors
-/// The first error of a partition; or the topic was not found, or no broker could be reached.
-pub(crate) async fn starts(
-    client: &Client,
-    topic: &str,
-    partitions: &[i32],
-    start: Start,
-) -> Result<BTreeMap<i32, i64>, Error> {
-    let patience = client.config().request_timeout;
-    let each = each_start(client, topic, partitions, start, patience).await?;
-    each.into_iter().map(|(partition, offset)| Ok((partition, offset?))).collect()
-}
-
-/// Like [`starts`], with a result for each partition: one whose leader does not answer within `patience` does not delay the
-/// others.
+/// The offsets at which reading starts in partitions of one topic; they always lie within the logs. A partition whose leader does
+/// not answer within `patience` gets an error, and does not delay the others.
 ///
 /// # Errors
 /// The topic was not found, or no broker could be reached.
 pub(crate) async fn each_start(
     client: &Client,
     topic: &str,
+    known: Option<&Leaders>,
     partitions: &[i32],
     start: Start,
     patience: Duration,
 ) -> Result<BTreeMap<i32, Result<i64, Error>>, Error> {
     let ask = async |spec| -> Result<BTreeMap<i32, Result<Option<i64>, Error>>, Error> {
         let wanted: Vec<_> = partitions.iter().map(|&partition| (partition, spec)).collect();
-        let answers = list_within(client, topic, &wanted, patience).await?.into_iter();
+        let answers = list_within(client, topic, known, &wanted, patience).await?.into_iter();
         Ok(answers.map(|(partition, answer)| (partition, answer.map(|found| found.offset))).collect())
     };
     let found = match start {
@@ -157,26 +154,25 @@ pub(crate) fn no_leader(topic: &str, partition: i32) -> Error {
 /// Asks each leader once. Moves final results from `open` to `done`; the others remain with their errors.
 async fn ask_leaders(
     client: &Client,
-    topic: &str,
+    Leaders { topic: known, metadata }: &Leaders,
     open: &mut BTreeMap<i32, OffsetSpec>,
     done: &mut BTreeMap<i32, Result<ListedOffset, Error>>,
 ) -> Result<BTreeMap<i32, Error>, Error> {
-    let (metadata, known) = fresh(client, topic).await?;
     let mut by_leader: BTreeMap<String, Vec<wire::ListOffsetsItem>> = BTreeMap::new();
     open.retain(|&partition, &mut spec| {
         if !known.has(partition) {
             done.insert(partition, Err(known.unknown_partition(partition)));
             return false;
         }
-        if let Some(leader) = metadata.leader(&known, partition) {
-            by_leader.entry(leader.address.to_string()).or_default().push(item(&known, partition, spec));
+        if let Some(leader) = metadata.leader(known, partition) {
+            by_leader.entry(leader.address.to_string()).or_default().push(item(known, partition, spec));
         }
         true
     });
     let mut failed = BTreeMap::new();
     for (address, items) in by_leader {
         let partitions: Vec<i32> = items.iter().filter_map(|item| item.partition).collect();
-        match ask(client, &known, &address, items).await {
+        match ask(client, known, &address, items).await {
             Ok(results) => {
                 for result in results {
                     let partition = result.partition;
@@ -213,7 +209,7 @@ async fn ask(
             return answer;
         }
         client.doubt(address);
-        let Ok((metadata, known)) = fresh(client, &topic.name).await else { continue };
+        let Ok(Leaders { topic: known, metadata }) = leaders(client, &topic.name).await else { continue };
         let leads = |partition: &i32| {
             let leader = metadata.leader(&known, *partition);
             leader.is_none_or(|leader| &*leader.address == address)

@@ -5,7 +5,7 @@
 //! gives the partition a new version. Batches that were fetched for an older version are dropped, and their bytes are returned
 //! as credit to the broker that sent them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
@@ -50,8 +50,10 @@ pub(super) struct State {
     held: BTreeMap<Arc<str>, u64>,
     /// How many bytes were taken or dropped, but not yet returned as credit.
     freed: BTreeMap<Arc<str>, u64>,
-    /// The subscriptions must be updated.
-    changed: bool,
+    /// So many of them are returned together: a quarter of the smallest credit of a stream.
+    credit_step: Option<u64>,
+    /// The partitions whose subscriptions must be updated.
+    changed: BTreeSet<Key>,
     /// The consumer was dropped.
     pub(super) closing: bool,
     /// The task has ended.
@@ -184,12 +186,12 @@ impl State {
     pub(super) fn edit(&mut self, key: &Key, change: impl FnOnce(&mut Part)) {
         if let Some(part) = self.parts.get_mut(key) {
             change(part);
-            self.changed = true;
+            self.raise_change(key);
         }
     }
 
-    /// Whether subscriptions must be updated. Returns `true` only once for each change.
-    pub(super) fn take_changed(&mut self) -> bool {
+    /// The partitions whose subscriptions must be updated, once for each change.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<Key> {
         std::mem::take(&mut self.changed)
     }
 
@@ -203,7 +205,7 @@ impl State {
     /// Stops reading a partition. Returns whether it was assigned.
     pub(super) fn unassign(&mut self, key: &Key) -> bool {
         self.purge(key);
-        self.changed = true;
+        self.raise_change(key);
         self.parts.remove(key).is_some()
     }
 
@@ -241,16 +243,16 @@ impl State {
     }
 
     fn raise(&mut self, key: &Key) {
-        self.changed = true;
+        self.raise_change(key);
         if let Some(part) = self.parts.get_mut(key) {
             self.next_version += 1;
             part.version = self.next_version;
         }
     }
 
-    /// Notes that subscriptions must be updated.
-    pub(super) fn raise_change(&mut self) {
-        self.changed = true;
+    /// Notes that the subscription of a partition must be updated.
+    pub(super) fn raise_change(&mut self, key: &Key) {
+        self.changed.insert(key.clone());
     }
 
     /// Whether the application is waiting for a result.
@@ -285,7 +287,7 @@ impl State {
         };
         let news = part.cursor.arrived(&header);
         if part.cursor.has_all() {
-            self.changed = true;
+            self.raise_change(key);
         }
         if !news {
             // This may have been the last batch that was needed, although it has no record for the reader.
@@ -305,7 +307,9 @@ impl State {
         let Some(part) = self.part(key, version).filter(|part| part.takes_more()) else { return };
         if offset > part.cursor.fetch_from() {
             part.cursor.jump(offset);
-            self.changed |= part.cursor.has_all();
+            if part.cursor.has_all() {
+                self.raise_change(key);
+            }
             self.wake_reader();
         }
     }
@@ -315,7 +319,7 @@ impl State {
         let Some(part) = self.part(key, version) else { return };
         if part.takes_more() {
             part.halted = Some(error.clone());
-            self.changed = true;
+            self.raise_change(key);
             self.queue.push_back(Item::Error { key: key.clone(), version, error });
             self.wake_reader();
         }
@@ -396,9 +400,19 @@ impl State {
         (of(&self.held), of(&self.freed))
     }
 
-    /// Whether this many bytes of one broker can be returned.
-    pub(super) fn has_freed(&self, bytes: u64) -> bool {
-        self.freed.values().any(|&freed| freed >= bytes)
+    /// From now on, this many bytes are worth a message.
+    pub(super) fn return_credit_from(&mut self, bytes: u64) {
+        self.credit_step = Some(self.credit_step.map_or(bytes, |step| step.min(bytes)));
+    }
+
+    /// Whether this many bytes are worth a message. If fewer wait, and nothing is buffered, their broker has credit left.
+    pub(super) fn is_worth_returning(&self, freed: u64) -> bool {
+        self.credit_step.is_some_and(|step| freed >= step)
+    }
+
+    /// Whether a broker must get credit.
+    pub(super) fn owes_credit(&self) -> bool {
+        self.freed.values().any(|&freed| self.is_worth_returning(freed))
     }
 
     /// The bytes were returned, or were part of the first credit of a new stream.

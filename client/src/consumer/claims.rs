@@ -194,8 +194,7 @@ impl State {
             group.changes.push_back(Change::Revoked(waiting));
             self.wake_reader();
         }
-        // Subscriptions must be updated.
-        self.raise_change();
+        keys.iter().for_each(|key| self.raise_change(key));
     }
 
     /// All partitions may already be assigned to other members.
@@ -260,7 +259,7 @@ impl State {
             group.commits.put([(key.clone(), Offset::new(part.topic_id, offset))], None);
         }
         group.news = true;
-        self.raise_change();
+        self.raise_change(key);
     }
 
     /// The application requests more. So its current records are handled, and revoked partitions that it knows of are released.

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
@@ -12,12 +12,15 @@ use super::claims::{Change, Group};
 use super::decode::RecordBatch;
 use super::{Settings, Start, Tail, member, task};
 use crate::client::Client;
+use crate::clock;
 use crate::commits::Offset;
 use crate::cursor::Cursor;
 use crate::error::{Error, ErrorKind};
 use crate::group::{GroupConfig, NewOffset, Subscription};
-use crate::metadata::Topic;
-use crate::offsets;
+use crate::offsets::{self, Leaders};
+
+/// A topic that was looked up serves for further partitions this long.
+const LOOKED_UP_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The result of a request.
 pub(super) enum Item {
@@ -31,8 +34,8 @@ pub(super) enum Item {
 pub(super) struct Handle {
     client: Client,
     shared: Arc<Shared>,
-    /// The topic of the last request: partitions of one topic are often assigned one after the other.
-    topic: Option<Arc<Topic>>,
+    /// The topic of the last request, and when it was looked up: its partitions are often assigned one after the other.
+    last: Option<(Instant, Arc<Leaders>)>,
 }
 
 impl Drop for Handle {
@@ -48,7 +51,7 @@ impl Handle {
     pub(super) fn start(client: Client, settings: Settings) -> Handle {
         let shared = Shared::new(settings);
         tokio::spawn(task::run(client.clone(), shared.clone()));
-        Handle { client, shared, topic: None }
+        Handle { client, shared, last: None }
     }
 
     /// Joins the group, and waits until the coordinator has sent the first assignment.
@@ -151,30 +154,41 @@ impl Handle {
         stop: Option<i64>,
     ) -> Result<i64, Error> {
         self.chooses()?;
-        let topic = self.topic(topic, partition).await?;
-        let offset = self.resolve(&topic.name, partition, start).await?;
-        let part = Part::new(topic.id, Cursor::new(offset, stop));
-        self.shared.lock().assign((topic.name.clone(), partition), part);
+        let leaders = self.leaders(topic, partition).await?;
+        let offset = self.resolve(topic, Some(&leaders), partition, start).await?;
+        let part = Part::new(leaders.topic.id, Cursor::new(offset, stop));
+        self.shared.lock().assign((leaders.topic.name.clone(), partition), part);
         self.shared.wake.notify_one();
         Ok(offset)
     }
 
-    /// The topic. It is looked up unless it is the same as last time and has the partition.
-    async fn topic(&mut self, name: &str, partition: i32) -> Result<Arc<Topic>, Error> {
-        let last =
-            self.topic.take().filter(|topic| &*topic.name == name && topic.has(partition) && partition > 0);
-        let topic = match last {
-            Some(topic) => topic,
-            None => offsets::topic_metadata(&self.client, name).await?,
+    /// The topic. It is looked up unless that has just been done for another of its partitions.
+    async fn leaders(&mut self, name: &str, partition: i32) -> Result<Arc<Leaders>, Error> {
+        let last = self.last.take().filter(|(at, last)| {
+            let is_recent = clock::now() < *at + LOOKED_UP_AGE_MAX;
+            is_recent && &*last.topic.name == name && last.topic.has(partition) && partition > 0
+        });
+        let (at, leaders) = match last {
+            Some(last) => last,
+            None => {
+                let leaders = offsets::leaders(&self.client, name).await?;
+                (clock::now(), Arc::new(leaders))
+            }
         };
-        if !topic.has(partition) {
-            return Err(topic.unknown_partition(partition));
+        if !leaders.topic.has(partition) {
+            return Err(leaders.topic.unknown_partition(partition));
         }
-        self.topic = Some(topic.clone());
-        Ok(topic)
+        self.last = Some((at, leaders.clone()));
+        Ok(leaders)
     }
 
-    async fn resolve(&self, topic: &str, partition: i32, start: Start) -> Result<i64, Error> {
+    async fn resolve(
+        &self,
+        topic: &str,
+        known: Option<&Leaders>,
+        partition: i32,
+        start: Start,
+    ) -> Result<i64, Error> {
         match start {
             Start::Offset(offset) if offset >= 0 => return Ok(offset),
             Start::Offset(offset) => {
@@ -182,14 +196,16 @@ impl Handle {
             }
             _ => {}
         }
-        let offsets = offsets::starts(&self.client, topic, &[partition], start).await?;
-        let offset = offsets.get(&partition).copied();
-        offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a partition asked for"))
+        let patience = self.client.config().request_timeout;
+        let mut offsets =
+            offsets::each_start(&self.client, topic, known, &[partition], start, patience).await?;
+        let offset = offsets.remove(&partition);
+        offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a partition asked for"))?
     }
 
     pub(super) async fn seek(&self, topic: &str, partition: i32, to: Start) -> Result<i64, Error> {
         let key = self.key(topic, partition)?;
-        let offset = self.resolve(topic, partition, to).await?;
+        let offset = self.resolve(topic, None, partition, to).await?;
         self.shared.lock().rewind(&key, offset);
         self.shared.wake.notify_one();
         Ok(offset)
@@ -246,10 +262,7 @@ impl Handle {
             let mut state = self.shared.lock();
             let stopped = state.stopped;
             let next = state.take(cx.waker(), listens);
-            // Before a wait, even a little credit is returned: the broker may be waiting for it.
-            let worth_it =
-                if matches!(next, Next::Wait) { 1 } else { self.shared.config.buffer_bytes as u64 / 8 };
-            let gives_back = state.has_freed(worth_it);
+            let gives_back = state.owes_credit();
             let let_go = state.take_news();
             drop(state);
             if gives_back || let_go {

@@ -138,7 +138,8 @@ impl Member {
                 self.beginning.extend(partitions.iter().map(|&partition| (topic.clone(), partition)));
                 let (client, begin) = (self.client.clone(), self.config.begin);
                 self.jobs.spawn(async move {
-                    let offsets = offsets::each_start(&client, &topic, &partitions, begin, BACKOFF_MAX).await;
+                    let offsets =
+                        offsets::each_start(&client, &topic, None, &partitions, begin, BACKOFF_MAX).await;
                     Job::Begun(StartOffsets { topic, partitions, offsets })
                 });
             }

@@ -1,6 +1,6 @@
 //! Subscriptions: compares what the brokers were told with what the consumer wants, and sends the difference.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -83,14 +83,19 @@ impl Task {
     /// Tells the brokers everything that has changed. Returns when the next attempt for a partition is due.
     pub(super) fn reconcile(&mut self, now: Instant) -> Option<Instant> {
         let waiting = self.subscriptions.waiting.values().map(|(at, _)| *at).min();
-        if !self.shared.lock().take_changed() && !self.changed && waiting.is_none_or(|at| at > now) {
+        let mut state = self.shared.lock();
+        let mut keys = state.take_changed();
+        if std::mem::take(&mut self.changed) || waiting.is_some_and(|at| at <= now) {
+            let Subscriptions { by_key, waiting, .. } = &self.subscriptions;
+            keys.extend(state.parts.keys().chain(by_key.keys()).chain(waiting.keys()).cloned());
+        }
+        for key in keys.iter().filter(|key| !state.parts.contains_key(key)) {
+            self.subscriptions.waiting.remove(key);
+        }
+        drop(state);
+        if keys.is_empty() {
             return waiting;
         }
-        self.changed = false;
-        let assigned: BTreeSet<Key> = self.shared.lock().parts.keys().cloned().collect();
-        self.subscriptions.waiting.retain(|key, _| assigned.contains(key));
-        let told = self.subscriptions.by_key.keys().cloned();
-        let keys: BTreeSet<Key> = told.chain(assigned).collect();
         for key in &keys {
             match self.need(key) {
                 Need::Nothing => {}
@@ -229,7 +234,7 @@ impl Task {
         self.subscriptions.remove(&key);
         if ended.generation != subscription.generation {
             // The subscription belonged to an older version of the partition: subscribe again with the new one.
-            return;
+            return self.shared.lock().raise_change(&key);
         }
         let (name, partition) = &key;
         let error = Error::refused(ended.error.unwrap_or_default());

@@ -58,7 +58,7 @@ pub(super) struct Task {
     drained: Arc<Notify>,
     jobs: JoinSet<Job>,
     pub(super) refresh: RepeatedRequest,
-    /// Subscriptions may need an update: a stream was opened or has ended, metadata arrived, or a queue has room again.
+    /// Any subscription may need an update: a stream was opened or has ended, metadata arrived, or a queue has room again.
     pub(super) changed: bool,
 }
 
@@ -137,6 +137,7 @@ impl Task {
             let held = {
                 let mut state = self.shared.lock();
                 state.credit_given(address);
+                state.return_credit_from(credit / 4);
                 state.credit(address).0
             };
             let heartbeat = u32::try_from(self.shared.config.heartbeat.as_millis()).unwrap_or(u32::MAX);
@@ -151,15 +152,14 @@ impl Task {
         self.brokers.get_mut(address)?.link.as_mut()
     }
 
-    /// Returns credit to the brokers if there is enough for a message, or if the broker has none left.
+    /// Returns credit to the brokers in large steps: each message wakes a broker.
     fn give_credit(&mut self, now: Instant) {
         let mut state = self.shared.lock();
         for (address, broker) in &mut self.brokers {
             let Some(link) = &mut broker.link else { continue };
-            let (held, freed) = state.credit(address);
-            let worth_it = freed >= link.credit / 4 || (held == 0 && freed > 0);
+            let (_, freed) = state.credit(address);
             let message = wire::fetch_stream_request::Message::Credit(wire::FetchCredit { bytes: freed });
-            if worth_it && link.put(message) {
+            if state.is_worth_returning(freed) && link.put(message) {
                 state.credit_given(address);
                 link.heard = now;
             }

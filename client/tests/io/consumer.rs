@@ -155,6 +155,62 @@ async fn the_buffer_bounds_what_a_broker_may_send() {
 }
 
 #[tokio::test]
+async fn a_reader_that_has_caught_up_returns_credit_in_large_steps() {
+    let (cluster, client) = cluster(1).await;
+    let mut consumer = client.consumer().buffer_bytes(100_000).build().await.unwrap();
+    consumer.assign("t", 0, Start::Start).await.unwrap();
+    for n in 0..200 {
+        cluster.append("t", 0, &batch(&[&"x".repeat(1000)], Codec::None));
+        assert_eq!(soon("a record", consumer.next()).await.unwrap().unwrap().offset, n);
+    }
+    let messages = cluster.lock().credit_messages;
+    assert!((5..=8).contains(&messages), "{messages} messages for twice the buffer");
+}
+
+#[tokio::test]
+async fn a_seek_that_crosses_the_end_of_its_subscription_subscribes_again() {
+    let cluster = Cluster::start(2).await;
+    cluster.topic("t", 1);
+    fill(&cluster, 0, 2);
+    let mut consumer = cluster.client().await.consumer().build().await.unwrap();
+    consumer.assign("t", 0, Start::Start).await.unwrap();
+    for leader in [1, 0, 1] {
+        assert_eq!(take(&mut consumer, 6).await, [0, 1, 2, 3, 4, 5]);
+        // One thread runs both sides, so neither has heard of the other when it sends.
+        cluster.move_leader("t", 0, leader);
+        consumer.seek("t", 0, Start::Offset(0)).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn partitions_that_are_assigned_one_by_one_share_a_look_up_of_their_topic() {
+    let (cluster, client) = cluster(200).await;
+    fill(&cluster, 199, 1);
+    let mut consumer = client.consumer().build().await.unwrap();
+    for partition in 0..200 {
+        assert_eq!(
+            consumer.assign("t", partition, Start::BeforeEnd(1)).await.unwrap(),
+            i64::from(partition / 199 * 2)
+        );
+    }
+    assert_eq!(take(&mut consumer, 1).await, [2]);
+    let calls = cluster.lock().metadata_calls;
+    assert!(calls < 100, "{calls} look-ups, where one a second is expected");
+}
+
+#[tokio::test]
+async fn a_leader_that_moves_between_two_assignments_is_looked_up() {
+    let cluster = Cluster::start(2).await;
+    cluster.topic("t", 2);
+    fill(&cluster, 1, 1);
+    let mut consumer = cluster.client().await.consumer().build().await.unwrap();
+    for leader in [0, 1] {
+        cluster.move_leader("t", 1, leader);
+        assert_eq!(consumer.assign("t", 1, Start::End).await.unwrap(), 3);
+    }
+}
+
+#[tokio::test]
 async fn a_corrupt_batch_is_an_error_that_names_its_place_and_a_seek_goes_past_it() {
     let (cluster, client) = cluster(2).await;
     fill(&cluster, 0, 4);

@@ -80,6 +80,7 @@ pub(crate) struct State {
     pub(crate) metadata_calls: usize,
     /// All fetch messages except credit, as text.
     pub(crate) fetch_messages: Vec<String>,
+    pub(crate) credit_messages: usize,
     /// The largest number of bytes that were sent without credit, for all fetch streams.
     pub(crate) fetch_uncredited_max: i64,
     /// The largest number of bytes that a produce stream sent beyond its window.
@@ -129,6 +130,7 @@ impl Cluster {
             streams_opened: 0,
             metadata_calls: 0,
             fetch_messages: Vec::new(),
+            credit_messages: 0,
             fetch_uncredited_max: 0,
             window_overrun: 0,
             held: Vec::new(),

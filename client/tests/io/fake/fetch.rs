@@ -65,8 +65,9 @@ impl Session {
     }
 
     fn told(&mut self, message: Message) {
-        if !matches!(message, Message::Credit(_)) {
-            self.broker.cluster.lock().fetch_messages.push(format!("{message:?}"));
+        match message {
+            Message::Credit(_) => self.broker.cluster.lock().credit_messages += 1,
+            _ => self.broker.cluster.lock().fetch_messages.push(format!("{message:?}")),
         }
         match message {
             Message::Open(open) => self.grant(open.credit_bytes),
