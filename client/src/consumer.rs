@@ -12,6 +12,7 @@ mod handle;
 mod lease;
 mod member;
 mod records;
+mod same_shard;
 mod session;
 mod sharing;
 mod streams;

@@ -262,6 +262,10 @@ impl State {
 
     /// Drops the buffered batches of a partition.
     pub(super) fn purge(&mut self, key: &Key) {
+        // The queue is long, and thousands of partitions may be assigned while it is.
+        if self.parts.get(key).is_none_or(|part| part.pending == 0 && part.halted.is_none()) {
+            return;
+        }
         let mut dropped = Vec::new();
         self.queue.retain(|item| match item {
             Item::Batch { key: of, from, bytes, .. } if of == key => {
@@ -400,9 +404,11 @@ impl State {
         (of(&self.held), of(&self.freed))
     }
 
-    /// From now on, this many bytes are worth a message.
-    pub(super) fn return_credit_from(&mut self, bytes: u64) {
-        self.credit_step = Some(self.credit_step.map_or(bytes, |step| step.min(bytes)));
+    /// A new stream to a broker has this part of the buffer. Returns how much of it batches of an earlier stream use.
+    pub(super) fn begin_credit(&mut self, from: &Arc<str>, credit: u64) -> u64 {
+        self.credit_step = Some(self.credit_step.unwrap_or(u64::MAX).min(credit / 4));
+        self.credit_given(from);
+        self.credit(from).0
     }
 
     /// Whether this many bytes are worth a message. If fewer wait, and nothing is buffered, their broker has credit left.

@@ -1,7 +1,7 @@
 //! A fetch stream: its own connection to one broker.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
@@ -31,6 +31,11 @@ pub(super) struct Link {
     pub(super) heard: Instant,
     /// The credit of the stream in bytes, if nothing is buffered.
     pub(super) credit: u64,
+    /// The shard that serves the stream, and how many the broker has.
+    pub(super) shard: u32,
+    pub(super) shards: u32,
+    /// How many messages have reached the end of their partition.
+    pub(super) tail_messages: u64,
 }
 
 impl Link {
@@ -58,12 +63,12 @@ impl Link {
 pub(super) async fn open(
     client: &Client,
     address: Arc<str>,
-    heartbeat_ms: u32,
+    heartbeat: Duration,
     credit: u64,
     held: u64,
     drained: Arc<Notify>,
 ) -> Result<(Link, Answers), Error> {
-    let drained = &drained;
+    let (drained, heartbeat_ms) = (&drained, u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX).max(1));
     let opening = client.open(&address, "fetch stream", |channel| async move {
         let (queue, requests) = outgoing::queue(FETCH_QUEUE_MESSAGES, drained.clone());
         let open = wire::FetchOpen { max_bytes: 0, heartbeat_ms, credit_bytes: credit.saturating_sub(held) };
@@ -73,8 +78,13 @@ pub(super) async fn open(
         Ok((answers.next().await.transpose()?, answers, queue))
     });
     let (first, answers, queue) = opening.await?;
-    let Some(Answer::Opened(_)) = first.and_then(|first| first.message) else {
+    let Some(Answer::Opened(wire::FetchOpened { shard, shards, .. })) = first.and_then(|first| first.message)
+    else {
         return Err(malformed("a fetch stream does not begin with `opened`"));
     };
-    Ok((Link { queue, next_subscription: 1, refused: false, heard: crate::clock::now(), credit }, answers))
+    let heard = crate::clock::now();
+    Ok((
+        Link { queue, next_subscription: 1, refused: false, heard, credit, shard, shards, tail_messages: 0 },
+        answers,
+    ))
 }

@@ -51,6 +51,12 @@ impl Subscriptions {
         self.by_id.get(&(address.clone(), id))
     }
 
+    /// The partitions of a broker's stream.
+    pub(super) fn keys_at(&self, address: &Arc<str>) -> impl Iterator<Item = &Key> {
+        let all = self.by_id.range((address.clone(), 0)..=(address.clone(), u32::MAX));
+        all.map(|(_, subscription)| &subscription.key)
+    }
+
     /// A stream has ended, and its subscriptions with it.
     pub(super) fn forget_stream(&mut self, address: &Arc<str>) {
         self.by_id.retain(|(of, _), _| of != address);

@@ -32,9 +32,11 @@ use crate::retry;
 const IDLE: Duration = Duration::from_secs(60);
 
 /// Work that runs beside the loop.
-enum Job {
+pub(super) enum Job {
     Metadata(Box<Result<wire::GetMetadataResponse, Error>>),
     Stream(Arc<str>, Box<Result<(Link, Answers), Error>>),
+    /// A stream to a better shard, if one was reached.
+    Moved(Arc<str>, Option<Box<(Link, Answers)>>),
 }
 
 /// What is known of the stream to one broker.
@@ -50,13 +52,13 @@ pub(super) struct Broker {
 /// The state of the task.
 pub(super) struct Task {
     pub(super) shared: Arc<Shared>,
-    client: Client,
+    pub(super) client: Client,
     pub(super) metadata: Metadata,
     pub(super) brokers: BTreeMap<Arc<str>, Broker>,
     pub(super) subscriptions: Subscriptions,
     answers: StreamMap<Arc<str>, StreamNotifyClose<Answers>>,
-    drained: Arc<Notify>,
-    jobs: JoinSet<Job>,
+    pub(super) drained: Arc<Notify>,
+    pub(super) jobs: JoinSet<Job>,
     pub(super) refresh: RepeatedRequest,
     /// Any subscription may need an update: a stream was opened or has ended, metadata arrived, or a queue has room again.
     pub(super) changed: bool,
@@ -134,17 +136,12 @@ impl Task {
             broker.opening = Some(now + METADATA_PATIENCE);
             let share = self.shared.config.buffer_bytes / self.metadata.brokers().max(1);
             let credit = share.max(CREDIT_BYTES_MIN) as u64;
-            let held = {
-                let mut state = self.shared.lock();
-                state.credit_given(address);
-                state.return_credit_from(credit / 4);
-                state.credit(address).0
-            };
-            let heartbeat = u32::try_from(self.shared.config.heartbeat.as_millis()).unwrap_or(u32::MAX);
+            let held = self.shared.lock().begin_credit(address, credit);
+            let heartbeat = self.shared.config.heartbeat;
             let (client, drained) = (self.client.clone(), self.drained.clone());
             let address = address.clone();
             self.jobs.spawn(async move {
-                let open = streams::open(&client, address.clone(), heartbeat.max(1), credit, held, drained);
+                let open = streams::open(&client, address.clone(), heartbeat, credit, held, drained);
                 let opened = client.watch(&address, open).await;
                 Job::Stream(address, Box::new(opened))
             });
@@ -205,7 +202,7 @@ impl Task {
                     Ok((link, answers)) => {
                         broker.link = Some(link);
                         broker.round = 0;
-                        self.answers.insert(address, StreamNotifyClose::new(answers));
+                        self.listen(address, answers);
                     }
                     Err(error) => {
                         tracing::debug!(%address, %error, "no fetch stream");
@@ -218,7 +215,14 @@ impl Task {
                     }
                 }
             }
+            Job::Moved(address, Some(opened)) => self.move_to(address, *opened),
+            Job::Moved(address, None) => tracing::debug!(%address, "the fetch stream stays on its shard"),
         }
+    }
+
+    /// Takes a broker's messages from this stream, and no more from an earlier one.
+    pub(super) fn listen(&mut self, address: Arc<str>, answers: Answers) {
+        self.answers.insert(address, StreamNotifyClose::new(answers));
     }
 
     /// The broker at `address`, or the whole cluster, refuses this client. The partitions there end with that error.
@@ -266,7 +270,12 @@ impl Task {
                     link.heard = now;
                 }
                 match response.message {
-                    Some(Message::Batches(batches)) => self.on_batches(address, batches),
+                    Some(Message::Batches(batches)) => {
+                        if batches.next_offset >= batches.high_watermark {
+                            self.reached_tail(address);
+                        }
+                        self.on_batches(address, batches);
+                    }
                     Some(Message::Heartbeat(heartbeat)) => self.on_heartbeat(address, &heartbeat),
                     Some(Message::Error(error)) => self.on_error(address, error, now),
                     // The first message arrived when the stream was opened. Others are from a newer broker.

@@ -4,7 +4,7 @@ use caudal_client::{Client, Codec, Consumer, ErrorKind, OutOfRange, Reason, Star
 use caudal_proto::batch::Header;
 use tokio_stream::StreamExt as _;
 
-use crate::fake::{Cluster, batch, refusal, soon};
+use crate::fake::{Cluster, State, batch, refusal, soon};
 
 /// Fills partition 0 of "t" with `batches` batches of three records: values "0", "1", …
 fn fill(cluster: &Cluster, partition: usize, batches: usize) {
@@ -165,6 +165,48 @@ async fn a_reader_that_has_caught_up_returns_credit_in_large_steps() {
     }
     let messages = cluster.lock().credit_messages;
     assert!((5..=8).contains(&messages), "{messages} messages for twice the buffer");
+}
+
+/// Reads partition 1 as it grows, beside `others`, until `enough` holds. The broker has four shards, and partition N is on shard N.
+async fn follow(landings: &[u32], others: &[i32], enough: impl Fn(&State, i64) -> bool) -> Cluster {
+    let (cluster, client) = cluster(2).await;
+    {
+        let mut state = cluster.lock();
+        (state.shards, state.landings) = (4, landings.iter().copied().collect());
+        state.topics.get_mut("t").unwrap().partitions[1].shard = 1;
+    }
+    let mut consumer = client.consumer().buffer_bytes(100_000).build().await.unwrap();
+    for partition in others.iter().chain(&[1]) {
+        consumer.assign("t", *partition, Start::Start).await.unwrap();
+    }
+    let mut next = 0;
+    while !enough(&cluster.lock(), next) {
+        assert!(next < 100_000, "it has not happened");
+        cluster.append("t", 1, &batch(&[&next.to_string()], Codec::None));
+        assert_eq!(take(&mut consumer, 1).await, [next]);
+        next += 1;
+    }
+    cluster.append("t", 1, &batch(&[&next.to_string()], Codec::None));
+    assert_eq!(take(&mut consumer, 1).await, [next]);
+    cluster
+}
+
+fn told(state: &State, word: &str) -> usize {
+    state.fetch_messages.iter().filter(|message| message.starts_with(word)).count()
+}
+
+#[tokio::test]
+async fn a_reader_that_has_caught_up_moves_to_the_shard_of_its_partitions_and_misses_nothing() {
+    let moved =
+        follow(&[0, 3, 2, 1, 9], &[], |state, read| told(state, "Subscribe(") == 2 && read >= 2000).await;
+    assert_eq!(moved.lock().landings, [9], "it stays there");
+    assert!(moved.lock().fetch_uncredited_max < 100);
+
+    let unlucky = follow(&[], &[], |state, read| told(state, "Open(") >= 17 && read >= 1000).await;
+    assert_eq!(["Open(", "Subscribe("].map(|word| told(&unlucky.lock(), word)), [17, 1], "it gives up");
+
+    let spread = follow(&[2], &[0], |_, read| read == 300).await;
+    assert_eq!(told(&spread.lock(), "Open("), 1, "no shard has both partitions");
 }
 
 #[tokio::test]

@@ -67,7 +67,7 @@ pub(crate) struct State {
     pub(crate) topics: BTreeMap<String, FakeTopic>,
     /// The faults of the next batches, in the order they arrive.
     pub(crate) faults: VecDeque<Fault>,
-    /// The shards of the next produce streams, in the order in which they are opened. After these, always 0.
+    /// The shards of the next produce and fetch streams, in the order in which they are opened. After these, always 0.
     pub(crate) landings: VecDeque<u32>,
     pub(crate) shards: u32,
     pub(crate) window_bytes: u64,

@@ -196,7 +196,8 @@ impl FetchService for Broker {
         request: Request<Streaming<wire::FetchStreamRequest>>,
     ) -> Result<Response<Self::FetchStreamStream>, Status> {
         let (answers, receiver) = mpsc::channel(4);
-        let opened = wire::FetchOpened { node_id: self.node, shard: 0, shards: 1 };
+        let shard = self.cluster.lock().landings.pop_front().unwrap_or(0);
+        let opened = wire::FetchOpened { node_id: self.node, shard, shards: self.cluster.lock().shards };
         let first = wire::FetchStreamResponse { message: Some(Answer::Opened(opened)) };
         answers.try_send(Ok(first)).expect("a new channel has room");
         let until_cut = self.cluster.lock().fetch_cuts.pop_front();
