@@ -102,6 +102,8 @@ pub(crate) struct Batcher {
     by_name: BTreeMap<Arc<str>, usize>,
     /// Partitions with a batch, open or sealed.
     active: BTreeSet<TopicPartition>,
+    /// Partitions in which a batch was opened or sealed since the task looked.
+    changed: Vec<TopicPartition>,
     /// Batches without a result, by number, wherever they are.
     unfinished: BTreeMap<u64, Arc<Outcome>>,
     buffered: usize,
@@ -133,6 +135,7 @@ impl Batcher {
             slots: Vec::new(),
             by_name: BTreeMap::new(),
             active: BTreeSet::new(),
+            changed: Vec::new(),
             unfinished: BTreeMap::new(),
             buffered: 0,
             next_number: 0,
@@ -195,7 +198,9 @@ impl Batcher {
         let mut joined = slot.joined(partition, timestamp, is_ahead, record, limit);
         if joined.is_none() && record.partition.is_none() && record.key.is_none() {
             // The batch for records without a key is full: this record goes to another partition.
-            slot.seal(partition, &mut self.random);
+            if slot.seal(partition, &mut self.random) {
+                self.changed.push(TopicPartition { topic: index, partition });
+            }
             partition = slot.choose(record)?;
             joined = slot.joined(partition, timestamp, is_ahead, record, limit);
         }
@@ -229,6 +234,9 @@ impl Batcher {
             slot.seal(partition, &mut self.random);
         }
         let wake = if joined.is_none() || after >= limit { Wake::Yes } else { Wake::No };
+        if wake == Wake::Yes {
+            self.changed.push(TopicPartition { topic: index, partition });
+        }
         Ok((delivery, wake))
     }
 
@@ -261,6 +269,11 @@ impl Batcher {
     /// Partitions with a batch, open or sealed.
     pub(crate) fn active(&self) -> impl Iterator<Item = TopicPartition> + '_ {
         self.active.iter().copied()
+    }
+
+    /// The partitions in which a batch was opened or sealed since the last call.
+    pub(crate) fn take_changed(&mut self) -> impl Iterator<Item = TopicPartition> + '_ {
+        self.changed.drain(..)
     }
 
     /// When the next batch of a partition may be sent: now if one is sealed, otherwise when its linger time is over.
@@ -301,7 +314,9 @@ impl Batcher {
     /// Seals every open batch, so that it does not wait for its linger time.
     pub(crate) fn seal_all(&mut self) {
         for key in &self.active {
-            self.slots[key.topic].seal(key.partition, &mut self.random);
+            if self.slots[key.topic].seal(key.partition, &mut self.random) {
+                self.changed.push(*key);
+            }
         }
     }
 
@@ -355,16 +370,17 @@ impl Slot {
         (after <= limit).then(|| (after, open.bytes()))
     }
 
-    /// Seals the open batch of a partition. Records without a key go to another partition from now on.
-    fn seal(&mut self, partition: i32, random: &mut Random) {
+    /// Seals the open batch of a partition. Records without a key go to another partition from now on. Returns whether there was one.
+    fn seal(&mut self, partition: i32, random: &mut Random) -> bool {
         let queue = &mut self.queues[at(partition)];
-        let Some(open) = queue.open.take() else { return };
+        let Some(open) = queue.open.take() else { return false };
         queue.last_bytes = open.builder.bytes();
         queue.sealed.push_back(open);
         let count = self.topic.count();
         if self.sticky.partition(count) == partition {
             self.sticky.turn(count, random.next());
         }
+        true
     }
 }
 

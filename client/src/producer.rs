@@ -3,6 +3,7 @@
 //! `send` copies a record into the open batch of its partition. Each producer has one background task, which takes the batches
 //! from there and handles sequence numbers, streams and retries. See `producer/task.rs`.
 
+mod agenda;
 mod answers;
 mod brokers;
 mod dispatch;

@@ -27,6 +27,22 @@ fn batcher(batch_bytes: usize, buffer_bytes: usize, linger_ms: u64) -> Batcher {
 const P0: TopicPartition = TopicPartition { topic: 0, partition: 0 };
 
 #[test]
+fn the_task_learns_of_every_batch_that_is_opened_or_sealed() {
+    let mut batcher = batcher(1024, 100_000, 5);
+    let push = |batcher: &mut Batcher, bytes: usize| {
+        let (delivery, _) =
+            batcher.push(crate::clock::now, 0, &NewRecord::to("t").value(&vec![0; bytes])).unwrap();
+        (delivery.partition(), batcher.take_changed().map(|key| key.partition).collect::<Vec<_>>())
+    };
+    let (first, changed) = push(&mut batcher, 400);
+    assert_eq!((changed, push(&mut batcher, 400).1), (vec![first], vec![]));
+    let (second, changed) = push(&mut batcher, 400);
+    assert_eq!(changed, [first, second], "one is full, and the record goes elsewhere");
+    batcher.seal_all();
+    assert_eq!(batcher.take_changed().map(|key| key.partition).collect::<Vec<_>>(), [second]);
+}
+
+#[test]
 fn a_batch_goes_when_its_linger_is_over_or_it_is_sealed() {
     let now = crate::clock::now();
     let mut batcher = batcher(10_000, 100_000, 5);

@@ -64,6 +64,7 @@ impl Task {
             }
             return Err(malformed(&format!("a result for batch {}, which was not sent", result.sequence)));
         };
+        self.agenda.change([key]);
         let Some(queue) = self.queues.get_mut(&key) else { return Ok(()) };
         match result.result {
             Some(Outcome::Receipt(receipt)) => {

@@ -1,8 +1,9 @@
-//! Moves batches to streams: each pass goes through all partitions that have batches.
+//! Moves batches to streams: each pass goes through the partitions that are due (`agenda.rs`).
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use super::brokers::StreamId;
 use super::task::Task;
 use crate::batcher::{Sealed, TopicPartition, too_large};
 use crate::clock;
@@ -14,40 +15,65 @@ use crate::partition_queue::{self, Batch, Done, PartitionQueue};
 /// After records have waited this long for a leader, a warning says so. An election takes less.
 const LEADERLESS_TOLD: Duration = Duration::from_secs(3);
 
+/// What became of an attempt to send a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    /// Another batch may follow.
+    Moved,
+    /// The partition waits for room on its stream.
+    Blocked,
+    /// It has nothing to send now.
+    Idle,
+}
+
 impl Task {
     /// Sends all batches that may be sent. Returns when the next pass is due if no event comes before.
     pub(super) fn pass(&mut self, now: Instant) -> Option<Instant> {
         if self.shared.config.acks == crate::Acks::None {
             self.collect_handed_over();
         }
-        let mut keys: BTreeSet<TopicPartition> = self.shared.lock().batcher.active().collect();
-        keys.extend(self.queues.iter().filter(|(_, queue)| !queue.is_empty()).map(|(key, _)| *key));
-        let keys: Vec<TopicPartition> = keys.into_iter().collect();
-        if keys.is_empty() {
-            self.is_leaderless_told = false;
-            return None;
+        let mut state = self.shared.lock();
+        self.agenda.change(state.batcher.take_changed());
+        if std::mem::take(&mut self.agenda.is_all_changed) {
+            let queued = self.queues.iter().filter(|(_, queue)| !queue.is_empty()).map(|(key, _)| *key);
+            self.agenda.change(state.batcher.active().chain(queued));
         }
-        self.turn = (self.turn + 1) % keys.len();
-        let (last, first) = keys.split_at(self.turn);
-        let mut due: Option<Instant> = None;
-        for &key in first.iter().chain(last) {
-            self.expire(key, now);
-            self.pump(key, now);
-            let next = self.wake_at(key, now);
-            due = due.into_iter().chain(next).min();
+        self.is_leaderless_told &= state.batcher.unfinished().next().is_some();
+        drop(state);
+        for stream in self.agenda.full_streams() {
+            while let Some(key) = self.agenda.first_blocked(stream) {
+                // If it waits for another stream now, this one is not full.
+                if self.visit(key, now) == Step::Blocked && self.bound.get(&key) == Some(&stream) {
+                    break;
+                }
+                self.agenda.end_turn(stream);
+            }
         }
-        due
+        while let Some(key) = self.agenda.next_due(now) {
+            self.visit(key, now);
+        }
+        self.agenda.wake_at()
     }
 
-    /// Sends the batches of one partition that may be sent.
-    fn pump(&mut self, key: TopicPartition, now: Instant) {
+    /// Does what is due for one partition, and notes what it waits for.
+    fn visit(&mut self, key: TopicPartition, now: Instant) -> Step {
+        self.expire(key, now);
+        let is_empty = self.queues.get(&key).is_none_or(PartitionQueue::is_empty);
+        let has_batches = !is_empty || self.shared.lock().batcher.oldest(key).is_some();
+        let step = if has_batches { self.pump(key, now) } else { Step::Idle };
+        self.agenda.wake(key, self.wake_at(key, now));
+        step
+    }
+
+    /// Sends the batches of one partition that may be sent. Returns what became of the first.
+    fn pump(&mut self, key: TopicPartition, now: Instant) -> Step {
         let topic = self.shared.lock().batcher.topic(key).clone();
         let config = &self.shared.config;
         let (depth, sequences) = (config.in_flight_per_partition(), config.with_sequences());
         let queue = self.queues.entry(key).or_insert_with(|| PartitionQueue::new(topic.id, depth, sequences));
         queue.set_topic(topic.id, &mut self.done);
         if queue.topic_id() != topic.id {
-            return;
+            return Step::Idle;
         }
         if let Some(spent) = queue.needs_identity() {
             match self.identity.filter(|identity| Some(*identity) != spent) {
@@ -65,41 +91,46 @@ impl Task {
                     "records wait for a leader of {name}:{partition}: most of its replicas must be up"
                 );
             }
-            return;
+            return Step::Idle;
         };
-        let Some(best) = self.brokers.choose(&leader.address, leader.shard, now) else { return };
+        let Some(best) = self.brokers.choose(&leader.address, leader.shard, now) else { return Step::Idle };
         if self.bound.get(&key) != Some(&best) {
             // Batches on two streams have no order. So the old stream must have answered everything first.
             if self.queues.get(&key).is_some_and(PartitionQueue::is_waiting) {
-                return;
+                return Step::Idle;
             }
             self.bound.insert(key, best);
         }
-        while self.send_one(key, &topic, best, now) {}
+        let first = self.send_one(key, &topic, best, now);
+        let mut last = first;
+        while last == Step::Moved {
+            last = self.send_one(key, &topic, best, now);
+        }
+        if last == Step::Blocked {
+            self.agenda.block(best, key);
+        }
+        first
     }
 
-    /// Sends one batch of a partition on a stream. Returns whether another one may follow.
-    fn send_one(
-        &mut self,
-        key: TopicPartition,
-        topic: &Topic,
-        stream: super::brokers::StreamId,
-        now: Instant,
-    ) -> bool {
-        let Some(queue) = self.queues.get_mut(&key) else { return false };
-        let Some(link) = self.brokers.link(stream) else { return false };
+    /// Sends one batch of a partition on a stream.
+    fn send_one(&mut self, key: TopicPartition, topic: &Topic, stream: StreamId, now: Instant) -> Step {
+        let Some(queue) = self.queues.get_mut(&key) else { return Step::Idle };
+        let Some(link) = self.brokers.link(stream) else { return Step::Idle };
         if let Some(batch) = queue.next_to_send(now) {
             if !link.has_room(batch.bytes.len()) || !link.send(topic.reference(), key, batch, now) {
-                return false;
+                return Step::Blocked;
             }
             let number = batch.number;
             queue.sent(number);
-            return true;
+            return Step::Moved;
         }
-        if !queue.can_take() || !link.has_room(0) {
-            return false;
+        if !queue.can_take() {
+            return Step::Idle;
         }
-        let Some(sealed) = self.shared.lock().batcher.take(key, now) else { return false };
+        if !link.has_room(0) {
+            return Step::Blocked;
+        }
+        let Some(sealed) = self.shared.lock().batcher.take(key, now) else { return Step::Idle };
         let count = i32::try_from(sealed.builder.len()).unwrap_or(i32::MAX);
         let deadline = sealed.opened + self.shared.config.delivery_timeout;
         let Sealed { number, builder, outcome, weight, .. } = sealed;
@@ -116,7 +147,7 @@ impl Task {
                 self.done.push(Done { number, weight, outcome, result: Err(refused.caused_by(error)) });
             }
         }
-        true
+        Step::Moved
     }
 
     /// Gives up expired batches, whether they were sent or not.
@@ -141,13 +172,12 @@ impl Task {
     fn wake_at(&self, key: TopicPartition, now: Instant) -> Option<Instant> {
         let queue = self.queues.get(&key);
         let state = self.shared.lock();
-        let linger =
-            state.batcher.due(key).filter(|&due| due > now && queue.is_none_or(PartitionQueue::can_take));
+        let linger = state.batcher.due(key).filter(|_| queue.is_none_or(PartitionQueue::can_take));
         let timeout = self.shared.config.delivery_timeout;
         let expiry = state.batcher.oldest(key).map(|opened| opened + timeout);
         // What is overdue waits for an event: a stream, an answer, or metadata.
-        let queue = queue.and_then(PartitionQueue::wake_at).filter(|&at| at > now);
-        [linger, expiry, queue].into_iter().flatten().min()
+        let queue = queue.and_then(PartitionQueue::wake_at);
+        [linger, expiry, queue].into_iter().flatten().filter(|&at| at > now).min()
     }
 
     /// Gives up all batches of the partitions for which `which` is true, except unanswered ones.
@@ -174,16 +204,18 @@ impl Task {
             for (key, number) in link.handed_over().into_values() {
                 if let Some(queue) = self.queues.get_mut(&key) {
                     queue.handed_over(number, &mut self.done);
+                    self.agenda.change([key]);
                 }
             }
         }
     }
 
     /// A stream has ended, so it is unknown whether its batches are written.
-    pub(super) fn on_lost(&mut self, stream: super::brokers::StreamId, error: &Error) {
+    pub(super) fn on_lost(&mut self, stream: StreamId, error: &Error) {
         let (now, jitter) = (clock::now(), clock::random());
         let Some(link) = self.brokers.lost(stream, now, jitter) else { return };
         tracing::debug!(address = %link.address, shard = link.shard, %error, "produce stream lost");
+        self.agenda.is_all_changed = true;
         self.refresh.wanted = true;
         let keys: Vec<TopicPartition> =
             self.bound.iter().filter(|(_, bound)| **bound == stream).map(|(key, _)| *key).collect();

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_stream::{Stream as _, StreamExt as _, StreamMap, StreamNotifyClose};
 
+use super::agenda::Agenda;
 use super::brokers::{Brokers, StreamId};
 use super::shared::Shared;
 use super::stream::{self, Answers, Opened};
@@ -70,8 +71,7 @@ pub(super) struct Task {
     pub(super) trouble: Option<Error>,
     /// Batches with results, which their records get at the end of each pass.
     pub(super) done: Vec<Done>,
-    /// Where the next pass begins, so that no partition is always the last.
-    pub(super) turn: usize,
+    pub(super) agenda: Agenda,
     /// A warning has said that the records which wait now have no leader.
     pub(super) is_leaderless_told: bool,
 }
@@ -93,7 +93,7 @@ pub(super) async fn run(client: Client, shared: Arc<Shared>) {
         identity: None,
         trouble: None,
         done: Vec::new(),
-        turn: 0,
+        agenda: Agenda::default(),
         is_leaderless_told: false,
     };
     // Also if the task is dropped early: no sender may wait for ever.
@@ -112,8 +112,10 @@ impl Drop for Stop {
 impl Task {
     async fn run(mut self) {
         let mut alarm = Alarm::new(clock::now() + IDLE);
+        let mut reopen_at = None;
         loop {
             let now = clock::now();
+            self.agenda.is_all_changed |= reopen_at.is_some_and(|at| at <= now);
             let due = self.pass(now);
             self.doubt_silent(now);
             self.ask(now);
@@ -122,8 +124,8 @@ impl Task {
                 break;
             }
             let doubt_at = self.doubt_at();
-            let asks =
-                [self.refresh.wake_at(), self.identify.wake_at(), self.brokers.wake_at(now), due, doubt_at];
+            reopen_at = self.brokers.wake_at(now);
+            let asks = [self.refresh.wake_at(), self.identify.wake_at(), reopen_at, due, doubt_at];
             let wake_at = asks.into_iter().flatten().min().unwrap_or(now + IDLE);
             let shared = self.shared.clone();
             let drained = self.drained.clone();
@@ -147,8 +149,7 @@ impl Task {
         self.close().await;
     }
 
-    /// Handles the answers that have arrived, without waiting. A pass looks at all partitions, so one for each answer would cost
-    /// the square of their number.
+    /// Handles the answers that have arrived, without waiting. They share one pass, and wake the senders once.
     async fn take_further_answers(&mut self) {
         for _ in 0..ANSWERS_PER_PASS_MAX {
             let next = poll_fn(|cx| Poll::Ready(Pin::new(&mut self.answers).poll_next(cx))).await;
@@ -218,6 +219,7 @@ impl Task {
     }
 
     fn on_job(&mut self, job: Job) {
+        self.agenda.is_all_changed = true;
         let (now, jitter) = (clock::now(), clock::random());
         match job {
             Job::Metadata(names, answer) => {

@@ -178,6 +178,46 @@ async fn the_brokers_window_is_never_overrun() {
 }
 
 #[tokio::test]
+async fn more_partitions_than_a_stream_has_room_for_all_get_their_turn() {
+    for (acks, window_bytes) in [(Acks::All, 300), (Acks::All, 1 << 20), (Acks::None, 1 << 20)] {
+        let cluster = Cluster::start(1).await;
+        cluster.topic("t", 400);
+        cluster.lock().window_bytes = window_bytes;
+        let builder = cluster.client().await.producer().acks(acks).linger(Duration::ZERO);
+        let producer = builder.delivery_timeout(Duration::from_secs(3600)).build().await.unwrap();
+        // The second round has its stream and its metadata, so only room on the stream moves it on.
+        for round in 0..2 {
+            let mut deliveries = Vec::new();
+            for partition in 0..400 {
+                deliveries
+                    .push(producer.send(NewRecord::to("t").partition(partition).value("v")).await.unwrap());
+            }
+            for delivery in deliveries {
+                soon(&format!("round {round} with {acks:?}"), delivery).await.unwrap();
+            }
+        }
+        soon("close", producer.close()).await.unwrap();
+        assert!((0..400).all(|partition| cluster.values("t", partition) == ["v", "v"]));
+    }
+}
+
+#[tokio::test]
+async fn a_busy_partition_does_not_keep_a_full_stream_for_itself() {
+    let cluster = Cluster::start(1).await;
+    cluster.topic("t", 2);
+    cluster.lock().window_bytes = 1024;
+    let producer = cluster.client().await.producer().batch_bytes(1024).build().await.unwrap();
+    let record = |partition| NewRecord::to("t").partition(partition).value(&[7u8; 900]);
+    soon("the first", producer.send(record(0)).await.unwrap()).await.unwrap();
+    for partition in [0, 1] {
+        (0..100).for_each(|_| drop(producer.try_send(record(partition)).unwrap()));
+    }
+    soon("close", producer.close()).await.unwrap();
+    let of_second = cluster.lock().arrivals[..100].iter().filter(|(_, partition, _)| *partition == 1).count();
+    assert!((30..=70).contains(&of_second), "{of_second} of the first hundred batches");
+}
+
+#[tokio::test]
 async fn each_shard_gets_its_own_stream_and_partitions_move_to_it_in_order() {
     let cluster = Cluster::start(1).await;
     cluster.topic("t", 3);
