@@ -432,3 +432,30 @@ impl State {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use caudal_proto::batch::{Builder, Codec};
+
+    use super::*;
+    use crate::error::ErrorKind;
+
+    #[test]
+    fn a_seek_drops_what_is_buffered_of_its_partition_and_frees_the_credit() {
+        let mut builder = Builder::new();
+        builder.push(0, None, None, []).unwrap();
+        let bytes = builder.finish(Codec::None, None).unwrap();
+        let (mut state, from, size) = (State::default(), Arc::from("a:1"), bytes.len() as u64);
+        let keys: [Key; 3] = [0, 1, 2].map(|partition| (Arc::from("t"), partition));
+        for key in &keys {
+            state.assign(key.clone(), Part::new(TopicId::nil(), Cursor::new(0, None)));
+            let version = state.parts[key].version;
+            match key.1 {
+                0 => state.push_error(key, version, Error::new(ErrorKind::Damaged, "")),
+                _ => state.push(key, version, &from, Header::parse(&bytes).unwrap(), bytes.clone()),
+            }
+        }
+        assert!(state.rewind(&keys[0], 0) && state.rewind(&keys[1], 0));
+        assert_eq!((state.queue.len(), state.credit(&from)), (1, (size, size)));
+    }
+}

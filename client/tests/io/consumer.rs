@@ -1,5 +1,7 @@
 //! The consumer returns exactly the next record, whatever goes wrong below.
 
+use std::time::Duration;
+
 use caudal_client::{Client, Codec, Consumer, ErrorKind, OutOfRange, Reason, Start, Tail};
 use caudal_proto::batch::Header;
 use tokio_stream::StreamExt as _;
@@ -21,6 +23,11 @@ async fn cluster(partitions: usize) -> (Cluster, Client) {
     cluster.topic("t", partitions);
     let client = cluster.client().await;
     (cluster, client)
+}
+
+/// A consumer with a buffer of 100,000 bytes that never gives a stream up: the brokers here send no heartbeats.
+async fn patient(client: &Client) -> Consumer {
+    client.consumer().buffer_bytes(100_000).heartbeat(Duration::from_secs(60)).build().await.unwrap()
 }
 
 /// Reads the next `count` records and returns their offsets. Their values must be the same numbers.
@@ -157,7 +164,7 @@ async fn the_buffer_bounds_what_a_broker_may_send() {
 #[tokio::test]
 async fn a_reader_that_has_caught_up_returns_credit_in_large_steps() {
     let (cluster, client) = cluster(1).await;
-    let mut consumer = client.consumer().buffer_bytes(100_000).build().await.unwrap();
+    let mut consumer = patient(&client).await;
     consumer.assign("t", 0, Start::Start).await.unwrap();
     for n in 0..200 {
         cluster.append("t", 0, &batch(&[&"x".repeat(1000)], Codec::None));
@@ -175,7 +182,7 @@ async fn follow(landings: &[u32], others: &[i32], enough: impl Fn(&State, i64) -
         (state.shards, state.landings) = (4, landings.iter().copied().collect());
         state.topics.get_mut("t").unwrap().partitions[1].shard = 1;
     }
-    let mut consumer = client.consumer().buffer_bytes(100_000).build().await.unwrap();
+    let mut consumer = patient(&client).await;
     for partition in others.iter().chain(&[1]) {
         consumer.assign("t", *partition, Start::Start).await.unwrap();
     }
@@ -214,7 +221,7 @@ async fn a_seek_that_crosses_the_end_of_its_subscription_subscribes_again() {
     let cluster = Cluster::start(2).await;
     cluster.topic("t", 1);
     fill(&cluster, 0, 2);
-    let mut consumer = cluster.client().await.consumer().build().await.unwrap();
+    let mut consumer = patient(&cluster.client().await).await;
     consumer.assign("t", 0, Start::Start).await.unwrap();
     for leader in [1, 0, 1] {
         assert_eq!(take(&mut consumer, 6).await, [0, 1, 2, 3, 4, 5]);
@@ -228,7 +235,7 @@ async fn a_seek_that_crosses_the_end_of_its_subscription_subscribes_again() {
 async fn partitions_that_are_assigned_one_by_one_share_a_look_up_of_their_topic() {
     let (cluster, client) = cluster(200).await;
     fill(&cluster, 199, 1);
-    let mut consumer = client.consumer().build().await.unwrap();
+    let mut consumer = patient(&client).await;
     for partition in 0..200 {
         assert_eq!(
             consumer.assign("t", partition, Start::BeforeEnd(1)).await.unwrap(),
@@ -245,7 +252,7 @@ async fn a_leader_that_moves_between_two_assignments_is_looked_up() {
     let cluster = Cluster::start(2).await;
     cluster.topic("t", 2);
     fill(&cluster, 1, 1);
-    let mut consumer = cluster.client().await.consumer().build().await.unwrap();
+    let mut consumer = patient(&cluster.client().await).await;
     for leader in [0, 1] {
         cluster.move_leader("t", 1, leader);
         assert_eq!(consumer.assign("t", 1, Start::End).await.unwrap(), 3);

@@ -183,7 +183,7 @@ async fn more_partitions_than_a_stream_has_room_for_all_get_their_turn() {
         let cluster = Cluster::start(1).await;
         cluster.topic("t", 400);
         cluster.lock().window_bytes = window_bytes;
-        let builder = cluster.client().await.producer().acks(acks).linger(Duration::ZERO);
+        let builder = cluster.client().await.producer().acks(acks).linger(Duration::ZERO).batch_bytes(1024);
         let producer = builder.delivery_timeout(Duration::from_secs(3600)).build().await.unwrap();
         // The second round has its stream and its metadata, so only room on the stream moves it on.
         for round in 0..2 {
@@ -196,8 +196,12 @@ async fn more_partitions_than_a_stream_has_room_for_all_get_their_turn() {
                 soon(&format!("round {round} with {acks:?}"), delivery).await.unwrap();
             }
         }
+        // More batches than a partition may have in flight.
+        let large = || producer.try_send(NewRecord::to("t").partition(0).value(&[b'x'; 900])).unwrap();
+        soon("the last batch", [(); 20].map(|()| large()).into_iter().next_back().unwrap()).await.unwrap();
         soon("close", producer.close()).await.unwrap();
-        assert!((0..400).all(|partition| cluster.values("t", partition) == ["v", "v"]));
+        assert!((1..400).all(|partition| cluster.values("t", partition) == ["v", "v"]));
+        assert_eq!(cluster.values("t", 0).len(), 22);
     }
 }
 
