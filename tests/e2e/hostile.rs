@@ -19,8 +19,8 @@ use crate::http2::PREFACE;
 /// Silent connections; the descriptors of both ends must fit what the system allows.
 const SILENT: usize = 10_000;
 
-/// What one of them may cost the broker: a third of the buffers of an HTTP/2 connection.
-const SILENT_BYTES_MAX: u64 = 4 << 10;
+/// What one of them may cost the broker: a quarter of the buffers of an HTTP/2 connection.
+const SILENT_BYTES_MAX: u64 = 3 << 10;
 
 /// What the broker's memory may grow by without them.
 const NOISE_BYTES: u64 = 4 << 20;
