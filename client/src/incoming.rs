@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Buf;
+use caudal_proto::body::PREFIX_BYTES;
 use prost::Message;
 use tokio::sync::oneshot;
 use tokio_stream::Stream;
@@ -19,9 +20,6 @@ use tonic::{Code, Status, Streaming};
 use self::frames::Frames;
 use crate::config::GRPC_MESSAGE_BYTES_MAX;
 use crate::connection::Channel;
-
-/// The bytes before a gRPC message: a flag, and the message's length.
-const PREFIX_BYTES: usize = 5;
 
 /// A channel for one request, which keeps the body of a successful response from tonic.
 pub(crate) struct Undecoded {

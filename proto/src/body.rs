@@ -21,7 +21,7 @@ use crate::v1;
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
 /// The bytes before a gRPC message: a flag, and the message's length.
-const PREFIX_BYTES: usize = 5;
+pub const PREFIX_BYTES: usize = 5;
 
 /// Room for the fields of a usual message, without its batches.
 const FIELDS_BYTES: usize = 128;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use caudal_proto::body::PREFIX_BYTES;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use tonic::Status;
 use tonic::body::Body;
@@ -19,9 +20,6 @@ use crate::api::slots::RequestSlot;
 use crate::api::steps::Next;
 use crate::refusal::Refusal;
 use crate::runtime::stalls::Progress;
-
-/// The bytes before a gRPC message: a flag, and the message's length.
-const PREFIX_BYTES: usize = 5;
 
 /// The position of a request's bytes within its messages.
 #[derive(Debug)]
