@@ -182,7 +182,7 @@ impl Stream {
         };
         match outcome {
             Ok(()) => Ok(()),
-            Err(refusal) => self.finish(Sent { sequence, tag, outcome: Err(refusal) }),
+            Err(refusal) => self.finish(Sent { sequence, tag, outcome: Box::new(Err(refusal)) }),
         }
     }
 
@@ -215,7 +215,7 @@ impl Stream {
     fn finish(&mut self, sent: Sent) -> Result<(), Status> {
         let StreamPartition { view, results } = &mut self.partitions[sent.tag as usize];
         let ending = Ending::of(&sent.outcome);
-        let Some(bytes) = results.set(sent.sequence, sent.outcome) else { return Ok(()) };
+        let Some(bytes) = results.set(sent.sequence, *sent.outcome) else { return Ok(()) };
         self.context.note_batch(Some(view), bytes, ending);
         self.in_flight -= 1;
         self.sent_ahead.remove(bytes);

@@ -252,7 +252,7 @@ impl Produces {
         let Some(result) = results.and_then(|results| results.get_mut(batch.partition)) else {
             return Ok(());
         };
-        match sent.outcome {
+        match *sent.outcome {
             Ok(receipt) => {
                 result.base_offset = receipt.base_offset.0;
                 result.log_start_offset = batch.view.log_start().0;

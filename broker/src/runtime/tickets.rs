@@ -14,8 +14,8 @@ pub struct Sent {
     pub sequence: u64,
     /// A number of the sender's own: the partition in a stream, or the batch in a request.
     pub tag: u32,
-    /// The result.
-    pub outcome: Result<Receipt, Refusal>,
+    /// Boxed: a channel takes memory for 32 of these at once, and keeps it while its connection is idle.
+    pub outcome: Box<Result<Receipt, Refusal>>,
 }
 
 /// The receiver of a reply.
@@ -49,8 +49,8 @@ impl ReplyTo {
         match (self, reply) {
             (ReplyTo::Produce(to), Reply::Produced(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Stream { to, sequence, tag }, Reply::Produced(outcome)) => {
-                if let Err(mpsc::error::TrySendError::Full(_)) = to.try_send(Sent { sequence, tag, outcome })
-                {
+                let sent = Sent { sequence, tag, outcome: Box::new(outcome) };
+                if let Err(mpsc::error::TrySendError::Full(_)) = to.try_send(sent) {
                     tracing::error!(
                         sequence,
                         "a produce stream has more batches in flight than its channel holds"
