@@ -92,6 +92,14 @@ impl Replica {
         self.pace.due |= self.pace.waiting.is_some();
     }
 
+    /// Called when the log is written up to an entry. Batches whose sync waits leave memory, unless this replica sends them to
+    /// others. So the next batches get the same memory while the processor still has it in its cache.
+    pub fn wrote(&mut self, index: Index) {
+        if self.pace.on && (self.is_alone() || !self.is_leader()) {
+            self.raw_mut().mut_store().release_batches(index);
+        }
+    }
+
     /// Whether a leader lets a follower's sync wait.
     pub(super) fn paces(&self, follower: u64) -> bool {
         self.pace.on && self.voters().has(follower) && self.is_in_step(follower)

@@ -6,7 +6,7 @@ use crate::ids::Index;
 use crate::limits::RECENT_ENTRIES_BYTES;
 use crate::log::Entry;
 
-/// The last applied entries, up to a limit of bytes. Batches from before the start are not included.
+/// The last applied entries, up to a limit of bytes. Batches that are only in the log are not included.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     /// Each with its chain value, if that is known.

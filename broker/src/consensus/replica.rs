@@ -51,7 +51,7 @@ pub struct Ready {
     pub sync: bool,
     /// Messages to send at once, each with its class.
     pub messages: Vec<(peer::Class, peer::Message)>,
-    /// Entries to apply, in order. Batches from before the start are left out.
+    /// Entries to apply, in order. Batches that are only in the log are left out.
     pub committed: Vec<Entry>,
     /// The last committed entry that was returned.
     pub committed_to: Option<Index>,

@@ -1,8 +1,9 @@
 //! The log as Raft reads it, answered from memory.
 //!
 //! The store has the terms of all entries. It has the full entries above `applied`, which may still be truncated or have yet to
-//! be applied. A leader also keeps some earlier ones for followers that are slightly behind. The store never reads the disk. If
-//! a follower needs older entries, they are requested ([`Store::take_wanted`]) and arrive later ([`Store::fetched`]).
+//! be applied. Batches among them may be left to the log. A leader also keeps some earlier entries for followers that are slightly
+//! behind. The store never reads the disk. If a follower needs other entries, they are requested ([`Store::take_wanted`]) and
+//! arrive later ([`Store::fetched`]).
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -50,7 +51,7 @@ pub(super) struct Store {
     hard_state: HardState,
     voters: Voters,
     terms: Terms,
-    /// The entries above `applied`, without gaps except for batches and no-ops from before the start.
+    /// The entries above `applied`, except released batches, and batches and no-ops from before the start.
     tail: VecDeque<Entry>,
     /// The offsets and times after the uncommitted entries.
     entry_ends: EntryEnds,
@@ -163,6 +164,11 @@ impl Store {
         }
         self.terms.truncate(from);
         self.entry_ends.truncate(from);
+    }
+
+    /// Frees the batches up to `written`, which can be read from the log. Applying a batch does not need it.
+    pub(super) fn release_batches(&mut self, written: Index) {
+        self.tail.retain(|entry| entry.kind != Kind::Batch || entry.index > written);
     }
 
     /// The entries up to `to` are applied: returns those that are in memory. `keep` means that followers may need them.

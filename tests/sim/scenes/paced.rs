@@ -106,6 +106,16 @@ fn records_are_shown_without_a_sync_which_follows_within_a_second() {
 }
 
 #[test]
+fn a_written_batch_leaves_memory_before_its_sync() {
+    let mut world = alone();
+    let mut batch = Writer::new(99, 0, false, Acks::All).make(vec![1], world.now.wall_ms, 5_000).batch;
+    batch.bytes = batch.bytes.to_vec().into();
+    let bytes = batch.bytes.clone();
+    assert!(receipt(&world.at_once(Call::Produce { partition: id(), batch, acks: Acks::All })).is_some());
+    assert_eq!((world.shown(), bytes.is_unique()), ((0, 1), true));
+}
+
+#[test]
 fn no_more_is_shown_than_a_later_leader_would_skip() {
     let mut world = alone();
     world.hosts[0].paced_syncs_hang = true;

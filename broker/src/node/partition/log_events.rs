@@ -76,6 +76,7 @@ impl Partition {
             return;
         }
         live.write_progress.note_here(index);
+        live.replica.wrote(index);
         if live.replica.is_leader() {
             return self.leader_wrote(shard);
         }

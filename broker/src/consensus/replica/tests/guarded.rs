@@ -162,3 +162,49 @@ fn an_election_does_not_wait_for_the_pace() {
     while !group.at(2).tick() {}
     assert!(group.at(2).ready().unwrap().sync);
 }
+
+#[test]
+fn a_new_leader_sends_released_batches_from_its_log() {
+    let mut group = Group::paced();
+    let [written, waiting] = [1, 2].map(|count| group.at(1).propose(batch(count), 50).unwrap());
+    group.turn(1);
+    group.wire.retain(|message| message.to != 3);
+    group.deliver();
+    group.replicas.remove(&1);
+    group.at(2).wrote(written.index);
+    // The log cannot return what it has not written.
+    group.logs.get_mut(&2).unwrap().remove(&waiting.index);
+    group.at(3).hold_back(true);
+    group.sent.clear();
+    group.tick(3 * ELECTION_TICKS);
+    assert!(group.sent.contains(&(3, peer::Class::Bulk, waiting.index.next().next())), "{:?}", group.sent);
+    assert_eq!([&written, &waiting].map(|entry| &group.logs[&3][&entry.index]), [&written, &waiting]);
+    assert!(group.at(2).commit() > waiting.index);
+}
+
+#[test]
+fn a_leader_keeps_written_batches_for_its_followers() {
+    let mut group = Group::paced();
+    let entry = group.at(1).propose(batch(1), 50).unwrap();
+    group.turn(1);
+    group.wire.clear();
+    group.at(1).wrote(entry.index);
+    group.tick(ELECTION_TICKS);
+    assert_eq!(group.logs[&3][&entry.index], entry);
+    assert!(group.sent.iter().all(|(_, class, _)| *class == peer::Class::Appends), "{:?}", group.sent);
+}
+
+#[test]
+fn a_follower_applies_what_lies_between_released_batches() {
+    let mut group = Group::paced();
+    let trim = Proposal { kind: Kind::SetLogStart, ..batch(0) };
+    let [_, trim, last] =
+        [batch(1), trim, batch(1)].map(|proposal| group.at(1).propose(proposal, 50).unwrap());
+    group.turn(1);
+    group.deliver();
+    group.applied.clear();
+    group.at(2).wrote(last.index);
+    group.tick(ELECTION_TICKS);
+    assert_eq!(group.applied[&2], [trim]);
+    assert_eq!(group.at(2).commit(), last.index);
+}
