@@ -34,6 +34,7 @@ mod error;
 mod header;
 mod headers;
 mod layout;
+mod plain;
 mod records;
 mod split;
 mod varint;

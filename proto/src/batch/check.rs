@@ -2,7 +2,7 @@
 
 use super::header::{CODEC_BITS, CONTROL_BIT, TRANSACTIONAL_BIT};
 use super::layout::{self, RawRecord};
-use super::{Codec, Error, HEADER_BYTES, Header, Lie, STAMP_BYTES, compression};
+use super::{Codec, Error, HEADER_BYTES, Header, Lie, STAMP_BYTES, compression, plain};
 
 /// Checks everything that does not depend on the topic: `bytes` are exactly one batch of format 2, with a correct checksum, a
 /// known codec, no attribute that only a broker may set, at least one record, a valid last offset, valid timestamps, and a
@@ -84,6 +84,16 @@ fn check_producer(header: &Header) -> Result<(), Error> {
 
 fn check_records(header: &Header, mut rest: &[u8]) -> Result<(), Error> {
     for at in 0..header.count {
+        if let Some(record) = plain::record(rest)
+            && record.offset_delta == i64::from(at)
+            && header
+                .base_timestamp
+                .checked_add(record.timestamp_delta)
+                .is_some_and(|time| time <= header.max_timestamp)
+        {
+            rest = record.rest;
+            continue;
+        }
         let named = |lie| Error::Record { record: at.unsigned_abs(), lie };
         let record = layout::take_record(&mut rest).map_err(named)?;
         if record.offset_delta != at {

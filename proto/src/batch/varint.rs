@@ -10,6 +10,11 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
 
+#[inline]
+pub(super) fn unzigzag(raw: u64) -> i64 {
+    (raw >> 1) as i64 ^ -((raw & 1) as i64)
+}
+
 /// The number of bytes for `value`.
 #[inline]
 pub(super) fn size(value: i64) -> usize {
@@ -39,7 +44,7 @@ pub(super) fn take_i64(bytes: &mut &[u8]) -> Result<i64, Lie> {
         _ => take_long(bytes)?,
     };
     *bytes = rest;
-    Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
+    Ok(unzigzag(raw))
 }
 
 fn take_long(bytes: &[u8]) -> Result<(u64, &[u8]), Lie> {
