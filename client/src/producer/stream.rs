@@ -65,6 +65,7 @@ pub(super) async fn open(
         let (queue, requests) = outgoing::queue(STREAM_QUEUE_BATCHES, drained.clone());
         let opening = wire::ProduceOpen { acks: acks.wire() };
         queue.put(wire::ProduceStreamRequest { message: Some(Message::Open(opening)) });
+        let requests = requests.telling_each(acks == Acks::None);
         let body = Some(Body::new(Messages::request(requests.map(Ok))));
         let mut service = ProduceServiceClient::new(WithBody { channel: channel.clone(), body })
             .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
