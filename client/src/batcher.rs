@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use caudal_proto::batch::{Builder, Codec};
+use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1::{PartitionError, Reason};
 
 use crate::config::{INFLATE_BYTES_MAX, PRODUCER_TOPICS_MAX, ProducerConfig};
-use crate::delivery::{Delivery, Outcome};
+use crate::delivery::Outcome;
 use crate::error::{Error, ErrorKind};
 use crate::metadata::Topic;
 use crate::partitioner::{Sticky, by_key};
@@ -56,6 +56,23 @@ pub(crate) struct Sealed {
     is_ahead: bool,
 }
 
+impl Sealed {
+    /// Adds a record unless the batch would have more than `limit` bytes. Returns the added weight, and the record's index.
+    #[inline]
+    fn push(
+        &mut self,
+        limit: usize,
+        timestamp: i64,
+        record: &NewRecord<'_>,
+    ) -> Result<Option<(usize, u32)>, batch::Error> {
+        let index = u32::try_from(self.builder.len()).unwrap_or(u32::MAX);
+        let headers = record.headers.iter().map(|header| (header.key, header.value));
+        let is_added = self.builder.push_within(limit, timestamp, record.key, record.value, headers)?;
+        let weight = self.builder.bytes();
+        Ok(is_added.then(|| (weight - std::mem::replace(&mut self.weight, weight), index)))
+    }
+}
+
 /// Why a record was not accepted.
 #[derive(Debug)]
 pub(crate) enum PushError {
@@ -65,15 +82,6 @@ pub(crate) enum PushError {
     UnknownTopic,
     /// The record can never be accepted.
     Refused(Error),
-}
-
-/// Whether the sending task must wake up after a push.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wake {
-    /// The record joined a batch that the task already waits for.
-    No,
-    /// A batch was opened, or became full.
-    Yes,
 }
 
 struct Slot {
@@ -182,65 +190,88 @@ impl Batcher {
     /// Adds a record. Its bytes are copied.
     ///
     /// `now_ms` is the time of day. A record without a timestamp gets it; any other timestamp is compared with it. `now` is
-    /// only read for the first record of a batch.
-    pub(crate) fn push(
+    /// only read for the first record of a batch. `deliver` gets the outcome of the record's batch, and its index there.
+    #[inline]
+    pub(crate) fn push<T>(
         &mut self,
         now: impl FnOnce() -> Instant,
         now_ms: i64,
         record: &NewRecord<'_>,
-    ) -> Result<(Delivery, Wake), PushError> {
-        let index = self.slot(record.topic)?;
-        let slot = &mut self.slots[index];
+        deliver: impl FnOnce(&Arc<Outcome>, u32) -> T,
+    ) -> Result<T, PushError> {
+        let topic = self.slot(record.topic)?;
+        let slot = &mut self.slots[topic];
         let limit = self.batch_bytes.min(slot.topic.max_message_bytes);
         let timestamp = record.timestamp_ms.unwrap_or(now_ms);
         let is_ahead = timestamp.saturating_sub(now_ms) > AHEAD_MS_MAX;
-        let mut partition = slot.choose(record)?;
-        let mut joined = slot.joined(partition, timestamp, is_ahead, record, limit);
+        let partition = slot.choose(record)?;
+        // The usual case: the record joins the open batch, which stays below its limit.
+        if let Some(open) =
+            slot.queues[at(partition)].open.as_mut().filter(|open| !is_ahead && !open.is_ahead)
+        {
+            let room = open.weight.saturating_add(self.buffer_bytes.saturating_sub(self.buffered));
+            if let Ok(Some((added, index))) = open.push(room.min(limit.saturating_sub(1)), timestamp, record)
+            {
+                self.buffered += added;
+                return Ok(deliver(&open.outcome, index));
+            }
+        }
+        let key = TopicPartition { topic, partition };
+        let (outcome, index) = self.push_at_limit(key, limit, (timestamp, is_ahead), record, now)?;
+        Ok(deliver(&outcome, index))
+    }
+
+    /// Adds a record that opens a batch or fills one, or refuses it. Returns the batch's outcome and the record's index there.
+    #[inline(never)]
+    fn push_at_limit(
+        &mut self,
+        mut key: TopicPartition,
+        limit: usize,
+        (timestamp, is_ahead): (i64, bool),
+        record: &NewRecord<'_>,
+        now: impl FnOnce() -> Instant,
+    ) -> Result<(Arc<Outcome>, u32), PushError> {
+        let slot = &mut self.slots[key.topic];
+        let mut joined = slot.joined(key.partition, timestamp, is_ahead, record, limit);
         if joined.is_none() && record.partition.is_none() && record.key.is_none() {
             // The batch for records without a key is full: this record goes to another partition.
-            if slot.seal(partition, &mut self.random) {
-                self.changed.push(TopicPartition { topic: index, partition });
+            if slot.seal(key.partition, &mut self.random) {
+                self.changed.push(key);
             }
-            partition = slot.choose(record)?;
-            joined = slot.joined(partition, timestamp, is_ahead, record, limit);
+            key.partition = slot.choose(record)?;
+            joined = slot.joined(key.partition, timestamp, is_ahead, record, limit);
         }
-        let after = match joined {
-            Some((after, _)) => after,
-            None => size(&Builder::new(), timestamp, record),
-        };
+        let (after, before) = joined.unwrap_or_else(|| (size(&Builder::new(), timestamp, record), 0));
         let most = if self.compresses { INFLATE_BYTES_MAX } else { slot.topic.max_message_bytes };
         if after > most {
-            return Err(PushError::Refused(too_large(&slot.topic, partition, after)));
+            return Err(PushError::Refused(too_large(&slot.topic, key.partition, after)));
         }
-        let added = after - joined.map_or(0, |(_, before)| before);
-        if self.buffered > 0 && self.buffered + added > self.buffer_bytes {
+        if self.buffered > 0 && self.buffered + after - before > self.buffer_bytes {
             return Err(PushError::Full);
         }
         if joined.is_none() {
-            slot.seal(partition, &mut self.random);
-            self.open(TopicPartition { topic: index, partition }, is_ahead, now());
+            slot.seal(key.partition, &mut self.random);
+            self.open(key, is_ahead, now());
         }
-        let slot = &mut self.slots[index];
-        let Some(open) = slot.queues[at(partition)].open.as_mut() else { return Err(PushError::Full) };
-        let place_in_batch = u32::try_from(open.builder.len()).unwrap_or(u32::MAX);
-        let headers = record.headers.iter().map(|header| (header.key, header.value));
-        if let Err(error) = open.builder.push(timestamp, record.key, record.value, headers) {
-            return Err(PushError::Refused(refused(&slot.topic, partition, error)));
-        }
-        open.weight += added;
-        let delivery = Delivery::new(open.outcome.clone(), place_in_batch);
+        let slot = &mut self.slots[key.topic];
+        let Some(open) = slot.queues[at(key.partition)].open.as_mut() else { return Err(PushError::Full) };
+        let pushed = open.push(usize::MAX, timestamp, record);
+        let pushed =
+            pushed.map_err(|error| PushError::Refused(refused(&slot.topic, key.partition, error)))?;
+        let (added, index) = pushed.ok_or(PushError::Full)?;
+        let outcome = open.outcome.clone();
         self.buffered += added;
         if after >= limit {
-            slot.seal(partition, &mut self.random);
+            slot.seal(key.partition, &mut self.random);
         }
-        let wake = if joined.is_none() || after >= limit { Wake::Yes } else { Wake::No };
-        if wake == Wake::Yes {
-            self.changed.push(TopicPartition { topic: index, partition });
+        if joined.is_none() || after >= limit {
+            self.changed.push(key);
         }
-        Ok((delivery, wake))
+        Ok((outcome, index))
     }
 
     /// The index of a topic.
+    #[inline]
     fn slot(&self, topic: &str) -> Result<usize, PushError> {
         match self.by_name.get(topic) {
             Some(&slot) if self.slots[slot].known => Ok(slot),
@@ -269,6 +300,11 @@ impl Batcher {
     /// Partitions with a batch, open or sealed.
     pub(crate) fn active(&self) -> impl Iterator<Item = TopicPartition> + '_ {
         self.active.iter().copied()
+    }
+
+    /// Whether [`Batcher::take_changed`] would return something.
+    pub(crate) fn has_changed(&self) -> bool {
+        !self.changed.is_empty()
     }
 
     /// The partitions in which a batch was opened or sealed since the last call.
@@ -344,6 +380,7 @@ impl Batcher {
 
 impl Slot {
     /// Chooses the partition of a record.
+    #[inline]
     fn choose(&self, record: &NewRecord<'_>) -> Result<i32, PushError> {
         let count = self.topic.count();
         match (record.partition, record.key) {
@@ -410,7 +447,7 @@ pub(crate) fn too_large(topic: &Topic, partition: i32, size: usize) -> Error {
         .with("limit", limit)
 }
 
-fn refused(topic: &Topic, partition: i32, error: caudal_proto::batch::Error) -> Error {
+fn refused(topic: &Topic, partition: i32, error: batch::Error) -> Error {
     Error::new(ErrorKind::Invalid, format!("the record fits no batch: {error}"))
         .with("topic", &topic.name)
         .with("partition", partition)

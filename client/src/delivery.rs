@@ -2,6 +2,8 @@
 //!
 //! All records of a batch share one outcome, so a delivery costs only a reference count and no memory allocation.
 
+mod many;
+
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -10,6 +12,7 @@ use std::task::{Context, Poll, Waker};
 
 use caudal_proto::v1 as wire;
 
+pub use self::many::{Deliveries, SendAllError};
 use crate::error::{Error, ErrorKind};
 use crate::topic::TopicId;
 
@@ -222,8 +225,8 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    pub(crate) fn new(outcome: Arc<Outcome>, index: u32) -> Self {
-        Delivery { outcome, index, slot: None }
+    pub(crate) fn new(outcome: &Arc<Outcome>, index: u32) -> Self {
+        Delivery { outcome: outcome.clone(), index, slot: None }
     }
 
     /// The topic's name.
@@ -310,8 +313,7 @@ mod tests {
         assert!(outcome.join((0, receipt(100))).is_none());
         let whole = outcome.join((3, receipt(500))).expect("it was the last");
         outcome.complete(whole);
-        let offset =
-            |index| Delivery::new(outcome.clone(), index).outcome().unwrap().unwrap().offset.unwrap();
+        let offset = |index| Delivery::new(&outcome, index).outcome().unwrap().unwrap().offset.unwrap();
         assert_eq!([0, 2, 3, 4, 5, 6].map(offset), [100, 102, 500, 501, 900, 901]);
     }
 

@@ -65,7 +65,7 @@ pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
 pub use config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig};
 pub use consumer::{Consumer, ConsumerBuilder, ConsumerEvent, RecordBatch, Records, Start, Tail};
-pub use delivery::{BatchReceipt, Delivery, Receipt, Replica};
+pub use delivery::{BatchReceipt, Deliveries, Delivery, Receipt, Replica, SendAllError};
 pub use error::{Error, ErrorKind};
 pub use group::{Assignor, GroupConfig, NewOffset, Subscription};
 pub use producer::{Producer, ProducerBuilder, TrySendError};

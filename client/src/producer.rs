@@ -21,7 +21,7 @@ use caudal_proto::batch::Codec;
 
 use crate::client::Client;
 use crate::config::{Acks, ProducerConfig};
-use crate::delivery::Delivery;
+use crate::delivery::{Deliveries, Delivery, SendAllError};
 use crate::error::{Error, ErrorKind};
 use crate::record::NewRecord;
 use shared::{Entry, Shared};
@@ -169,7 +169,27 @@ impl Producer {
         }
     }
 
-    /// Accepts a record if that is possible without waiting. This is the fastest way: no memory allocation, and one short lock.
+    /// Accepts records in their order, as [`Producer::send`] does for each. This is the fastest way for small records: many
+    /// share one lock and one reading of the clock. Records of other clones may come between them. If the call is cancelled,
+    /// some of the first records may be sent.
+    ///
+    /// # Errors
+    /// The first record that [`Producer::send`] would not accept ends the call. The records before it are sent.
+    pub async fn send_all(&self, records: &[NewRecord<'_>]) -> Result<Deliveries, SendAllError> {
+        let mut accepted = Deliveries::default();
+        while let rest @ [next, ..] = &records[accepted.len()..] {
+            tokio::task::consume_budget().await;
+            if !self.shared.try_send_some(rest, &mut accepted) {
+                match self.send(*next).await {
+                    Ok(delivery) => accepted.push_sent(&delivery),
+                    Err(error) => return Err(SendAllError { error, accepted }),
+                }
+            }
+        }
+        Ok(accepted)
+    }
+
+    /// Accepts a record if that is possible without waiting: no memory allocation, and one short lock.
     ///
     /// # Errors
     /// See [`TrySendError`].

@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::delivery::Delivery;
 use crate::metadata::Partition;
 use crate::record::NewHeader;
 
@@ -24,14 +25,20 @@ fn batcher(batch_bytes: usize, buffer_bytes: usize, linger_ms: u64) -> Batcher {
     batcher
 }
 
+impl Batcher {
+    fn add(&mut self, now: Instant, now_ms: i64, record: &NewRecord<'_>) -> Result<Delivery, PushError> {
+        self.push(|| now, now_ms, record, Delivery::new)
+    }
+}
+
 const P0: TopicPartition = TopicPartition { topic: 0, partition: 0 };
 
 #[test]
 fn the_task_learns_of_every_batch_that_is_opened_or_sealed() {
     let mut batcher = batcher(1024, 100_000, 5);
     let push = |batcher: &mut Batcher, bytes: usize| {
-        let (delivery, _) =
-            batcher.push(crate::clock::now, 0, &NewRecord::to("t").value(&vec![0; bytes])).unwrap();
+        let delivery =
+            batcher.add(crate::clock::now(), 0, &NewRecord::to("t").value(&vec![0; bytes])).unwrap();
         (delivery.partition(), batcher.take_changed().map(|key| key.partition).collect::<Vec<_>>())
     };
     let (first, changed) = push(&mut batcher, 400);
@@ -47,15 +54,17 @@ fn a_batch_goes_when_its_linger_is_over_or_it_is_sealed() {
     let now = crate::clock::now();
     let mut batcher = batcher(10_000, 100_000, 5);
     let record = NewRecord::to("t").partition(0).value("v");
-    assert_eq!(batcher.push(|| now, 0, &record).unwrap().1, Wake::Yes, "the linger begins");
-    assert_eq!(batcher.push(|| now, 0, &record).unwrap().1, Wake::No);
+    for changed in [1, 0] {
+        drop(batcher.add(now, 0, &record).unwrap());
+        assert_eq!(batcher.take_changed().count(), changed, "the linger begins with the first record");
+    }
     let due = now + Duration::from_millis(5);
     assert_eq!(batcher.due(P0), Some(due));
     assert!(batcher.take(P0, now + Duration::from_millis(4)).is_none());
     assert_eq!(batcher.take(P0, due).unwrap().builder.len(), 2);
     assert_eq!(batcher.active().next(), None);
 
-    drop(batcher.push(|| now, 0, &record).unwrap());
+    drop(batcher.add(now, 0, &record).unwrap());
     batcher.seal_all();
     assert_eq!(batcher.due(P0), Some(now));
     let sealed = batcher.take(P0, now).unwrap();
@@ -64,17 +73,34 @@ fn a_batch_goes_when_its_linger_is_over_or_it_is_sealed() {
 }
 
 #[test]
+fn a_record_that_fills_its_batch_exactly_seals_it() {
+    let now = crate::clock::now();
+    let value = [7; 500];
+    let record = NewRecord::to("t").partition(0).value(&value);
+    let two = 2 * size(&Builder::new(), 0, &record) - Builder::new().bytes();
+    for (limit, is_sealed) in [(two, true), (two + 1, false)] {
+        let mut batcher = batcher(limit, two, 5);
+        let indexes = [(); 2].map(|()| batcher.add(now, 0, &record).unwrap().index_in_batch());
+        assert_eq!((indexes, batcher.buffered()), ([0, 1], two));
+        assert_eq!(batcher.take(P0, now).is_some(), is_sealed);
+    }
+    let mut batcher = batcher(10_000, two - 1, 5);
+    drop(batcher.add(now, 0, &record).unwrap());
+    assert!(matches!(batcher.add(now, 0, &record), Err(PushError::Full)));
+}
+
+#[test]
 fn topics_are_given_forgotten_and_grow() {
     let now = crate::clock::now();
     let mut batcher = batcher(10_000, 100_000, 5);
     let unknown = |pushed| matches!(pushed, Err(PushError::UnknownTopic));
-    assert!(unknown(batcher.push(|| now, 0, &NewRecord::to("u"))));
+    assert!(unknown(batcher.add(now, 0, &NewRecord::to("u"))));
     let record = NewRecord::to("t").partition(4);
-    assert!(matches!(batcher.push(|| now, 0, &record), Err(PushError::Refused(_))));
+    assert!(matches!(batcher.add(now, 0, &record), Err(PushError::Refused(_))));
     batcher.set_topic(topic(5, 1_000_000));
-    drop(batcher.push(|| now, 0, &record).unwrap());
+    drop(batcher.add(now, 0, &record).unwrap());
     batcher.forget_topic("t");
-    assert!(unknown(batcher.push(|| now, 0, &record)));
+    assert!(unknown(batcher.add(now, 0, &record)));
     assert_eq!(batcher.topic_names().count(), 0);
     assert_eq!(batcher.take_any(TopicPartition { topic: 0, partition: 4 }).unwrap().builder.len(), 1);
 }
@@ -91,7 +117,7 @@ fn a_record_that_is_dated_too_far_ahead_takes_no_other_with_it() {
     let mut batcher = batcher(10_000, 100_000, 5);
     let mut push = |ahead: i64| {
         let record = NewRecord::to("t").partition(0).timestamp_ms(now_ms + ahead * minute);
-        drop(batcher.push(|| now, now_ms, &record).unwrap());
+        drop(batcher.add(now, now_ms, &record).unwrap());
     };
     [0, -500_000, 45, 120, 130, 0, 0, 58, 62, 0].into_iter().for_each(&mut push);
     assert_eq!(
@@ -109,9 +135,9 @@ fn a_limit_is_of_the_batch_as_it_is_sent() {
         let mut batcher = Batcher::new(&config, 1);
         batcher.set_topic(topic(1, 10_000));
         let small = NewRecord::to("t").value("v");
-        drop(batcher.push(|| now, 0, &small).unwrap());
+        drop(batcher.add(now, 0, &small).unwrap());
         let value = vec![7; 50_000];
-        match batcher.push(|| now, 0, &NewRecord::to("t").value(&value)) {
+        match batcher.add(now, 0, &NewRecord::to("t").value(&value)) {
             Ok(_) => assert!(taken),
             Err(PushError::Refused(error)) => {
                 assert_eq!((taken, error.reason()), (false, Some(Reason::MessageTooLarge)), "{error}");
@@ -119,7 +145,7 @@ fn a_limit_is_of_the_batch_as_it_is_sent() {
             }
             Err(error) => panic!("{error:?}"),
         }
-        drop(batcher.push(|| now, 0, &small).unwrap());
+        drop(batcher.add(now, 0, &small).unwrap());
         assert_eq!(sizes(&mut batcher), [1, 1, 1], "it goes alone");
     }
 }
@@ -148,8 +174,8 @@ proptest! {
             if with_header {
                 record = record.headers(&header);
             }
-            match batcher.push(|| now, 0, &record) {
-                Ok((delivery, _)) => sent.entry(delivery.partition()).or_default().push(size),
+            match batcher.add(now, 0, &record) {
+                Ok(delivery) => sent.entry(delivery.partition()).or_default().push(size),
                 Err(PushError::Full) => {
                     prop_assert!(batcher.buffered() + size + limit > buffer);
                     let mut keys: Vec<TopicPartition> = batcher.active().collect();
@@ -163,8 +189,8 @@ proptest! {
                         open(&mut got, sealed, limit);
                     }
                     prop_assert_eq!(batcher.buffered(), 0);
-                    let retried = batcher.push(|| now, 0, &record);
-                    let (delivery, _) = retried.map_err(|e| TestCaseError::fail(format!("{e:?}")))?;
+                    let retried = batcher.add(now, 0, &record);
+                    let delivery = retried.map_err(|e| TestCaseError::fail(format!("{e:?}")))?;
                     sent.entry(delivery.partition()).or_default().push(size);
                 }
                 Err(error) => return Err(TestCaseError::fail(format!("{error:?}"))),
@@ -189,7 +215,7 @@ fn open(got: &mut BTreeMap<i32, Vec<usize>>, sealed: Sealed, limit: usize) {
     assert_eq!(sealed.weight, sealed.builder.bytes());
     let partition = sealed.outcome.partition();
     let bytes = sealed.builder.finish(Codec::None, None).unwrap();
-    for record in caudal_proto::batch::records(&bytes, 1 << 20).unwrap() {
+    for record in batch::records(&bytes, 1 << 20).unwrap() {
         got.entry(partition).or_default().push(record.unwrap().value.unwrap().len());
     }
 }

@@ -8,11 +8,11 @@ use caudal_proto::v1::Reason;
 use tokio::sync::Notify;
 
 use super::{TrySendError, closed, task};
-use crate::batcher::{self, Batcher, PushError, Wake};
+use crate::batcher::{self, Batcher, PushError};
 use crate::client::Client;
 use crate::clock;
-use crate::config::ProducerConfig;
-use crate::delivery::Delivery;
+use crate::config::{BYTES_PER_LOCK, ProducerConfig};
+use crate::delivery::{Deliveries, Delivery};
 use crate::error::{Error, ErrorKind};
 use crate::partition_queue::Done;
 use crate::record::NewRecord;
@@ -150,44 +150,74 @@ impl State {
 }
 
 impl Entry {
-    /// Accepts a record if that is possible without waiting.
-    pub(super) fn try_send(&self, record: &NewRecord<'_>) -> Result<Delivery, TrySendError> {
+    /// Runs `push` under the lock, with the time of day; `None` if the producer is closed.
+    fn push<T>(&self, push: impl FnOnce(&mut State, i64) -> T) -> Option<T> {
         let now_ms = clock::wall_ms();
         let mut state = self.0.lock();
         if state.closing {
-            return Err(TrySendError::Failed(closed()));
+            return None;
         }
-        let pushed = state.batcher.push(clock::now, now_ms, record);
-        if let Err(PushError::UnknownTopic) = pushed {
-            if !state.wanted.contains(record.topic) {
-                state.failed_topics.remove(record.topic);
-                state.wanted.insert(Arc::from(record.topic));
-                drop(state);
-                self.0.wake.notify_one();
-            }
-            return Err(TrySendError::TopicNotReady);
-        }
-        // The topic may have more partitions or a higher limit by now.
-        if let Err(PushError::Refused(error)) = &pushed
-            && (error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::MessageTooLarge))
-            && state.recheck_until <= clock::now()
-            && state.wanted.insert(Arc::from(record.topic))
-        {
-            state.recheck_until = clock::now() + RECHECK;
+        // The task was woken for the first change, and takes all at once.
+        let is_woken = state.batcher.has_changed();
+        let pushed = push(&mut state, now_ms);
+        let must_wake = !is_woken && state.batcher.has_changed();
+        drop(state);
+        if must_wake {
             self.0.wake.notify_one();
         }
-        drop(state);
-        match pushed {
-            Ok((delivery, wake)) => {
-                if wake == Wake::Yes {
+        Some(pushed)
+    }
+
+    /// Accepts a record if that is possible without waiting.
+    pub(super) fn try_send(&self, record: &NewRecord<'_>) -> Result<Delivery, TrySendError> {
+        let pushed = self.push(|state, now_ms| {
+            let pushed = state.batcher.push(clock::now, now_ms, record, Delivery::new);
+            pushed.map_err(|error| self.not_pushed(state, record.topic, error))
+        });
+        pushed.unwrap_or_else(|| Err(TrySendError::Failed(closed())))
+    }
+
+    /// Has the topic looked up, if that may help a record that was not accepted.
+    fn not_pushed(&self, state: &mut State, topic: &str, error: PushError) -> TrySendError {
+        match error {
+            PushError::Full => TrySendError::Full,
+            PushError::UnknownTopic => {
+                if !state.wanted.contains(topic) {
+                    state.failed_topics.remove(topic);
+                    state.wanted.insert(Arc::from(topic));
                     self.0.wake.notify_one();
                 }
-                Ok(delivery)
+                TrySendError::TopicNotReady
             }
-            Err(PushError::Full) => Err(TrySendError::Full),
-            Err(PushError::UnknownTopic) => Err(TrySendError::TopicNotReady),
-            Err(PushError::Refused(error)) => Err(TrySendError::Failed(error)),
+            PushError::Refused(error) => {
+                // The topic may have more partitions or a higher limit by now.
+                if (error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::MessageTooLarge))
+                    && state.recheck_until <= clock::now()
+                    && state.wanted.insert(Arc::from(topic))
+                {
+                    state.recheck_until = clock::now() + RECHECK;
+                    self.0.wake.notify_one();
+                }
+                TrySendError::Failed(error)
+            }
         }
+    }
+
+    /// Accepts the first records, as far as that is possible without waiting and within [`BYTES_PER_LOCK`]. Returns whether
+    /// there was one.
+    pub(super) fn try_send_some(&self, records: &[NewRecord<'_>], accepted: &mut Deliveries) -> bool {
+        let before = accepted.len();
+        self.push(|State { batcher, .. }, now_ms| {
+            let enough = batcher.buffered() + BYTES_PER_LOCK;
+            for record in records {
+                let pushed =
+                    batcher.push(clock::now, now_ms, record, |outcome, index| accepted.push(outcome, index));
+                if pushed.is_err() || batcher.buffered() >= enough {
+                    break;
+                }
+            }
+        });
+        accepted.len() > before
     }
 
     /// Waits for the look-up that a refused record has caused, if there is one.
@@ -239,7 +269,7 @@ impl Entry {
         let waiting: Vec<_> = {
             let mut state = self.0.lock();
             state.batcher.seal_all();
-            state.batcher.unfinished().map(|outcome| Delivery::new(outcome.clone(), 0)).collect()
+            state.batcher.unfinished().map(|outcome| Delivery::new(outcome, 0)).collect()
         };
         self.0.wake.notify_one();
         for delivery in waiting {

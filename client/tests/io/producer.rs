@@ -56,6 +56,59 @@ async fn records_keep_order_and_nulls_and_headers() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_of_one_call_keep_their_order_and_each_has_its_offset() {
+    let cluster = Cluster::start(1).await;
+    cluster.topic("t", 3);
+    // The buffer is full many times, and a batch is larger than what one lock takes.
+    let producer = cluster.client().await.producer().batch_bytes(40_000).buffer_bytes(100_000);
+    let producer = producer.build().await.unwrap();
+    let senders = [0, 1].map(|sender| {
+        let producer = producer.clone();
+        tokio::spawn(async move {
+            let values: Vec<String> = (0..5000).map(|n| format!("{sender}-{n:0100}")).collect();
+            let record = |(value, n)| NewRecord::to("t").value(value).partition(n / 7 % 3);
+            let records: Vec<NewRecord> = values.iter().zip(0..).map(record).collect();
+            let deliveries = producer.send_all(&records).await.unwrap();
+            deliveries.acknowledged().await.unwrap();
+            (values, deliveries)
+        })
+    });
+    let mut sent = Vec::new();
+    for sender in senders {
+        sent.push(soon("all records", sender).await.unwrap());
+    }
+    let logs = [0, 1, 2].map(|partition| cluster.values("t", partition));
+    assert_eq!(logs.iter().map(Vec::len).sum::<usize>(), 10_000);
+    for (values, deliveries) in sent {
+        assert_eq!((deliveries.len(), deliveries.iter().count()), (5000, 5000));
+        let mut last = [-1; 3];
+        for (value, delivery) in values.iter().zip(deliveries.iter()) {
+            let (partition, receipt) = (delivery.partition() as usize, delivery.outcome().unwrap().unwrap());
+            let offset = receipt.offset.unwrap();
+            assert_eq!(logs[partition][offset as usize], *value);
+            assert!(std::mem::replace(&mut last[partition], offset) < offset);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_refused_record_ends_the_call_and_those_before_it_are_sent() {
+    let cluster = Cluster::start(1).await;
+    cluster.topic("t", 1);
+    let producer = cluster.client().await.producer().build().await.unwrap();
+    assert!(producer.send_all(&[]).await.unwrap().is_empty());
+    let to = |topic, value| NewRecord::to(topic).value(value);
+    let failed =
+        producer.send_all(&[to("t", "a"), to("t", "b"), to("u", "c"), to("t", "d")]).await.unwrap_err();
+    assert_eq!((failed.error().kind(), failed.accepted().len()), (ErrorKind::NotFound, 2));
+    assert!(failed.to_string().starts_with("the records from index 2 on are not sent: "), "{failed}");
+    soon("receipts", failed.accepted().acknowledged()).await.unwrap();
+    producer.close().await.unwrap();
+    assert_eq!(producer.send_all(&[to("t", "e")]).await.unwrap_err().error().kind(), ErrorKind::Closed);
+    assert_eq!(cluster.values("t", 0), ["a", "b"]);
+}
+
 #[tokio::test]
 async fn keys_land_where_kafkas_clients_put_them() {
     let cluster = Cluster::start(1).await;

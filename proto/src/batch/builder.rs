@@ -64,6 +64,26 @@ impl Builder {
         H: IntoIterator<Item = (&'a str, Option<&'a [u8]>)>,
         H::IntoIter: Clone,
     {
+        self.push_within(usize::MAX, timestamp, key, value, headers).map(drop)
+    }
+
+    /// Appends a record unless the uncompressed batch would have more than `limit` bytes. Returns whether it did.
+    ///
+    /// # Errors
+    /// As [`Builder::push`].
+    #[inline]
+    pub fn push_within<'a, H>(
+        &mut self,
+        limit: usize,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: H,
+    ) -> Result<bool, Error>
+    where
+        H: IntoIterator<Item = (&'a str, Option<&'a [u8]>)>,
+        H::IntoIter: Clone,
+    {
         if self.count == 0 {
             self.base_timestamp = timestamp;
             self.max_timestamp = timestamp;
@@ -74,6 +94,9 @@ impl Builder {
             .ok_or(Error::Timestamps { max: self.max_timestamp, found: timestamp })?;
         let (header_count, body) = self.body_size(timestamp_delta, key, value, headers.clone());
         let after = self.size_with(body);
+        if after > limit as u64 {
+            return Ok(false);
+        }
         if after > BATCH_BYTES_MAX {
             return Err(Error::TooLarge { bytes: after });
         }
@@ -92,10 +115,11 @@ impl Builder {
         }
         self.count += 1;
         self.max_timestamp = self.max_timestamp.max(timestamp);
-        Ok(())
+        Ok(true)
     }
 
     /// The number of headers, and the size of a record without its length field.
+    #[inline]
     fn body_size<'a>(
         &self,
         timestamp_delta: i64,
@@ -119,6 +143,7 @@ impl Builder {
     }
 
     /// The number of records.
+    #[inline]
     pub fn len(&self) -> usize {
         self.count.unsigned_abs() as usize
     }
@@ -129,6 +154,7 @@ impl Builder {
     }
 
     /// The exact size of the uncompressed batch in bytes. The result of [`finish`](Builder::finish) is never larger.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.buffer.len()
     }
