@@ -35,6 +35,7 @@ pub(crate) struct Stamp {
 pub(crate) struct Pool {
     run: u32,
     size: usize,
+    count: usize,
     values: Vec<u8>,
 }
 
@@ -59,7 +60,7 @@ impl Pool {
                 *byte = b"abcdefghijklmnopqrstuvwxyz"[at % 26];
             }
         }
-        Ok(Pool { run, size, values })
+        Ok(Pool { run, size, count, values })
     }
 
     /// The run these values belong to.
@@ -96,8 +97,7 @@ impl Pool {
     }
 
     fn value(&self, sequence: u64) -> &[u8] {
-        let count = self.values.len() / self.size;
-        let at = usize::try_from(sequence % count as u64).unwrap_or(0);
+        let at = usize::try_from(sequence % self.count as u64).unwrap_or(0);
         &self.values[at * self.size..][..self.size]
     }
 }

@@ -8,13 +8,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context as TaskContext, Poll};
 use std::time::{Duration, Instant};
 
-use caudal_client::{ClientBuilder, Delivery, NewRecord, Producer, ProducerConfig};
+use caudal_client::{ClientBuilder, Delivery, Error, NewRecord, Producer, ProducerConfig};
 
 use super::pace::{BURST, Pace, Pacer};
 use super::payload::Pool;
 use super::report::Latencies;
 use crate::clock;
 use crate::failure::Failure;
+
+/// The most bytes that are sent at once, before the producer's task may run. They fit into the processor's cache.
+const BURST_BYTES: u64 = 256 * 1024;
 
 /// What a sender sends.
 #[derive(Clone)]
@@ -84,7 +87,9 @@ impl Sender {
         let Sender { load, number, producer } = self;
         let pacer = Pacer::start(load.pace, began)?;
         let mut waiting = Waiting::new(load.acknowledged.clone(), began)?;
-        let mut value = vec![0; load.pool.size()];
+        let size = load.pool.size();
+        let burst = BURST.min(BURST_BYTES / size as u64).max(1);
+        let mut values = vec![0; burst as usize * size];
         let mut sequence = 0;
         // One timer for the whole run: setting one for each record would cost a system call.
         let mut end = std::pin::pin!(async {
@@ -113,12 +118,17 @@ impl Sender {
                 }
                 continue;
             }
-            for _ in 0..left.min(due).min(room).min(BURST) {
-                let intended = load.pace.intended(sequence).unwrap_or(now);
-                load.pool.fill(number, sequence, nanos(intended), &mut value);
-                let delivery = producer.send(NewRecord::to(&load.topic).value(&value)).await?;
-                waiting.push(delivery, intended);
-                sequence += 1;
+            let intended = |sequence| load.pace.intended(sequence).unwrap_or(now);
+            let sequences = sequence..sequence + left.min(due).min(room).min(burst);
+            let records = values.chunks_exact_mut(size).zip(sequences).map(|(value, sequence)| {
+                load.pool.fill(number, sequence, nanos(intended(sequence)), value);
+                NewRecord::to(&load.topic).value(value)
+            });
+            let sent = producer.send_all(&records.collect::<Vec<_>>()).await.map_err(Error::from)?;
+            for (first, count) in sent.into_runs() {
+                let end = sequence + count as u64;
+                waiting.push(first, (sequence..end).map(intended));
+                sequence = end;
             }
             waiting.settle_now()?;
             tokio::task::yield_now().await;
@@ -153,19 +163,20 @@ impl Waiting {
         Ok(Waiting { batches, records: 0, latencies: Latencies::new()?, ends, acknowledged, began })
     }
 
-    fn push(&mut self, delivery: Delivery, intended: Duration) {
-        self.records += 1;
+    /// Adds records of one batch: the delivery of the first, and when each should be sent.
+    fn push(&mut self, delivery: Delivery, intended: impl Iterator<Item = Duration>) {
         let queue = self.batches.entry(delivery.partition()).or_default();
-        match queue.back_mut() {
-            Some(batch) if batch.delivery.same_batch(&delivery) => {
-                batch.records += 1;
-                match batch.intended.last_mut() {
-                    Some((last, count)) if *last == intended => *count += 1,
-                    _ => batch.intended.push((intended, 1)),
-                }
+        let known = queue.pop_back_if(|batch| batch.delivery.same_batch(&delivery));
+        let mut batch = known.unwrap_or(Batch { delivery, records: 0, intended: Vec::new() });
+        for intended in intended {
+            self.records += 1;
+            batch.records += 1;
+            match batch.intended.last_mut() {
+                Some((last, count)) if *last == intended => *count += 1,
+                _ => batch.intended.push((intended, 1)),
             }
-            _ => queue.push_back(Batch { delivery, records: 1, intended: vec![(intended, 1)] }),
         }
+        queue.push_back(batch);
     }
 
     /// Waits for an acknowledgement, and handles all that have arrived. Cancel safe.
