@@ -172,8 +172,8 @@ fn a_new_leader_sends_released_batches_from_its_log() {
     group.deliver();
     group.replicas.remove(&1);
     group.at(2).wrote(written.index);
-    // The log cannot return what it has not written.
-    group.logs.get_mut(&2).unwrap().remove(&waiting.index);
+    // What is not written yet must come from memory.
+    group.logs.get_mut(&2).unwrap().get_mut(&waiting.index).unwrap().payload = vec![0; 64].into();
     group.at(3).hold_back(true);
     group.sent.clear();
     group.tick(3 * ELECTION_TICKS);
