@@ -19,6 +19,7 @@ mod shards;
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tonic_health::ServingStatus;
@@ -150,9 +151,17 @@ pub fn run(
     shutdown: impl Future<Output = ()>,
     on_ready: impl FnOnce(Ready),
 ) -> Result<(), ServeError> {
+    run_boxed(config, Box::pin(shutdown), Box::new(on_ready))
+}
+
+/// Not generic, so that the broker is compiled here once and not in each crate that calls [`run`].
+fn run_boxed(
+    config: Config,
+    mut shutdown: Pin<Box<dyn Future<Output = ()> + '_>>,
+    on_ready: Box<dyn FnOnce(Ready) + '_>,
+) -> Result<(), ServeError> {
     let files = system_limits::raise_files();
     let mut folder = open_folder(&config)?;
-    let mut shutdown = std::pin::pin!(shutdown);
     let shards = shard_count(&config);
     let ports = Ports::bind(&config, shards)?;
     let Ports { grpc: (grpc, grpc_listeners), peer: (peer, peer_listener), kafka } = ports;
