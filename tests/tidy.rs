@@ -11,6 +11,8 @@ mod crates;
 mod docs;
 #[path = "tidy/docs_samples.rs"]
 mod docs_samples;
+#[path = "tidy/features.rs"]
+mod features;
 #[path = "tidy/files.rs"]
 mod files;
 #[path = "tidy/modules.rs"]

@@ -23,11 +23,11 @@ COPY = ROOT / "target" / "mutants" / "tree"
 def target_and_name(bug):
     """What cargo builds for the tests that find a bug, and the name of the one that does."""
     if "test" not in bug:
-        return ["-p", "caudal-tests", "--test", "sim", "--test", "model"], []
+        return ["-p", "caudal-sim", "-p", "caudal-model"], []
     path, name = bug["test"].split("::")
     if path.startswith("broker/src/"):
         return ["-p", "caudal-broker", "--lib"], [name]
-    return ["-p", "caudal-tests", "--test", path.split("/")[1].removesuffix(".rs")], [name]
+    return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
 
 
 def cargo(target, name, *words):

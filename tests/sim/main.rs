@@ -64,7 +64,7 @@ fn live(plan: &Plan) -> (u64, Counts) {
         assert!(
             outcome.violations.is_empty(),
             "seed {seed}: {:#?}\nagain: CAUDAL_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-tests --test sim",
+             caudal-sim",
             outcome.violations,
             plan.brokers,
             seed + 1,

@@ -11,7 +11,15 @@ const CRATES: &[(&str, &str, &[&str])] = &[
     ("client", "caudal-client", &["caudal-proto"]),
     ("broker", "caudal-broker", &["caudal-proto", "caudal-kafka"]),
     ("cli", "caudal", &["caudal-proto", "caudal-client", "caudal-broker"]),
-    ("tests", "caudal-tests", &["caudal-proto", "caudal-kafka", "caudal-client", "caudal-broker", "caudal"]),
+    (
+        "tests",
+        "caudal-tests",
+        &["caudal-proto", "caudal-kafka", "caudal-client", "caudal-broker", "caudal", "caudal-harness"],
+    ),
+    ("tests/features", "caudal-test-features", &[]),
+    ("tests/harness", "caudal-harness", &["caudal-proto", "caudal-broker"]),
+    ("tests/model", "caudal-model", &["caudal-proto", "caudal-broker", "caudal-harness"]),
+    ("tests/sim", "caudal-sim", &["caudal-proto", "caudal-kafka", "caudal-broker", "caudal-harness"]),
     ("examples/kafka/rust", "kafka-client-example", &[]),
     ("benches", "caudal-benches", &["caudal-proto", "caudal-client", "caudal-broker", "caudal"]),
 ];
@@ -30,7 +38,7 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
             continue;
         };
         for other in depends(&source.text) {
-            if other != *name && !may.contains(&other.as_str()) {
+            if other != *name && other != "caudal-test-features" && !may.contains(&other.as_str()) {
                 found.push(format!("{}: {name} must not depend on {other}", source.path));
             }
         }

@@ -1,0 +1,42 @@
+//! Every test command selects the same features of third-party crates, so none is compiled twice.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use crate::source;
+
+/// The output of `cargo tree` for `selection`, one package in each line.
+fn cargo_tree(selection: &[&str], options: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .current_dir(source::root())
+        .args(["tree", "--frozen", "--prefix", "none"])
+        .args(selection)
+        .args(options)
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8_lossy(&output.stdout);
+    text.lines().filter(|line| !line.is_empty()).map(|line| line.replace(" (*)", "")).collect()
+}
+
+/// The packages that the tests of `selection` link, each with its features.
+fn linked(selection: &[&str]) -> BTreeSet<String> {
+    cargo_tree(selection, &["--edges", "normal,dev,no-proc-macro", "--format", "{p} with {f}"])
+}
+
+#[test]
+fn each_package_is_tested_with_the_features_of_the_workspace() {
+    let workspace = linked(&["--workspace"]);
+    let members = cargo_tree(&["--workspace"], &["--edges", "normal", "--depth", "0"]);
+    let mut differences = Vec::new();
+    for name in members.iter().filter_map(|line| line.split(' ').next()) {
+        let own = linked(&["--package", name]);
+        differences.extend(own.difference(&workspace).map(|package| format!("{name} gets {package}")));
+    }
+    assert!(members.len() > 1, "cargo tree lists the members");
+    assert!(
+        differences.is_empty(),
+        "select the missing features in tests/features/Cargo.toml:\n{}",
+        differences.join("\n")
+    );
+}
