@@ -195,8 +195,11 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         // The system accepts the connection, but no broker does.
         assert_eq!(reason(&address, Duration::from_millis(50)).await, "TIMED_OUT");
-        drop(listener);
-        assert_eq!(reason(&address, Duration::from_secs(20)).await, "LEADER_NOT_READY");
+        // Bound but not listening: connections are refused, and no other process can take the port.
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = closed.local_addr().unwrap().to_string();
+        assert_eq!(reason(&address, Duration::from_secs(3600)).await, "LEADER_NOT_READY");
     }
 
     #[tokio::test]

@@ -70,6 +70,8 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
+    use tokio::sync::oneshot;
+
     use super::*;
     use crate::runtime::clock::Clock;
     use crate::runtime::readers::Readers;
@@ -92,8 +94,17 @@ mod tests {
             })
             .await;
             threads.push(thread::current().id());
-            // A task and a timer of the shard's.
-            tokio::spawn(tokio::time::sleep(Duration::from_millis(1))).await.unwrap();
+            // A task and a timer of the shard's. The task cannot finish before this step has found it pending.
+            let (release, released) = oneshot::channel::<()>();
+            let timer = tokio::time::sleep(Duration::from_millis(1));
+            let mut task = tokio::spawn(async { tokio::join!(timer, released) });
+            let mut release = Some(release);
+            let finished = poll_fn(|cx| {
+                let polled = Pin::new(&mut task).poll(cx);
+                drop(release.take());
+                polled
+            });
+            assert!(finished.await.is_ok());
             threads.push(thread::current().id());
             threads
         });

@@ -1,7 +1,10 @@
 //! The unary fetch that waits.
 
+use std::time::Duration;
+
 use caudal_proto::batch::Codec;
 use caudal_proto::v1;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::broker::{Broker, Clients, batch, named, values};
 
@@ -17,6 +20,21 @@ async fn wait(
     let format = v1::FetchFormat::Records.into();
     let request = v1::FetchRequest { items, max_wait_ms, min_bytes, max_bytes: 0, format };
     clients.fetch.fetch(request).await.unwrap().into_inner().results
+}
+
+/// Waits until the broker's metrics show so many open requests.
+async fn open_requests(broker: &Broker, count: usize) {
+    for _ in 0..6000 {
+        let mut http = tokio::net::TcpStream::connect(&broker.ready.http).await.unwrap();
+        http.write_all(b"GET /metrics HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").await.unwrap();
+        let mut page = String::new();
+        http.read_to_string(&mut page).await.unwrap();
+        if page.contains(&format!("\ncaudal_open_requests {count}\n")) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("timed out waiting for {count} open requests");
 }
 
 #[tokio::test]
@@ -53,8 +71,9 @@ async fn it_ends_when_the_broker_stops() {
     let running = Broker::start(folder.path());
     let mut clients = running.clients().await;
     clients.create("t", 1, &[]).await;
+    open_requests(&running, 0).await;
     let waiting = tokio::spawn(async move { wait(&mut clients, 1, 60_000, 1).await });
-    tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    open_requests(&running, 1).await;
     running.stop().await.unwrap();
     assert_eq!(values(&waiting.await.unwrap()[0]).len(), 0);
 }

@@ -125,9 +125,10 @@ async fn statuses_reach_every_broker_at_its_first_shard() {
 #[tokio::test]
 async fn what_cannot_leave_is_reported() {
     let mut broker = Broker::start(1);
-    // A port without a listener.
-    let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    broker.connect(&[(2, nobody)]);
+    // Bound but not listening: connections are refused, and no other process can take the port.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    broker.connect(&[(2, closed.local_addr().unwrap())]);
     let snapshot = Message { to: 21, snapshot: Some(Default::default()), ..message(PartitionId::CONTROL, 2) };
     for to in [2, 9] {
         broker.peers.send(NodeId(to), Class::Appends, message(PartitionId::CONTROL, 1));
