@@ -72,6 +72,8 @@ pub struct Config {
     pub shards: u32,
     /// `poll_us`: how long a busy shard polls before it sleeps, in microseconds.
     pub poll_us: u64,
+    /// `stall_timeout_ms`: how long a client may leave a response unread, or a request incomplete.
+    pub stall_timeout_ms: u64,
     /// `security.allow_insecure`: allows listening to the network without authentication.
     pub allow_insecure: bool,
     /// `security.*` and `tls.*`.
@@ -239,6 +241,7 @@ impl Draft {
             node_rack: None,
             shards: 0,
             poll_us: 0,
+            stall_timeout_ms: 0,
             allow_insecure: false,
             security: Security::default(),
             oidc: None,

@@ -171,7 +171,7 @@ fn run_boxed(
     let (uuid, oidc) = (folder.identity().node_uuid, OidcKeys::open(&config)?);
     let renewal = Renewal::open(&config, uuid, clock.wall_ms())?;
     let tls = renewal.as_ref().map(Renewal::tls).unwrap_or_default();
-    let http_server = HttpServer::open(config.http_listen, shards, clock, &tls)?;
+    let http_server = HttpServer::open(&config, shards, clock, &tls)?;
     let renewing = renewal.map(|renewal| renewal.start(clock, &http_server.life));
     let _renewing = renewing.transpose().map_err(ServeError::Thread)?;
     let mailboxes: Arc<[Mailbox]> = (0..shards).map(|_| Mailbox::default()).collect();

@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use crate::limits::{MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX};
+use crate::limits::{
+    MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
+};
 
 use super::error::unknown;
 use super::host::with_port;
@@ -43,6 +45,9 @@ pub(super) enum Kind {
 /// Only the default of this key may be ignored when the address is taken. A value that is set must work, even if it equals the
 /// default.
 pub(super) const KAFKA_LISTEN: &str = "kafka.listen";
+
+/// Commented out in the shipped file, so that release 0.2.0 can still read that file.
+pub(super) const STALL_TIMEOUT: &str = "stall_timeout_ms";
 
 /// The port of a seed that names none: that of the default of `peer.listen`.
 const PEER_PORT: u16 = 7172;
@@ -249,6 +254,25 @@ pub(super) const KEYS: &[Key] = &[
                 Ok(())
             }
             _ => Err(format!("a whole number from 0 to {POLL_MICROS_MAX} is needed")),
+        },
+    },
+    Key {
+        name: STALL_TIMEOUT,
+        kind: Kind::Integer,
+        default: Some("30000"),
+        example: "",
+        doc: "The broker closes a connection whose client leaves a response unread, or a request incomplete, for this \
+              many milliseconds. Until then the connection holds memory.",
+        set: |config, text| match text.parse() {
+            Ok(ms) if STALL_TIMEOUT_MS.contains(&ms) => {
+                config.stall_timeout_ms = ms;
+                Ok(())
+            }
+            _ => Err(format!(
+                "a whole number from {} to {} is needed",
+                STALL_TIMEOUT_MS.start(),
+                STALL_TIMEOUT_MS.end()
+            )),
         },
     },
     Key {

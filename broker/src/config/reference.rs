@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::state::{Effect, TOPIC_KEYS};
 
-use super::keys::{KEYS, Key, Kind};
+use super::keys::{KEYS, Key, Kind, STALL_TIMEOUT};
 
 const HEAD: &str = "\
 # The configuration of a Caudal broker: every key, with its default.
@@ -54,7 +54,9 @@ fn entry(file: &mut String, name: &str, key: &Key) {
     comment(file, key.doc);
     let value = written(key.kind, key.default.unwrap_or(key.example));
     // Using a copy of the file must be the same as using no file.
-    let is_comment = key.default.is_none() || key.name.ends_with(".listen") || key.name == "security.require";
+    let is_comment = key.default.is_none()
+        || key.name.ends_with(".listen")
+        || ["security.require", STALL_TIMEOUT].contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }
 

@@ -56,6 +56,7 @@ fn the_file_that_is_shipped_has_every_key_with_its_documentation() {
 fn the_defaults_are_those_of_the_design() {
     let config = Config::default();
     assert_eq!(config.data_dir, PathBuf::from("./caudal-data"));
+    assert_eq!(config.stall_timeout_ms, crate::limits::STALLED_CONNECTION_MS);
     assert_eq!(config.grpc_listen, "127.0.0.1:7171".parse().unwrap());
     assert_eq!(config.peer_listen, "127.0.0.1:7172".parse().unwrap());
     assert_eq!(config.http_listen, "127.0.0.1:7173".parse().unwrap());
@@ -82,6 +83,7 @@ fn sections_dotted_keys_and_quoted_keys_mean_the_same() {
 const ALL_KEYS: &str = r#"
 shards = 2
 poll_us = 7
+stall_timeout_ms = 5000
 [data]
 dir = "/var/lib/caudal"
 [grpc]
@@ -147,6 +149,7 @@ fn every_key_reaches_its_place() {
         node_rack: Some("r".into()),
         shards: 2,
         poll_us: 7,
+        stall_timeout_ms: 5000,
         allow_insecure: true,
         security: Security { require: true, ..Security::default() },
         oidc: None,
@@ -213,6 +216,8 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
         ("shards=four", "whole number"),
         ("shards=1025", "to 1024"),
         ("poll_us=10001", "from 0 to 10000"),
+        ("stall_timeout_ms=999", "from 1000 to 3600000"),
+        ("stall_timeout_ms=3600001", "from 1000 to 3600000"),
         ("cluster.move_bytes_per_second=1048575", "from 1048576"),
         ("cluster.move_bytes_per_second=0", "from 1048576"),
         ("scrub.bytes_per_second=0", "from 1048576"),

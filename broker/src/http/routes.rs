@@ -166,7 +166,7 @@ mod tests {
 
     fn routes() -> (Arc<Lifecycle>, Routes) {
         let life = Arc::<Lifecycle>::default();
-        let meters = Arc::new(Meters::new(1, &[]));
+        let meters = Arc::new(Meters::new(1, &[], std::time::Duration::MAX));
         (
             Arc::clone(&life),
             Routes::new(Arc::new(HttpState::new(life, meters, Clock::start(), Arc::default()))),

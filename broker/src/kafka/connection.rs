@@ -22,7 +22,7 @@ use crate::api::RequestContext;
 use crate::api::access::{self, CountedConnection, Identity, Needs};
 use crate::api::sent_ahead::LOOK;
 use crate::api::slots::{Origin, RequestSlot, RequestSlots};
-use crate::limits::{LOGIN_MESSAGE_BYTES_MAX, STALLED_CONNECTION_MS};
+use crate::limits::LOGIN_MESSAGE_BYTES_MAX;
 use crate::refusal::Refusal;
 use crate::runtime::connections::Connection;
 use crate::runtime::lifecycle::Phase;
@@ -301,7 +301,7 @@ async fn read_more(
         may = partial.may_grow(whole) => may?,
         () = io.ended() => return Ok(0),
     }
-    let silence = silence_ms(received.len());
+    let silence = silence(received.len(), io.stall_timeout());
     let read = async {
         if received.is_empty() {
             // An idle connection holds no buffer.
@@ -311,7 +311,7 @@ async fn read_more(
         make_room(received);
         io.read_buf(received).await
     };
-    Ok(timeout(Duration::from_millis(silence), read).await.unwrap_or(Ok(0))?)
+    Ok(timeout(silence, read).await.unwrap_or(Ok(0))?)
 }
 
 /// Makes room for the next bytes. The buffer of a large request grows with the bytes that arrive, up to the request's end.
@@ -329,8 +329,8 @@ fn make_room(received: &mut BytesMut) {
 
 /// How long a client may be silent after it has sent `of_a_request` bytes of a request, which lie in memory. Between two
 /// requests it may be silent much longer.
-fn silence_ms(of_a_request: usize) -> u64 {
-    if of_a_request == 0 { IDLE_MS } else { STALLED_CONNECTION_MS }
+fn silence(of_a_request: usize, stall_timeout: Duration) -> Duration {
+    if of_a_request == 0 { Duration::from_millis(IDLE_MS) } else { stall_timeout }
 }
 
 /// Returns when the client has disconnected. Requests that arrive meanwhile are kept, up to a limit.
@@ -421,7 +421,8 @@ mod tests {
 
     #[test]
     fn who_stops_within_a_request_is_waited_for_less_than_who_is_idle() {
-        assert_eq!((silence_ms(0), silence_ms(1)), (IDLE_MS, STALLED_CONNECTION_MS));
+        let (idle, stalled) = (Duration::from_millis(IDLE_MS), Duration::from_secs(30));
+        assert_eq!((silence(0, stalled), silence(1, stalled)), (idle, stalled));
     }
 
     #[test]

@@ -57,8 +57,12 @@ pub const HTTP2_HEADERS_BYTES_MAX: u32 = 16 * 1024;
 /// The time between two pings of a silent connection, and the longest wait for the answer to one.
 pub const HTTP2_PING_MS: u64 = 20_000;
 
-/// A connection whose client reads nothing for this long is closed: unread responses pin segments.
+/// The default of `stall_timeout_ms`. A connection whose client reads nothing for this long is closed: unread responses pin
+/// segments.
 pub const STALLED_CONNECTION_MS: u64 = 30_000;
+
+/// The valid values of `stall_timeout_ms`.
+pub const STALL_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;
 
 /// A new connection that has not begun its protocol within this time is closed.
 pub const HANDSHAKE_MS: u64 = 10_000;

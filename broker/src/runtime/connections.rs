@@ -1,7 +1,7 @@
 //! One connection of a client, and its limits: the time until the first request, and the time without reading.
 //!
 //! A connection that never sends anything costs a descriptor and little memory until its handshake is overdue. One whose client
-//! does not read is closed after [`limits::STALLED_CONNECTION_MS`]. There are two cases. The socket accepts no bytes: the socket
+//! does not read is closed after `stall_timeout_ms`. There are two cases. The socket accepts no bytes: the socket
 //! notices that. Or the client reads the socket but keeps a stream's flow-control window closed: the stream notices that, and
 //! calls [`Closer::close`].
 
@@ -66,7 +66,7 @@ pub struct Connection {
     outstanding: Arc<Outstanding>,
     /// Set until the first bytes have arrived, not counting those of TLS: how many are missing, and when they are overdue.
     handshake: Option<(usize, Pin<Box<Sleep>>)>,
-    _counted: Counted,
+    counted: Counted,
     _room: Room,
 }
 
@@ -109,6 +109,11 @@ impl Connection {
         Arc::clone(&self.outstanding)
     }
 
+    /// How long the client may leave a response unread, or a request incomplete.
+    pub fn stall_timeout(&self) -> Duration {
+        self.counted.0.stalls.timeout()
+    }
+
     /// Waits until there is something to read, or the connection ends.
     ///
     /// # Errors
@@ -138,7 +143,7 @@ impl Connection {
             closer: Arc::default(),
             outstanding: Arc::new(Outstanding::new(limits::RESPONSE_BYTES_MAX)),
             handshake: None,
-            _counted: counted,
+            counted,
             _room: room,
         }
     }

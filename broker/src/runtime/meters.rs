@@ -11,6 +11,7 @@ pub mod traffic;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::time::Duration;
 
 use super::stalls::Stalls;
 use super::watchdog::Progress;
@@ -65,10 +66,11 @@ pub struct ShardMeter {
 }
 
 impl Meters {
-    /// All counters at zero, for services with these methods.
-    pub fn new(shards: u32, methods: &'static [Method]) -> Meters {
+    /// All counters at zero, for services with these methods. See [`Stalls::timeout`] for `stall_timeout`.
+    pub fn new(shards: u32, methods: &'static [Method], stall_timeout: Duration) -> Meters {
+        let shard = || ShardMeter { stalls: Stalls::new(stall_timeout), ..ShardMeter::new(methods) };
         Meters {
-            shards: (0..shards).map(|_| Arc::new(ShardMeter::new(methods))).collect(),
+            shards: (0..shards).map(|_| Arc::new(shard())).collect(),
             rounds: Histogram::default(),
             disk_progress: Progress::default(),
             groups: Arc::default(),

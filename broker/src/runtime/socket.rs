@@ -5,14 +5,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 use super::meters::ShardMeter;
-use crate::limits;
 
 /// One end of a TCP connection.
 #[derive(Debug)]
@@ -30,7 +28,7 @@ impl Socket {
         Socket { tcp: Some(tcp), meter: None, stalled: None }
     }
 
-    /// From now on a write fails when the socket has taken nothing for [`limits::STALLED_CONNECTION_MS`].
+    /// From now on a write fails when the socket has taken nothing for `stall_timeout_ms`.
     pub(super) fn limit_stalls(&mut self, meter: Arc<ShardMeter>) {
         self.meter = Some(meter);
     }
@@ -53,9 +51,7 @@ impl Socket {
             self.stalled = None;
             return result;
         };
-        let stalled = self
-            .stalled
-            .get_or_insert_with(|| Box::pin(sleep(Duration::from_millis(limits::STALLED_CONNECTION_MS))));
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(meter.stalls.timeout())));
         if stalled.as_mut().poll(cx).is_ready() {
             meter.stuck.fetch_add(1, Ordering::Relaxed);
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes nothing")));
@@ -104,6 +100,8 @@ impl AsyncWrite for Socket {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tokio::io::AsyncWriteExt;
 
     use super::*;

@@ -1,7 +1,7 @@
 //! Finds clients that do not read their responses, or stop in the middle of a request, and closes their connections.
 //!
 //! A response is asked for its next bytes when the client has opened its flow-control window. It is stalled if it was not asked
-//! for [`limits::STALLED_CONNECTION_MS`] after its last bytes, whatever the socket does.
+//! for `stall_timeout_ms` after its last bytes, whatever the socket does.
 
 use std::sync::atomic::{AtomicIsize, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -18,8 +18,9 @@ const SWEEPS: u32 = 4;
 const TAKEN: u32 = u32::MAX;
 
 /// The responses and requests of one shard that are watched.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Stalls {
+    timeout: Duration,
     watched: Mutex<Vec<Weak<Progress>>>,
     closed: AtomicU64,
 }
@@ -48,7 +49,23 @@ pub struct Progress {
     closer: Arc<Closer>,
 }
 
+impl Default for Stalls {
+    fn default() -> Stalls {
+        Stalls::new(Duration::from_millis(limits::STALLED_CONNECTION_MS))
+    }
+}
+
 impl Stalls {
+    /// Closes connections that make no progress for `timeout`.
+    pub fn new(timeout: Duration) -> Stalls {
+        Stalls { timeout, watched: Mutex::default(), closed: AtomicU64::new(0) }
+    }
+
+    /// How long a client may leave a response unread, or a request incomplete.
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     /// Watches a response. If `is_bulk`, it waits until the client has read enough on all connections; others only wait for
     /// their own connection.
     pub fn watch(
@@ -77,7 +94,7 @@ impl Stalls {
 
     /// Checks for ever.
     pub async fn run(&self) {
-        let pause = Duration::from_millis(limits::STALLED_CONNECTION_MS) / SWEEPS;
+        let pause = self.timeout / SWEEPS;
         loop {
             tokio::time::sleep(pause).await;
             self.sweep();
@@ -226,6 +243,18 @@ mod tests {
         drop(quiet);
         stalls.sweep();
         assert!(stalls.watched.lock().unwrap().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_connection_is_closed_after_the_configured_timeout() {
+        let (stalls, closer) = (Stalls::new(Duration::from_secs(400)), Arc::<Closer>::default());
+        let response = stalls.watch(outstanding(), true, Arc::clone(&closer));
+        response.handed_out(10);
+        let mut running = Box::pin(stalls.run());
+        for (seconds, is_closed) in [(399, false), (102, true)] {
+            assert!(tokio::time::timeout(Duration::from_secs(seconds), &mut running).await.is_err());
+            assert_eq!(closer.is_closed(), is_closed);
+        }
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::ServeError;
+use crate::config::Config;
 use crate::grpc;
 use crate::http::{HttpState, HttpThread};
 use crate::runtime::clock::Clock;
@@ -28,15 +30,17 @@ impl HttpServer {
     /// # Errors
     /// The address is taken, or the system cannot start the thread.
     pub(super) fn open(
-        listen: SocketAddr,
+        config: &Config,
         shards: u32,
         clock: Clock,
         tls: &Arc<Tls>,
     ) -> Result<HttpServer, ServeError> {
+        let listen = config.http_listen;
         let bind = |source| ServeError::Bind { key: "http.listen", address: listen, source };
         let (address, listener) = listener::listen_alone(listen).map_err(bind)?;
         let life = Arc::<Lifecycle>::default();
-        let meters = Arc::new(Meters::new(shards, &grpc::METHODS));
+        let meters =
+            Arc::new(Meters::new(shards, &grpc::METHODS, Duration::from_millis(config.stall_timeout_ms)));
         let state = Arc::new(HttpState::new(Arc::clone(&life), Arc::clone(&meters), clock, Arc::clone(tls)));
         let thread = HttpThread::start(listener, Arc::clone(&state)).map_err(ServeError::Thread)?;
         Ok(HttpServer { life, meters, state, address, thread })
