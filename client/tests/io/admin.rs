@@ -118,17 +118,16 @@ async fn a_change_that_may_have_happened_is_not_made_again() {
 #[tokio::test]
 async fn any_broker_of_the_list_is_enough() {
     let cluster = Cluster::start(2).await;
-    // A port without a listener: it was opened, and closed again.
-    let dead = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let (_reserved, dead) = crate::fake::closed_port();
     let alive = cluster.lock().addresses[1].clone();
     let client = Client::connect(&format!("{dead}, {alive}")).await.unwrap();
     let description = client.admin().describe_cluster().await.unwrap();
     assert_eq!((description.cluster_id.as_str(), description.brokers.len()), ("fake", 2));
 
-    let connect = Client::connect(&dead.to_string()).await;
+    let connect = Client::connect(&dead).await;
     let error = connect.err().unwrap();
     assert_eq!(error.kind(), ErrorKind::Unreachable);
-    assert!(error.message().contains(&dead.to_string()) && error.is_retriable(), "{error}");
+    assert!(error.message().contains(&dead) && error.is_retriable(), "{error}");
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use caudal_client::Client;
 use caudal_proto::v1 as wire;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Notify;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::interceptor::InterceptedService;
@@ -228,6 +228,14 @@ pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
         Ok(answer) => answer,
         Err(_) => panic!("{what}: not within {PATIENCE:?}"),
     }
+}
+
+/// An address that refuses connections for as long as the socket exists: it is bound, but does not listen.
+pub(crate) fn closed_port() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
 }
 
 /// A refusal with this reason.

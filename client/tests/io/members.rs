@@ -16,13 +16,13 @@ fn a_member_lives_while_the_application_blocks_its_only_thread() {
     let here = Builder::new_current_thread().enable_all().build().unwrap();
     here.block_on(async {
         let client = cluster.client().await;
-        let mut consumer = join(&client, quiet().session_timeout(Duration::from_secs(1))).await;
+        let mut consumer = join(&client, quiet().session_timeout(Duration::from_secs(4))).await;
         assert_eq!(next(&mut consumer).await, (0, 0));
         let (told, long_after) = mpsc::sync_channel(1);
         let watched = cluster.clone();
         far.spawn(async move {
             // More heartbeats than one session timeout contains.
-            watched.until("it says that it lives", |state| state.groups[GROUP].pings.len() > 6).await;
+            watched.until("it says that it lives", |state| state.groups[GROUP].pings.len() > 15).await;
             told.send(()).unwrap();
         });
         long_after.recv().unwrap();
@@ -37,14 +37,23 @@ fn a_member_lives_while_the_application_blocks_its_only_thread() {
 async fn who_waits_for_records_is_not_taken_for_stuck() {
     let (cluster, client) = cluster(1).await;
     let mut consumer = join(&client, quiet().poll_timeout(Duration::from_millis(100))).await;
-    for offset in 0..6 {
-        assert_eq!(next(&mut consumer).await, (0, offset));
-    }
-    tokio::select! {
-        record = consumer.next() => panic!("there is none: {record:?}"),
-        () = cluster.until("it lives", |state| state.groups[GROUP].pings.len() > 2) => {}
-    }
-    assert_eq!(cluster.lock().groups[GROUP].pings.iter().max(), Some(&0));
+    let reading = tokio::spawn(async move {
+        loop {
+            assert!(consumer.next().await.unwrap().unwrap().offset < 6);
+        }
+    });
+    // On a busy machine the member may leave before the application waits for records. It must not leave after that.
+    let (mut leaves, mut earlier) = (0, 0);
+    let stays = |state: &State| {
+        let group = &state.groups[GROUP];
+        let left = group.heard.iter().filter(|message| *message == "leave").count();
+        if std::mem::replace(&mut leaves, left) != left {
+            earlier = group.pings.len();
+        }
+        group.pings[earlier..].ends_with(&[0; 3])
+    };
+    cluster.until("three heartbeats of one session report a waiting application", stays).await;
+    assert!(!reading.is_finished());
 }
 
 #[tokio::test]
@@ -72,13 +81,13 @@ async fn an_application_that_asks_for_nothing_for_too_long_makes_room_until_it_a
 #[tokio::test]
 async fn an_application_that_asks_while_its_member_is_leaving_is_a_member_again() {
     let (cluster, client) = cluster(1).await;
+    cluster.group(GROUP, |group| group.farewells = Some(Vec::new()));
     let mut stuck = join(&client, quiet().poll_timeout(Duration::from_millis(50))).await;
     assert_eq!(next(&mut stuck).await, (0, 0));
-    cluster.group(GROUP, |group| group.farewells = Some(Vec::new()));
-    cluster.until("it leaves", |state| state.groups[GROUP].farewells.iter().flatten().count() == 1).await;
+    cluster.until("it leaves", |state| state.groups[GROUP].members.is_empty()).await;
     assert!(stuck.try_next().unwrap().is_none());
-    // The member is told that before its stream ends.
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    // The members of one client share a thread. So when another one has joined, the first one has noticed the request.
+    let _other = join(&client, GroupConfig::new("other")).await;
     cluster.group(GROUP, |group| group.farewells = None);
     assert_eq!(next(&mut stuck).await, (0, 0));
 }

@@ -328,7 +328,7 @@ async fn records_that_could_never_be_sent_say_what_stands_in_the_way() {
     let timeout = Duration::from_millis(500);
     let producer = client.producer().delivery_timeout(timeout).build().await.unwrap();
     // The leader's address has no listener.
-    let dead = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let (_reserved, dead) = crate::fake::closed_port();
     cluster.lock().addresses.push(dead.clone());
     cluster.move_leader("t", 0, 1);
     let delivery = producer.send(NewRecord::to("t").value("v")).await.unwrap();
