@@ -19,6 +19,9 @@ use tonic::transport::Channel;
 /// The largest message: a fetch answers with up to 16 MiB of batches.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// The broker never closes stalled connections during a test. Whatever waits for that, waits until the test fails.
+pub(crate) const NO_STALL_TIMEOUT: &str = "stall_timeout_ms=3600000";
+
 /// A broker of its own for one test, and clients of it.
 pub(crate) struct Stage {
     pub(crate) broker: Broker,

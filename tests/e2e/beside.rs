@@ -1,19 +1,21 @@
 //! A healthy client beside a greedy one: it writes and reads all the time, and must not notice.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use caudal_broker::runtime::clock::Clock;
+use caudal_harness::wait;
 use caudal_proto::v1::FetchFormat;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use crate::api::{Api, Stage};
 
-/// The longest that one record may take to be written and read back. Far above what it takes: it bounds a hold-up of
-/// everybody, on machines that have much else to do.
-const WORST: Duration = Duration::from_secs(10);
+/// The most processor time that one thread of the broker may use while one record is written and read back. Unlike the time
+/// on the clock, it does not grow when the machine is busy.
+const WORK_MAX: Duration = Duration::from_secs(10);
 
 const TOPIC: &str = "healthy";
 
@@ -44,14 +46,22 @@ impl Beside {
         let broker = stage.broker.pid();
         let work = tokio::spawn(async move {
             let (clock, mut noticed) = (Clock::start(), Noticed::default());
-            while !*stopped.borrow() {
+            let (mut worked, mut is_last) = (processor_times(broker), false);
+            // The last round begins after the greedy client has done everything.
+            while !is_last {
+                is_last = *stopped.borrow();
                 let round = async {
                     let written = api.send_values(TOPIC, 0, &["x"]).await;
                     let read = api.fetch_now(TOPIC, 0, written.base_offset, FetchFormat::Records).await;
                     assert_eq!((read.error, read.records.len()), (None, 1));
                 };
                 let since = clock.micros();
-                timeout(WORST, round).await.expect("the healthy client is held up");
+                wait::done("the healthy client's record", round).await;
+                let before = std::mem::replace(&mut worked, processor_times(broker));
+                for (thread, time) in &worked {
+                    let work = time.saturating_sub(before.get(thread).copied().unwrap_or_default());
+                    assert!(work < WORK_MAX, "the healthy client waited for {work:?} of the broker's work");
+                }
                 noticed.worst = noticed.worst.max(Duration::from_micros(clock.micros() - since));
                 noticed.memory = noticed.memory.max(own_memory(broker));
             }
@@ -68,6 +78,18 @@ impl Beside {
         eprintln!("beside: {:?} at worst, {} MB of memory", noticed.worst, noticed.memory >> 20);
         assert!(noticed.memory < memory_max, "{noticed:?}");
     }
+}
+
+/// The processor time that each thread of a process has used, by its directory in `/proc`.
+pub(crate) fn processor_times(process: u32) -> BTreeMap<PathBuf, Duration> {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let time = |thread: PathBuf| {
+        let counters = std::fs::read_to_string(thread.join("schedstat")).ok()?;
+        Some((thread, Duration::from_nanos(counters.split(' ').next()?.parse().ok()?)))
+    };
+    let times: BTreeMap<_, _> = threads.filter_map(|thread| time(thread.path())).collect();
+    assert!(!times.is_empty(), "/proc has no processor times of process {process}");
+    times
 }
 
 /// The memory of a process without mapped files.

@@ -1,13 +1,15 @@
 //! Three brokers as one: killed, stopped and started again at random under load, nothing acknowledged is lost, doubled,
 //! changed or out of order, and no producer gives up.
 //!
-//! Ten rounds of kills, six in which a broker stands still for some moments; `CAUDAL_KILL_ROUNDS`, `CAUDAL_PAUSE_ROUNDS`
-//! and `CAUDAL_PAUSE_SECONDS` ask for more.
+//! The short form has one round of each kind. The full form has ten rounds of kills, and six in which a broker is paused;
+//! `CAUDAL_KILL_ROUNDS`, `CAUDAL_PAUSE_ROUNDS` and `CAUDAL_PAUSE_SECONDS` ask for more.
 
 use std::sync::{Arc, Mutex};
 
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::suite::size;
+use caudal_harness::wait::polls;
 
 use crate::load::{
     PARTITIONS, TOPIC, judge, more_acked, next, pause, pauses, rounds, scan, seed, standstill, writers,
@@ -25,7 +27,7 @@ fn create_with(cluster: &Cluster, name: &str, partitions: u32, durability: &str)
     assert!(out.status.success(), "create: {}", String::from_utf8_lossy(&out.stderr));
 }
 
-fn under_load(durability: &str, rounds: u64, hurt: impl Fn(&mut Cluster, &mut u64)) {
+fn under_load(durability: &str, rounds: u64, mut hurt: impl FnMut(&mut Cluster, &mut u64)) {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(folder.path(), 3).expect("three brokers start");
     create_with(&cluster, TOPIC, PARTITIONS, durability);
@@ -79,15 +81,16 @@ fn kill_and_start(cluster: &mut Cluster, random: &mut u64, many: usize) {
 
 #[test]
 fn brokers_that_are_killed_cost_nothing_that_was_acknowledged() {
-    under_load("synced", rounds(10), |cluster, random| {
-        let many = [1, 1, 1, 1, 2, 3][next(random) as usize % 6];
+    let mut each_kind = [1, 2, 3].into_iter();
+    under_load("synced", rounds(size(3, 10)), |cluster, random| {
+        let many = each_kind.next().unwrap_or_else(|| [1, 1, 1, 1, 2, 3][next(random) as usize % 6]);
         kill_and_start(cluster, random, many);
     });
 }
 
 #[test]
 fn a_broker_that_is_stopped_and_goes_on_costs_nothing_that_was_acknowledged() {
-    under_load("synced", pauses(6), |cluster, random| {
+    under_load("synced", pauses(size(1, 6)), |cluster, random| {
         let at = next(random) as usize % 3;
         cluster.brokers[at].pause().expect("a broker can be stopped");
         pause(standstill(random));
@@ -97,7 +100,7 @@ fn a_broker_that_is_stopped_and_goes_on_costs_nothing_that_was_acknowledged() {
 
 #[test]
 fn what_a_majority_has_written_outlives_the_processes_of_all_brokers() {
-    under_load("memory", rounds(6), |cluster, random| {
+    under_load("memory", rounds(size(1, 6)), |cluster, random| {
         for broker in &mut cluster.brokers {
             broker.kill().expect("a broker can be killed");
         }
@@ -120,12 +123,11 @@ pub(crate) fn done(cluster: &Cluster, words: &[&str]) -> String {
 
 /// Waits until nothing is said to be wrong with the cluster, and nothing moves.
 fn healthy(cluster: &Cluster) {
-    for _ in 0..300 {
+    for () in polls() {
         let out = caudal(&cluster.addresses(), &["cluster", "health"], b"").expect("it runs");
         if out.status.success() {
             return;
         }
-        pause(100);
     }
     panic!("{}", done(cluster, &["cluster", "partitions", "--internal"]));
 }
@@ -161,21 +163,19 @@ fn replicas_move_and_a_broker_is_drained_and_taken_out_under_load() {
     assert!(partitions.lines().skip(1).all(|line| line.contains(&format!("{new},2,1"))), "{partitions}");
     more_acked(&mut writers, 50);
     done(&cluster, &["cluster", "drain", &new]);
-    for _ in 0..100 {
+    for () in polls() {
         if !leaders(&cluster).contains(&new) {
             break;
         }
-        pause(100);
     }
     assert!(!leaders(&cluster).contains(&new), "{:?}", leaders(&cluster));
     more_acked(&mut writers, 50);
     done(&cluster, &["cluster", "undrain", &new]);
     done(&cluster, &["cluster", "remove", "3", "--yes"]);
-    for _ in 0..300 {
+    for () in polls() {
         if !done(&cluster, &["cluster", "nodes", "--output", "json"]).contains("\"node_id\":3,") {
             break;
         }
-        pause(100);
     }
     let nodes = done(&cluster, &["cluster", "nodes", "--output", "json"]);
     assert!(!nodes.contains("\"node_id\":3,"), "{nodes}");
@@ -246,7 +246,7 @@ fn a_move_of_much_goes_on_after_a_crash_of_either_side() {
 
 #[test]
 fn a_rolling_restart_is_no_error_to_anybody() {
-    under_load("synced", 2, |cluster, _| {
+    under_load("synced", size(1, 2), |cluster, _| {
         for at in 0..3 {
             let broker = &mut cluster.brokers[at];
             broker.terminate().expect("it can be told to stop");

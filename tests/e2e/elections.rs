@@ -2,6 +2,7 @@
 
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::wait::polls;
 
 use crate::load::pause;
 
@@ -35,20 +36,17 @@ fn an_election_after_a_death_is_told_in_three_lines() {
     let dead = cluster.brokers[first].ready("node").unwrap().to_owned();
     cluster.brokers[first].kill().unwrap();
     let others: Vec<usize> = (0..3).filter(|at| *at != first).collect();
-    let next = std::iter::repeat_with(|| {
-        pause(50);
-        leader(&cluster, "story", cluster.brokers[others[0]].address()).filter(|at| *at != first)
-    });
-    let next = next.take(600).flatten().next().expect("another one leads");
+    let next = polls()
+        .map(|()| leader(&cluster, "story", cluster.brokers[others[0]].address()).filter(|at| *at != first));
+    let next = next.flatten().next().expect("another one leads");
     // Others learn of a leader before it has written its own lines. A vote that nobody won is repeated: the last one counts.
-    let told = std::iter::repeat_with(|| {
-        pause(50);
+    let told = polls().map(|()| {
         let told = lines(&cluster.brokers[next].log(), "story:0");
         let stood = told.iter().rposition(|line| line.contains("stands for election"))?;
         Some(told[stood..].to_vec())
     });
     let served = |story: &Vec<String>| story.last().is_some_and(|line| line.contains("leads and serves"));
-    let story = told.take(600).flatten().find(served).expect("it says that it serves");
+    let story = told.flatten().find(served).expect("it says that it serves");
     let all = format!("{story:#?}");
     assert_eq!(story.len(), 3, "{all}");
     assert!(story[0].contains(&format!("node {dead}, which led, is down")), "{all}");

@@ -6,12 +6,12 @@ use std::process::Stdio;
 use caudal_harness::broker_bin::{caudal, serve};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::port;
+use caudal_harness::wait::polls;
 use caudal_proto::v1;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 
 use crate::api::start;
 use crate::cluster::done;
-use crate::load::pause;
 
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
@@ -98,11 +98,10 @@ fn a_broker_that_was_removed_while_it_was_away_says_so_and_stops() {
     away.kill().unwrap();
     done(&cluster, &["cluster", "remove", &node, "--yes"]);
     let entry = format!("\"node_id\":{node},");
-    for _ in 0..300 {
+    for () in polls() {
         if !done(&cluster, &["cluster", "nodes", "--output", "json"]).contains(&entry) {
             break;
         }
-        pause(100);
     }
     // It may be ready for a moment before it hears.
     let _ready = away.restart();
@@ -123,13 +122,12 @@ fn a_seed_with_the_port_for_clients_is_told_from_one_that_is_away() {
         .spawn()
         .unwrap();
     let mut said = String::new();
-    for _ in 0..100 {
+    for () in polls() {
         let out = caudal(&address, &["cluster", "health"], b"").unwrap();
         said = String::from_utf8_lossy(&out.stderr).into_owned();
         if said.contains("peer.listen") {
             break;
         }
-        pause(100);
     }
     waiting.kill().unwrap();
     waiting.wait().unwrap();
@@ -151,14 +149,13 @@ fn a_broker_that_waits_for_its_cluster_says_so() {
         .spawn()
         .unwrap();
     let mut said = String::new();
-    for _ in 0..100 {
+    for () in polls() {
         let out = caudal(&address, &["cluster", "health"], b"").unwrap();
         assert_eq!(out.status.code(), Some(3));
         said = String::from_utf8_lossy(&out.stderr).into_owned();
         if said.contains("waiting for the cluster") {
             break;
         }
-        pause(100);
     }
     assert!(said.contains(&format!("waiting for the cluster: {seed}")), "{said}");
     // Who stays connected is served by the broker, once it has found its cluster.
@@ -169,10 +166,7 @@ fn a_broker_that_waits_for_its_cluster_says_so() {
     assert!(refused.message().contains("waiting for the cluster"), "{refused}");
     let seeds = format!("cluster.seeds=127.0.0.1:{peer},{seed}");
     let other = start(&folder.path().join("other"), &[&format!("peer.listen={seed}"), &seeds]);
-    let served = (0..100).any(|_| {
-        pause(100);
-        runtime.block_on(client.describe_cluster(request)).is_ok()
-    });
+    let served = polls().any(|()| runtime.block_on(client.describe_cluster(request)).is_ok());
     waiting.kill().unwrap();
     waiting.wait().unwrap();
     drop(other);

@@ -3,8 +3,9 @@
 
 use std::io::Read;
 use std::net::TcpStream;
-use std::time::Duration;
 
+use caudal_harness::suite::size;
+use caudal_harness::wait;
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::{
@@ -15,7 +16,7 @@ use tokio::task::JoinSet;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::api::{Api, Stage, named, reason};
+use crate::api::{Api, NO_STALL_TIMEOUT, Stage, named, reason};
 use crate::batches::{WHEN, batch};
 use crate::beside::{Beside, own_memory};
 use crate::hostile::call;
@@ -23,7 +24,7 @@ use crate::http2::Said;
 
 /// One shard, which everybody shares.
 async fn stage() -> Stage {
-    let stage = Stage::with(&["shards=1"]).await;
+    let stage = Stage::with(&["shards=1", NO_STALL_TIMEOUT]).await;
     stage.api.create("t", 1, &[]).await;
     stage
 }
@@ -148,8 +149,10 @@ async fn a_large_group_that_is_described_often_holds_up_nobody() {
         ..Default::default()
     };
     // The partitions that hold groups may still elect their leaders.
-    while !groups.commit_offsets(commit.clone()).await.is_ok_and(|done| done.into_inner().errors.is_empty()) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    for () in wait::polls() {
+        if groups.commit_offsets(commit.clone()).await.is_ok_and(|done| done.into_inner().errors.is_empty()) {
+            break;
+        }
     }
     let beside = Beside::begin(&stage).await;
     let mut describing = JoinSet::new();
@@ -178,23 +181,23 @@ async fn streams_that_are_opened_and_never_used_take_nobodys_place() {
     let stage = stage().await;
     let beside = Beside::begin(&stage).await;
     let silent: Vec<TcpStream> = (0..12).map(|_| silent_streams(&stage, 1000)).collect();
-    // Some are closed for the others: the answer to the last one says that all were seen.
+    wait::until("a connection is closed to make room for others", || silent.iter().any(is_closed)).await;
     let late = Api::connect(&stage.broker).await;
     late.send_values("t", 0, &["late"]).await;
     beside.end(400 << 20).await;
-    let closed = silent.into_iter().filter(|connection| {
-        let mut connection = connection;
-        connection.set_nonblocking(true).unwrap();
-        let mut buffer = [0; 64 << 10];
-        loop {
-            match connection.read(&mut buffer) {
-                Ok(0) => return true,
-                Ok(_) => {}
-                Err(error) => return error.kind() != std::io::ErrorKind::WouldBlock,
-            }
+}
+
+/// Discards what the broker has sent, and returns whether it has closed the connection.
+fn is_closed(mut connection: &TcpStream) -> bool {
+    connection.set_nonblocking(true).unwrap();
+    let mut buffer = vec![0; 64 << 10];
+    loop {
+        match connection.read(&mut buffer) {
+            Ok(0) => return true,
+            Ok(_) => {}
+            Err(error) => return error.kind() != std::io::ErrorKind::WouldBlock,
         }
-    });
-    assert!(closed.count() > 0, "nobody was closed for others");
+    }
 }
 
 #[tokio::test]
@@ -219,7 +222,7 @@ async fn what_a_busy_minute_took_is_given_back() {
 #[tokio::test]
 async fn what_unused_streams_took_is_given_back() {
     let stage = stage().await;
-    for _ in 0..8 {
+    for _ in 0..size(2, 8) {
         let silent: Vec<TcpStream> = (0..12).map(|_| silent_streams(&stage, 1000)).collect();
         // Answered when most of them were seen.
         stage.api.send_values("t", 0, &["x"]).await;
@@ -230,15 +233,7 @@ async fn what_unused_streams_took_is_given_back() {
 
 /// Waits until a broker that nobody asks for anything has little memory.
 async fn is_given_back(stage: &Stage) {
-    let mut memory = u64::MAX;
-    for _ in 0..300 {
-        memory = own_memory(stage.broker.pid());
-        if memory < 60 << 20 {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("{} MB are still taken", memory >> 20);
+    wait::until("the broker has less than 60 MiB", || own_memory(stage.broker.pid()) < 60 << 20).await;
 }
 
 #[tokio::test]

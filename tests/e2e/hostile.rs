@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 
 use bytes::Bytes;
+use caudal_harness::wait;
 use caudal_proto::v1::{
     CreateTopicsRequest, FetchFormat, FetchItem, FetchRequest, NewTopic, OffsetAnchor, ProduceItem,
     ProduceRequest, TopicRef, topic_ref,
@@ -62,9 +63,8 @@ async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed
         .map(|_| TcpStream::connect(stage.broker.address()).expect("it takes connections"))
         .collect();
     // Those beyond their client's share are closed at once. The share depends on the limit of open files.
-    while accepted() - earlier + silent.iter().filter(|stream| is_closed(stream)).count() < count {
-        tokio::task::yield_now().await;
-    }
+    let closed = || silent.iter().filter(|stream| is_closed(stream)).count();
+    wait::until("each connection is accepted or closed", || accepted() - earlier + closed() >= count).await;
     let (grown, held) = (stage.broker.memory().saturating_sub(memory), accepted() - earlier);
     assert!(
         grown < NOISE_BYTES + held as u64 * SILENT_BYTES_MAX,
@@ -76,12 +76,15 @@ async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed
     let fetched = late.fetch_now("t", 0, receipt.base_offset, FetchFormat::Batches).await;
     assert_eq!(fetched.high_watermark, receipt.base_offset + 1);
     still_serves(&stage).await;
-    let said =
-        move || silent.into_iter().map(|mut stream| stream.read(&mut [0; 1]).unwrap_or(0)).sum::<usize>();
+    let received = |mut stream: TcpStream| {
+        stream.set_read_timeout(Some(wait::PATIENCE)).unwrap();
+        let read = stream.read(&mut [0; 1]).map_err(|error| error.kind());
+        assert_ne!(read, Err(std::io::ErrorKind::WouldBlock), "a silent connection stays open");
+        read.unwrap_or(0)
+    };
+    let said = move || silent.into_iter().map(received).sum::<usize>();
     assert_eq!(tokio::task::spawn_blocking(said).await.unwrap(), 0, "the broker answers only who speaks");
-    while open_files(stage.broker.pid()) > files + 100 {
-        tokio::task::yield_now().await;
-    }
+    wait::until("the broker has closed its sockets", || open_files(stage.broker.pid()) <= files + 100).await;
     still_serves(&stage).await;
 }
 

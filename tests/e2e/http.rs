@@ -10,6 +10,7 @@ use std::time::Duration;
 use caudal_harness::broker_bin::{Broker, caudal, serve};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::port;
+use caudal_harness::wait::polls;
 
 use crate::api::{Stage, start};
 use crate::load::pause;
@@ -148,8 +149,8 @@ fn readiness_follows_the_broker_and_life_does_not() {
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     };
     let until = |status| {
-        let said = std::iter::repeat_with(|| get(&address, "/readyz")).inspect(|_| pause(20));
-        said.take(1000).find(|(now, _)| *now == status).unwrap_or_else(|| panic!("never {status}")).1
+        let mut said = polls().map(|()| get(&address, "/readyz"));
+        said.find(|(now, _)| *now == status).unwrap_or_else(|| panic!("never {status}")).1
     };
     drain("drain");
     assert!(until(503).contains("is drained"), "it says why");
@@ -171,11 +172,10 @@ fn a_broker_that_waits_for_its_cluster_says_so() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let said = std::iter::repeat_with(|| match TcpStream::connect(http) {
+    let mut said = polls().map(|()| match TcpStream::connect(http) {
         Ok(_) => get(&http.to_string(), "/readyz"),
         Err(_) => (0, String::new()),
     });
-    let mut said = said.inspect(|_| pause(20)).take(1000);
     let found = said.find(|(status, why)| *status == 503 && why.contains(&nobody.to_string()));
     let alive = get(&http.to_string(), "/healthz").0;
     let (status, page) = get(&http.to_string(), "/metrics");
@@ -251,10 +251,8 @@ fn lag_and_missing_replicas_are_seen_by_the_leader() {
     }
     assert!(seen, "the missing replica is seen");
     cluster.brokers[2].restart().unwrap();
-    let healed = (0..300).any(|_| {
-        pause(100);
-        sum(&brokers(&cluster, &[0, 1, 2]), "caudal_under_replicated_partitions") == 0.0
-    });
+    let healed =
+        polls().any(|()| sum(&brokers(&cluster, &[0, 1, 2]), "caudal_under_replicated_partitions") == 0.0);
     assert!(healed, "it catches up");
     cluster.stop().expect("all stop in order");
 }

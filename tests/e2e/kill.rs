@@ -1,6 +1,6 @@
 //! `kill -9` at random moments under load: nothing acknowledged is lost, doubled, changed or out of order.
 //!
-//! Ten rounds; `CAUDAL_KILL_ROUNDS` asks for more. The page cache survives such a kill: what it says about syncs is
+//! Three rounds, or ten in the full form; `CAUDAL_KILL_ROUNDS` asks for more. The page cache survives such a kill: what it says about syncs is
 //! little, which is why there are real power cuts in `tests/faults/powercut.py`.
 
 use std::path::Path;
@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use caudal_harness::broker_bin::caudal;
+use caudal_harness::suite::size;
 
 use crate::api::start;
 use crate::load::{PARTITIONS, TOPIC, judge, more_acked, next, pause, rounds, scan, seed, writers};
@@ -26,7 +27,7 @@ fn kill_rounds(data: &Path, durability: &str) {
     eprintln!("seed {random}");
     let history = Arc::new(Mutex::new(Vec::new()));
     let mut writers = writers(broker.address(), &history);
-    for _ in 0..rounds(10) {
+    for _ in 0..rounds(size(3, 10)) {
         more_acked(&mut writers, 50);
         pause(next(&mut random) % 300);
         broker.kill().expect("a broker can be killed");

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::wait::polls;
 
 use crate::load::pause;
 
@@ -32,11 +33,10 @@ pub(crate) fn document(cluster: &Cluster, words: &[&str]) -> String {
 
 /// Waits until nothing is said to be wrong.
 pub(crate) fn healthy(cluster: &Cluster) {
-    for _ in 0..600 {
+    for () in polls() {
         if run(cluster, &["cluster", "health"], "").0 == 0 {
             return;
         }
-        pause(100);
     }
     let partitions = done(cluster, &["cluster", "partitions", "--internal"], "");
     panic!("{}{partitions}", run(cluster, &["cluster", "health"], "").1);
@@ -101,12 +101,11 @@ fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
     let (code, ..) = run(&cluster, &["cluster", "recover", &place, "--yes"], "");
     assert_eq!(code, 2, "without the word it is wrong usage");
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
-    for _ in 0..300 {
+    for () in polls() {
         // The one that is left goes on leading until it misses the others.
         if run(&cluster, &dry, "").0 == 0 {
             break;
         }
-        pause(100);
     }
     let planned = document(&cluster, &dry);
     assert!(planned.contains("\"lost_from\":30") && planned.contains("\"log_start\":0"), "{planned}");
@@ -145,11 +144,10 @@ fn a_recovery_says_which_records_are_damaged_of_those_that_stay() {
     hurt(&mut cluster, 0, false);
     let place = format!("{TOPIC}:0");
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
-    for _ in 0..300 {
+    for () in polls() {
         if run(&cluster, &dry, "").0 == 0 {
             break;
         }
-        pause(100);
     }
     let planned = document(&cluster, &dry);
     assert!(planned.contains("\"damaged\":[{\"first_offset\":0,\"last_offset\":29}]"), "{planned}");
@@ -168,12 +166,11 @@ fn a_recovery_from_a_damaged_log_ends_with_as_many_replicas_as_before() {
     hurt(&mut cluster, 0, false);
     let place = format!("{TOPIC}:0");
     let recover = ["cluster", "recover", &place, "--accept-loss", "--yes"];
-    for _ in 0..300 {
+    for () in polls() {
         // The one that is left goes on leading until it misses the others.
         if run(&cluster, &recover, "").0 == 0 {
             break;
         }
-        pause(100);
     }
     healthy(&cluster);
     for at in 0..cluster.brokers.len() {
@@ -192,21 +189,19 @@ fn a_replica_that_lost_its_log_is_replaced_by_itself() {
     let before = document(&cluster, &partitions);
     lose(&mut cluster, &[1]);
     let lost = cluster.brokers[1].ready("node").expect("it told its number").to_owned();
-    for _ in 0..300 {
+    for () in polls() {
         if replica_on(&before, &lost) != replica_on(&document(&cluster, &partitions), &lost) {
             break;
         }
-        pause(100);
     }
     healthy(&cluster);
     let after = document(&cluster, &partitions);
     assert_ne!(replica_on(&before, &lost), replica_on(&after, &lost), "another replica is there");
     done(&cluster, &["cluster", "transfer-leader", &format!("{TOPIC}:0"), "--to", &lost], "");
-    for _ in 0..100 {
+    for () in polls() {
         if document(&cluster, &partitions).contains(&format!("\"leader_node\":{lost},")) {
             break;
         }
-        pause(100);
     }
     assert!(document(&cluster, &partitions).contains(&format!("\"leader_node\":{lost},")));
     assert_eq!(done(&cluster, &["consume", TOPIC, "-e"], ""), lines(0..30), "it has everything");
@@ -271,11 +266,10 @@ fn verify(cluster: &Cluster, at: usize) -> (i32, String, String) {
 
 /// Waits until a broker says that it repaired something.
 fn repaired(cluster: &Cluster, at: usize) {
-    for _ in 0..600 {
+    for () in polls() {
         if cluster.brokers[at].log().contains("a damaged segment is repaired") {
             return;
         }
-        pause(100);
     }
     panic!("nothing is repaired: {}", cluster.brokers[at].log());
 }
@@ -284,13 +278,12 @@ fn repaired(cluster: &Cluster, at: usize) {
 fn lead(cluster: &Cluster, at: usize) {
     let node = cluster.brokers[at].ready("node").expect("it told its number").to_owned();
     let transfer = ["cluster", "transfer-leader", &format!("{TOPIC}:0"), "--to", &node];
-    for _ in 0..100 {
+    for () in polls() {
         if document(cluster, &["cluster", "partitions", TOPIC]).contains(&format!("\"leader_node\":{node},"))
         {
             return;
         }
         run(cluster, &transfer, "");
-        pause(100);
     }
     panic!("node {node} does not come to lead");
 }
@@ -386,11 +379,10 @@ fn a_group_waits_for_records_that_only_a_broker_has_which_is_away() {
         caudal(&addresses, &["consume", TOPIC, "-g", "readers", "-e"], b"").expect("it runs")
     });
     let refused = |at: usize| cluster.brokers[at].log().contains("no replica that answers has them");
-    for _ in 0..600 {
+    for () in polls() {
         if refused(0) || refused(1) {
             break;
         }
-        pause(100);
     }
     assert!(refused(0) || refused(1), "nobody has them");
     let (_, health, _) = run(&cluster, &["cluster", "health"], "");

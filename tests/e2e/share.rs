@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker::runtime::clock::Clock;
+use caudal_harness::suite::size;
+use caudal_harness::wait;
 use caudal_kafka::Output;
 use caudal_kafka::messages::fetch as kafka_fetch;
 use caudal_proto::batch::Codec;
@@ -25,7 +27,7 @@ use tonic::transport::Channel;
 
 use crate::api::{Api, Stage, named};
 use crate::batches::{WHEN, batch};
-use crate::beside::own_memory;
+use crate::beside::{own_memory, processor_times};
 use crate::hostile::ask;
 use crate::http2::Said;
 use crate::kafka::LISTEN;
@@ -41,8 +43,9 @@ const CLIENT_MEMORY_MAX: u64 = 400 << 20;
 /// What may be left of that when the client has gone: small blocks that live on have free ones between them.
 const LEFT_MAX: u64 = 40 << 20;
 
-/// When: later than needed, on machines that have much else to do.
-const LEFT_AFTER_US: u64 = 60_000_000;
+/// The short form keeps up one way of each kind; the full form, all of them.
+const SHORT_FORM: [&str; 3] =
+    ["60 batches of 1 MB", "messages that stop in the middle", "Kafka: answers that are not taken"];
 
 const PRODUCE: &str = "/caudal.v1.ProduceService/Produce";
 const STREAM: &str = "/caudal.v1.ProduceService/ProduceStream";
@@ -238,12 +241,9 @@ async fn sent(client: &mut Client, request: &[Bytes]) -> bool {
 
 /// How long the shards' threads of a broker have worked, in ms: while one works, everybody else on it waits.
 fn shards_ms(broker: u32) -> f64 {
-    let Ok(threads) = std::fs::read_dir(format!("/proc/{broker}/task")) else { return 0.0 };
-    let text = |path: std::path::PathBuf| std::fs::read_to_string(path).unwrap_or_default();
-    let threads = threads.flatten().map(|thread| thread.path());
-    let shards = threads.filter(|thread| text(thread.join("comm")).starts_with("shard-"));
-    let ns = shards.filter_map(|shard| text(shard.join("schedstat")).split(' ').next()?.parse::<f64>().ok());
-    ns.sum::<f64>() / 1e6
+    let name = |thread: &std::path::Path| std::fs::read_to_string(thread.join("comm")).unwrap_or_default();
+    let shards = processor_times(broker).into_iter().filter(|(thread, _)| name(thread).starts_with("shard-"));
+    shards.map(|(_, time)| time.as_secs_f64() * 1000.0).sum()
 }
 
 /// A client that writes a record every 10 ms and reads it, on a thread of its own.
@@ -354,19 +354,22 @@ async fn whatever_one_client_does_others_are_served_and_memory_is_given_back() {
         "| one client, {seconds} s | half wait | p99 | worst | memory | left ten seconds later |\n|---|---|---|---|---|---|"
     );
     let nobody = asks("nobody", 0, PRODUCE, Vec::new());
-    for way in std::iter::once(nobody).chain(ways()) {
+    let all = std::iter::once(nobody).chain(ways());
+    let chosen: Vec<Way> = all.filter(|way| size(SHORT_FORM.contains(&way.name), true)).collect();
+    assert!(chosen.len() >= SHORT_FORM.len(), "a way of the short form does not exist");
+    for way in chosen {
         let healthy = Healthy::begin(&stage);
         way.go(&stage, seconds).await;
         let noticed = healthy.end();
-        let (clock, mut left) = (Clock::start(), u64::MAX);
-        while left > LEFT_MAX && clock.micros() < LEFT_AFTER_US {
-            sleep(Duration::from_millis(200)).await;
+        let mut left = u64::MAX;
+        let is_returned = || {
             left = own_memory(stage.broker.pid()).saturating_sub(before);
-        }
+            left <= LEFT_MAX
+        };
+        wait::until(&format!("the memory of \"{}\" is returned", way.name), is_returned).await;
         let (half, p99, worst) = (noticed.wait(50), noticed.wait(99), noticed.wait(100));
         let (memory, left) = (noticed.memory >> 20, left >> 20);
         eprintln!("| {} | {half} | {p99} | {worst} | {memory} MB | {left} MB |", way.name);
         assert!(noticed.memory < CLIENT_MEMORY_MAX, "{}: {memory} MB", way.name);
-        assert!(left <= LEFT_MAX >> 20, "{}: {left} MB are still taken", way.name);
     }
 }

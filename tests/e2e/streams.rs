@@ -1,7 +1,10 @@
 //! The two streams: answers in order, windows and credit, seek, pause, heartbeats; clients that vanish or never read.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use caudal_broker::limits::PRODUCE_IN_FLIGHT_MAX;
+use caudal_harness::wait;
 use caudal_proto::batch::{Codec, Header};
 use caudal_proto::v1::fetch_stream_request::Message as Ask;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
@@ -12,12 +15,12 @@ use caudal_proto::v1::{
     OffsetAnchor, ProduceOpen, ProduceSend, ProduceStreamRequest, Reason, produce_send_result,
 };
 use tokio::sync::mpsc::{Sender, channel};
-use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::api::{Api, Stage, named};
+use crate::api::{Api, NO_STALL_TIMEOUT, Stage, named};
 use crate::batches::batch;
+use crate::http::scrape;
 
 const TOPIC: &str = "streams";
 
@@ -104,19 +107,29 @@ async fn the_window_is_granted_again_as_answers_come() {
 #[tokio::test]
 async fn a_producer_that_takes_its_answers_late_gets_all_of_them() {
     const BATCHES: u64 = 60_000;
-    let stage = Stage::new().await;
+    let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
     let (to, mut answers) = produce_stream(&stage.api, Acks::All).await;
-    let mut sending = tokio::spawn(async move {
+    let sent = Arc::new(AtomicU64::new(0));
+    let progress = Arc::clone(&sent);
+    tokio::spawn(async move {
         for sequence in 1..=BATCHES {
             to.send(send(sequence, "nowhere", &[b"x"])).await.unwrap();
+            progress.store(sequence, Ordering::Relaxed);
         }
     });
     // Until what may wait is full: then more answers are made at once than there may be.
-    let _ = timeout(Duration::from_secs(3), &mut sending).await;
+    let mut before = 0;
+    let is_blocked = || {
+        let metrics = scrape(&stage.broker);
+        let handled =
+            metrics.get(r#"caudal_batches_total{outcome="UNKNOWN_TOPIC"}"#).map_or(0, |n| *n as u64);
+        std::mem::replace(&mut before, handled) == handled
+            && metrics[r#"caudal_memory_bytes{budget="responses"}"#] > 0.0
+            && sent.load(Ordering::Relaxed) > handled + PRODUCE_IN_FLIGHT_MAX as u64
+    };
+    wait::until("unread responses block the stream", is_blocked).await;
     let mut answered = 0;
-    while let Some(answer) =
-        timeout(Duration::from_secs(20), answers.message()).await.expect("it goes on").unwrap()
-    {
+    while let Some(answer) = wait::done("the next response", answers.message()).await.unwrap() {
         answered += u64::from(matches!(answer.message, Some(Answer::Result(_))));
     }
     assert_eq!(answered, BATCHES);
@@ -235,9 +248,15 @@ async fn subscribe_follow_seek_pause_and_heartbeats() {
     assert_eq!(seen, [0, 1]);
 
     to.send(ask(Ask::Pause(FetchPause { subscription: 1 }))).await.unwrap();
-    // The second heartbeat after the pause was sent is certainly after it was seen.
-    heartbeat(&mut told).await;
-    heartbeat(&mut told).await;
+    // The broker handles the messages of a stream in order, so this error proves that it has seen the pause.
+    to.send(subscribe(2, "nowhere", 0)).await.unwrap();
+    loop {
+        match told.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
+            Told::Error(_) => break,
+            Told::Heartbeat(_) => {}
+            other => panic!("{other:?}"),
+        }
+    }
     stage.api.send_values(TOPIC, 0, &["2"]).await;
     while heartbeat(&mut told).await != (3, 2) {}
     to.send(ask(Ask::Resume(FetchResume { subscription: 1 }))).await.unwrap();
@@ -285,7 +304,7 @@ async fn credit_bounds_what_is_sent() {
 
 #[tokio::test]
 async fn a_reader_that_never_reads_holds_up_nobody() {
-    let stage = Stage::new().await;
+    let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
     stage.api.create(TOPIC, 1, &[]).await;
     let big = batch(&[&[b'x'; 900_000]], Codec::None);
     for _ in 0..40 {

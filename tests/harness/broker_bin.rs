@@ -10,10 +10,8 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use crate::port;
-
-/// How long a broker may take to say that it is ready. Far above what it needs: it bounds a hanging test.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::port::Port;
+use crate::wait::PATIENCE;
 
 /// The `caudal` binary under test: `CAUDAL_BIN`, else the one that Cargo built beside the running test.
 pub fn binary() -> PathBuf {
@@ -62,6 +60,8 @@ pub struct Broker {
     data: PathBuf,
     settings: Vec<OsString>,
     ready: BTreeMap<String, String>,
+    /// Keeps its gRPC port for a restart.
+    _port: Port,
 }
 
 impl Broker {
@@ -69,8 +69,9 @@ impl Broker {
     /// are `key=value` of its configuration. What it logs is appended to `broker.log` beside the folder.
     pub fn start(data: &Path, settings: &[&str]) -> io::Result<Broker> {
         let settings: Vec<OsString> = settings.iter().map(OsString::from).collect();
-        let (child, ready) = launch(data, &settings, &format!("127.0.0.1:{}", port::free()?))?;
-        Ok(Broker { child, data: data.to_owned(), settings, ready })
+        let port = Port::reserve()?;
+        let (child, ready) = launch(data, &settings, &port.address())?;
+        Ok(Broker { child, data: data.to_owned(), settings, ready, _port: port })
     }
 
     /// HOST:PORT of its gRPC listener.
@@ -215,7 +216,7 @@ fn launch(
         // The test may have given up on it.
         let _nobody = tell.send(read.map(|_| line));
     });
-    let line = match told.recv_timeout(READY_TIMEOUT) {
+    let line = match told.recv_timeout(PATIENCE) {
         Ok(line) => line?,
         Err(RecvTimeoutError::Timeout) => String::from("nothing in time"),
         Err(RecvTimeoutError::Disconnected) => String::from("nothing"),

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use crate::broker_bin::Broker;
-use crate::port;
+use crate::port::Port;
 
 /// Brokers of one cluster. Dropping it kills them.
 pub struct Cluster {
@@ -12,6 +12,8 @@ pub struct Cluster {
     pub brokers: Vec<Broker>,
     seeds: String,
     more: Vec<String>,
+    /// Keeps the ports of the peer listeners for restarts.
+    ports: Vec<Port>,
 }
 
 fn settings(peer: &str, seeds: &str, more: &[String]) -> Vec<String> {
@@ -28,15 +30,16 @@ impl Cluster {
     /// The same with `key=value` of the configuration, for those that join, too.
     pub fn start_with(folder: &Path, count: usize, more: &[&str]) -> io::Result<Cluster> {
         let more: Vec<String> = more.iter().map(|setting| (*setting).to_owned()).collect();
-        let peers = free_addresses(count)?;
+        let mut ports = Vec::new();
+        let peers = reserve(&mut ports, count)?;
         let seeds = if count == 1 { String::new() } else { peers.join(",") };
         let brokers = start_all(folder, 0, &peers, (&seeds, &more))?;
-        Ok(Cluster { brokers, seeds: peers.join(","), more })
+        Ok(Cluster { brokers, seeds: peers.join(","), more, ports })
     }
 
     /// So many more, with empty folders, that join.
     pub fn join(&mut self, folder: &Path, count: usize) -> io::Result<()> {
-        let peers = free_addresses(count)?;
+        let peers = reserve(&mut self.ports, count)?;
         let more = start_all(folder, self.brokers.len(), &peers, (&self.seeds, &self.more))?;
         self.brokers.extend(more);
         Ok(())
@@ -66,8 +69,12 @@ impl Cluster {
     }
 }
 
-fn free_addresses(count: usize) -> io::Result<Vec<String>> {
-    (0..count).map(|_| Ok(format!("127.0.0.1:{}", port::free()?))).collect()
+/// Adds so many ports, and returns their addresses.
+fn reserve(ports: &mut Vec<Port>, count: usize) -> io::Result<Vec<String>> {
+    let more = (0..count).map(|_| Port::reserve()).collect::<io::Result<Vec<_>>>()?;
+    let addresses = more.iter().map(Port::address).collect();
+    ports.extend(more);
+    Ok(addresses)
 }
 
 /// Starts brokers side by side: the founders of a cluster wait for each other.

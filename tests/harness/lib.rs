@@ -9,6 +9,8 @@
 //! * [`cluster_bin`]: several of them as one cluster.
 //! * [`cluster_key`]: a key for them, and connections over TLS.
 //! * [`port`]: ports for listeners that must be known before their broker runs.
+//! * [`suite`]: the switch between the short and the full form of a test.
+//! * [`wait`]: waits for conditions.
 
 pub mod broker_bin;
 pub mod cluster_bin;
@@ -19,3 +21,5 @@ pub mod history_text;
 pub mod lying_fs;
 pub mod port;
 pub mod seeded;
+pub mod suite;
+pub mod wait;

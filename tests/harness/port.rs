@@ -1,25 +1,52 @@
-//! Ports for listeners that must be known before their broker runs.
+//! Reserves ports for listeners whose address must be known before their broker runs, or must survive its restart.
 
 use std::io;
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::Mutex;
 
-/// From here, below what systems hand out by themselves (from 32768 on Linux, from 49152 elsewhere): such a port can go
-/// to a connection, or to a listener on port 0, between the look and the start of the broker that was to have it.
-const FIRST: u32 = 10_240;
-const COUNT: u32 = 32_768 - FIRST;
+use tokio::net::TcpSocket;
 
-/// A port of the loopback interface that nobody listens on, and that this process is not given again.
-pub fn free() -> io::Result<u16> {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    // Processes that run side by side begin at different places.
-    let begin = std::process::id().wrapping_mul(97);
-    for _ in 0..COUNT {
-        let given = GIVEN.fetch_add(1, Ordering::Relaxed);
-        let port = (FIRST + begin.wrapping_add(given) % COUNT) as u16;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return Ok(port);
-        }
+/// A port of the loopback interface, reserved until this is dropped.
+///
+/// Its socket is bound but does not listen. So Linux gives the port to no other socket, and refuses connections to it. A
+/// listener that names the port and sets `SO_REUSEADDR`, as brokers do, can still use it.
+#[derive(Debug)]
+pub struct Port {
+    _socket: TcpSocket,
+    number: u16,
+}
+
+impl Port {
+    /// Reserves any free port.
+    pub fn reserve() -> io::Result<Port> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(([127, 0, 0, 1], 0).into())?;
+        socket.set_reuseaddr(true)?;
+        Ok(Port { number: socket.local_addr()?.port(), _socket: socket })
     }
-    Err(io::Error::other(format!("no port from {FIRST} on is free")))
+
+    /// HOST:PORT.
+    pub fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.number)
+    }
+}
+
+/// A port that stays reserved until this process exits.
+pub fn free() -> io::Result<u16> {
+    static RESERVED: Mutex<Vec<Port>> = Mutex::new(Vec::new());
+    let port = Port::reserve()?;
+    let number = port.number;
+    RESERVED.lock().expect("a push does not panic").push(port);
+    Ok(number)
+}
+
+#[test]
+fn a_port_stays_reserved_before_and_after_its_listener() {
+    use std::net::{TcpListener, TcpStream};
+
+    let address = ([127, 0, 0, 1], free().unwrap()).into();
+    let is_reserved = || TcpSocket::new_v4().unwrap().bind(address).is_err();
+    assert!(is_reserved());
+    assert_eq!(TcpStream::connect(address).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+    drop(TcpListener::bind(address).unwrap());
+    assert!(is_reserved());
 }

@@ -1,18 +1,22 @@
 //! Requests that ask for far more than they send: each is bounded, and a healthy client beside it is served all the while.
 
-use std::time::Duration;
-
 use bytes::Bytes;
+use caudal_broker::limits::INCOMPLETE_BYTES_TOGETHER;
+use caudal_harness::suite::size;
+use caudal_harness::wait;
 use caudal_kafka::messages::{api_versions, heartbeat, list_offsets, produce};
 use caudal_kafka::{ErrorCode, Output};
 use tokio::io::AsyncWriteExt;
-use tokio::time::{sleep, timeout};
+use tokio::task::JoinSet;
 
 use super::LISTEN;
 use super::client::{Client, produce_request};
-use crate::api::Stage;
+use crate::api::{NO_STALL_TIMEOUT, Stage};
 use crate::beside::Beside;
 use crate::http::scrape;
+
+/// So many unread responses to [`long_names`] exceed a client's budget, while the broker still reads the requests.
+const FILL_BUDGET: u32 = 14;
 
 /// The most memory that the broker ever had, in bytes.
 fn peak(stage: &Stage) -> u64 {
@@ -78,34 +82,60 @@ async fn the_first_byte_of_a_request_does_not_keep_the_one_before_it() {
 
 #[tokio::test]
 async fn answers_that_are_not_taken_hold_little_memory() {
-    let stage = Stage::with(&[LISTEN, "shards=1"]).await;
-    let beside = Beside::begin(&stage).await;
-    let sent = long_names();
+    // The broker accepts about fifteen of these clients at a time, and the next ones when it has closed those.
+    let stage =
+        Stage::with(&[LISTEN, "shards=1", size("stall_timeout_ms=2000", "stall_timeout_ms=30000")]).await;
+    let request = long_names().concat();
     let mut deaf = Vec::new();
-    for _ in 0..60 {
+    for _ in 0..size(40, 60) {
         let mut client = Client::connect(&stage.broker).await;
-        for chunk in &sent {
-            // Where there are too many, the broker closes the connection.
-            let _ = client.io.write_all(chunk).await;
-        }
+        // Where there are too many, the broker closes the connection.
+        let _ = wait::done("the broker to read a request", client.io.write_all(&request)).await;
         deaf.push(client);
+        assert!(stage.broker.memory() < 400 << 20, "{} bytes of memory", stage.broker.memory());
     }
-    // From the same address, and long before those that take nothing are closed.
+    let stalled = || scrape(&stage.broker)[r#"caudal_stalled_total{at="socket"}"#];
+    wait::until("a stalled connection is closed", || stalled() > 0.0).await;
+}
+
+#[tokio::test]
+async fn a_heartbeat_does_not_wait_for_unread_responses() {
+    const CLIENTS: u32 = 60;
+    let stage = Stage::with(&[LISTEN, "shards=1", NO_STALL_TIMEOUT]).await;
+    let beside = Beside::begin(&stage).await;
+    let request = Bytes::from(long_names().concat());
+    let mut deaf = JoinSet::new();
+    for number in 0..CLIENTS {
+        let (mut client, request) = (Client::connect(&stage.broker).await, request.clone());
+        let send = async move { (client.io.write_all(&request).await, client) };
+        if number < FILL_BUDGET {
+            let sent = wait::done("the broker to read a request", send).await;
+            deaf.spawn(async { sent });
+        } else {
+            deaf.spawn(send);
+        }
+    }
+    let is_full = || {
+        let metrics = scrape(&stage.broker);
+        metrics["caudal_open_requests"] >= f64::from(CLIENTS)
+            && metrics[r#"caudal_memory_bytes{budget="incomplete_requests"}"#]
+                >= INCOMPLETE_BYTES_TOGETHER as f64
+    };
+    wait::until("the client's budgets are used up", is_full).await;
+    // From the same address.
     let mut member = Client::connect(&stage.broker).await;
     let beat = heartbeat::Request { group_id: "g".into(), ..Default::default() };
-    timeout(Duration::from_secs(10), member.ask(4, &beat))
-        .await
-        .expect("a heartbeat waits for no other answer");
+    wait::done("the response to a heartbeat", member.ask(4, &beat)).await;
     stage.api.create("t", 1, &[]).await;
     beside.end(400 << 20).await;
 }
 
 #[tokio::test]
 async fn who_leaves_while_a_request_waits_for_others_answers_is_let_go() {
-    let stage = Stage::with(&[LISTEN, "shards=1"]).await;
+    let stage = Stage::with(&[LISTEN, "shards=1", NO_STALL_TIMEOUT]).await;
     let request = long_names().concat();
     let mut deaf = Vec::new();
-    for _ in 0..14 {
+    for _ in 0..FILL_BUDGET {
         let mut client = Client::connect(&stage.broker).await;
         client.io.write_all(&request).await.unwrap();
         deaf.push(client);
@@ -121,11 +151,6 @@ async fn who_leaves_while_a_request_waits_for_others_answers_is_let_go() {
     // More than is read while the first one waits.
     leaves.io.write_all(&request[..100_000]).await.unwrap();
     drop(leaves);
-    let gone = async {
-        while scrape(&stage.broker).contains_key(r#"caudal_kafka_connections{client="leaves",version="1"}"#) {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    // Long before those that take nothing are closed.
-    timeout(Duration::from_secs(15), gone).await.expect("its request waits no more");
+    let connection = r#"caudal_kafka_connections{client="leaves",version="1"}"#;
+    wait::until("its connection is closed", || !scrape(&stage.broker).contains_key(connection)).await;
 }
