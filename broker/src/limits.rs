@@ -314,6 +314,12 @@ pub const FAST_TICKS: usize = 4;
 /// Ticks without a majority after which a leader tells another voter to stand for election, and after as many the next one.
 pub const CUT_OFF_TICKS: u64 = 4;
 
+/// How often a broker checks that it reaches a majority of the cluster.
+pub const ISOLATION_CHECK_MS: u64 = 250;
+
+/// How long a broker may be without a majority before it is not ready. Longer than a slow broker can count as down by mistake.
+pub const ISOLATION_UNREADY_MS: u64 = 5_000;
+
 /// A replica that is to become a voter counts as caught up when it lacks at most this many entries.
 pub const CAUGHT_UP_ENTRIES: u64 = 64;
 

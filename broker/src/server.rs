@@ -44,7 +44,7 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, Tls, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, deleted_files, disk_space, memory, system_limits, watchdog,
+    clock_watch, control_rebuild, deleted_files, disk_space, isolation, memory, system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use begin::{Begin, OpenedFolder};
@@ -347,6 +347,7 @@ impl Broker {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = deleted_files::watch(&self.views) => {}
+                () = isolation::watch(&self.views) => {}
                 () = watchdog::watch(&self.meters, &self.views.problems) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 () = self.watch_cluster() => {}

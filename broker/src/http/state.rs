@@ -79,10 +79,10 @@ impl HttpState {
             Phase::Failed => {
                 Err("a write or sync failed, and the broker ends: its log says which".to_owned())
             }
-            Phase::Serving => match self.drained().or_else(|| self.full()).or_else(|| self.stalled()) {
-                Some(why) => Err(why),
-                None => Ok(()),
-            },
+            Phase::Serving => {
+                let local = self.drained().or_else(|| self.full()).or_else(|| self.stalled());
+                local.or_else(|| self.running()?.views.isolation.problem()).map_or(Ok(()), Err)
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use bytestring::ByteString;
 use caudal_kafka::messages::leader::NodeEndpoint;
 
 use crate::ids::NodeId;
+use crate::runtime::isolation::is_isolated;
 use crate::runtime::peers::Transport;
 use crate::runtime::views::Views;
 
@@ -26,13 +27,14 @@ impl Brokers {
         Brokers { listener, own, transport, views }
     }
 
-    /// The address of a broker; `None` if it is down or has no Kafka listener.
+    /// The address of a broker; `None` if it is down or has no Kafka listener. An isolated broker cannot tell which
+    /// brokers are down, and its clients may well reach them: it reports their last known addresses.
     fn address(&self, node: NodeId) -> Option<String> {
         Some(match Some(node) == self.views.node() {
             true => self.own.clone(),
             false => {
-                let all =
-                    self.transport.directory().kafka_address(node).filter(|_| self.views.is_up(node))?;
+                let all = self.transport.directory().kafka_address(node);
+                let all = all.filter(|_| self.views.is_up(node) || is_isolated(&self.views))?;
                 // A broker with fewer listeners: its last one.
                 let address = all.split(',').nth(self.listener).or_else(|| all.split(',').next_back())?;
                 address.to_owned()
@@ -54,12 +56,12 @@ impl Brokers {
         })
     }
 
-    /// HOST:PORT of all brokers that can be reached.
+    /// HOST:PORT of all brokers that clients may be able to reach.
     pub fn addresses(&self) -> Vec<String> {
         self.views.catalog().members().filter_map(|member| self.address(member.id)).collect()
     }
 
-    /// All brokers that can be reached.
+    /// All brokers that clients may be able to reach.
     pub(super) fn all(&self) -> Vec<NodeEndpoint> {
         let catalog = self.views.catalog();
         catalog.members().filter_map(|member| self.endpoint(member.id)).collect()

@@ -100,8 +100,8 @@ impl Session {
         tokio::pin!(stopping);
         // The next request, if it has to wait for earlier ones.
         let mut next: Option<SingleRequest> = None;
-        // The client disconnected while it waited, or the broker stops. Requests that have arrived are carried out; nothing
-        // more is read.
+        // The client disconnected while it waited or is redirected, or the broker stops. Requests that have arrived are carried
+        // out; nothing more is read.
         let mut ends = false;
         loop {
             let mut is_over_quota = false;
@@ -129,14 +129,17 @@ impl Session {
                 ends |= !is_there && self.received.len() < READ_BYTES;
                 continue;
             }
+            ends |= self.kafka.take_redirect();
             if ends && is_told && has_room {
                 return Ok(());
             }
             let reads = !ends && next.is_none() && has_room;
+            let redirect = self.kafka.redirect_in();
             tokio::select! {
                 biased;
                 sent = self.produces.next(clock) => self.produces.finish(&self.kafka, sent)?,
                 () = &mut stopping, if !ends => ends = true,
+                () = async { sleep(redirect.unwrap_or_default()).await }, if redirect.is_some() => {}
                 () = async { sleep(LOOK).await }, if !has_room => {}
                 read = read_more(&mut self.io, &mut self.received, &mut self.partial), if reads => {
                     if read? == 0 {

@@ -11,6 +11,9 @@ pub(super) const READ_AHEAD_MAX: usize = 1024 * 1024;
 /// A connection that is silent for this long is closed.
 pub(super) const IDLE_MS: u64 = 10 * 60 * 1000;
 
+/// How long an isolated broker keeps the connection of a client that needs another broker. A tool can finish its requests.
+pub(super) const REDIRECT_MS: u64 = 500;
+
 /// Partitions in the fetch sessions of a shard's connections: each takes some hundred bytes.
 pub(super) const SESSION_PARTITIONS_MAX: usize = 200_000;
 

@@ -41,6 +41,9 @@ pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request
         topic.topic_authorized_operations =
             allowed::on_topic(kafka, name, request.include_topic_authorized_operations);
     }
+    if response.topics.is_empty() || !response.topics.iter().all(|topic| is_led_here(kafka, topic)) {
+        kafka.redirect_if_isolated();
+    }
     let told = |broker: NodeEndpoint| Broker {
         node_id: broker.node_id,
         host: broker.host,
@@ -49,6 +52,12 @@ pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request
     };
     response.brokers = brokers.into_iter().map(told).collect();
     response
+}
+
+fn is_led_here(kafka: &Kafka, topic: &TopicResult) -> bool {
+    let here = kafka.context.node();
+    topic.error_code == ErrorCode::NONE
+        && topic.partitions.iter().all(|partition| partition.leader_id == here)
 }
 
 async fn all(kafka: &Kafka, brokers: &[NodeEndpoint]) -> Vec<TopicResult> {

@@ -21,6 +21,7 @@ mod metadata;
 mod named;
 mod produce;
 mod producers;
+mod redirect;
 mod refused;
 mod sasl;
 mod sessions;
@@ -37,6 +38,7 @@ use tokio::task::JoinSet;
 
 pub use self::brokers::Brokers;
 pub use self::groups::{Beginnings, Generations, Holdings};
+pub use self::redirect::Redirect;
 pub use self::sessions::FetchSession;
 use crate::api::RequestContext;
 use crate::api::access::{Caller, Listener};
@@ -44,6 +46,7 @@ use crate::api::slots::RequestSlots;
 use crate::ids::PartitionId;
 use crate::runtime::accepting::Greeting;
 use crate::runtime::connections::Connection;
+use crate::runtime::isolation::is_isolated;
 use crate::runtime::lifecycle::Phase;
 use crate::runtime::meters::kafka::ConnectedClient;
 use crate::state::TopicDefaults;
@@ -89,11 +92,17 @@ pub struct Kafka {
     pub generations: Arc<Generations>,
     /// The fetch session of this connection.
     pub session: Arc<FetchSession>,
+    /// Whether this connection is to be closed, so that its client asks another broker.
+    pub redirect: Arc<Redirect>,
 }
 
 impl Kafka {
     /// The broker that clients see as the controller. Any broker will do, because it forwards what the real leader decides.
+    /// An isolated broker names none.
     fn controller(&self, brokers: &[NodeEndpoint]) -> i32 {
+        if is_isolated(&self.context.views) {
+            return -1;
+        }
         let leader = self.context.views.leader(PartitionId::CONTROL).0.map(|node| node.0);
         let is_there = |node: &i32| brokers.iter().any(|broker| broker.node_id == *node);
         leader.filter(is_there).unwrap_or(self.context.node())
@@ -115,9 +124,9 @@ pub async fn serve(
                 let caller = Caller::connected(connection.peer().ip(), Listener::Kafka, &connection.proof());
                 let client = Arc::new(ConnectedClient::new(Arc::clone(&kafka.context.meter)));
                 let context = RequestContext { caller, ..kafka.context.clone() };
-                let (holdings, generations) = (Arc::default(), Arc::default());
+                let (holdings, generations, redirect) = (Arc::default(), Arc::default(), Arc::default());
                 let session = Arc::new(kafka.session.of_next());
-                let kafka = Kafka { context, client, holdings, generations, session, ..kafka.clone() };
+                let kafka = Kafka { context, client, holdings, generations, session, redirect, ..kafka.clone() };
                 serving.spawn(connection::serve(kafka, connection, Arc::clone(&slots)));
             }
             Some(_) = serving.join_next() => {}

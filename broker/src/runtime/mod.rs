@@ -27,6 +27,7 @@ pub mod disk_space;
 pub mod elections;
 pub mod event_loop;
 pub mod handle;
+pub mod isolation;
 pub mod lifecycle;
 pub mod listener;
 pub mod mailbox;

@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 use caudal_proto::peer::PartitionStatus;
 use tokio::sync::watch;
 
+use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
 use super::problems::Problems;
@@ -22,6 +23,8 @@ pub struct Views {
     pub shards: u32,
     /// Problems of this broker.
     pub problems: Problems,
+    /// Whether this broker has been without a majority for a while.
+    pub isolation: Isolation,
     /// The scrub's progress.
     pub scrub: Scrub,
     partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionView>>>,
@@ -41,6 +44,7 @@ impl Views {
         Views {
             shards,
             problems: Problems::default(),
+            isolation: Isolation::default(),
             scrub: Scrub::default(),
             partitions: RwLock::default(),
             catalog: ArcSwap::from_pointee(Catalog::default()),

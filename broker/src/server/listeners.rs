@@ -187,6 +187,7 @@ impl Listeners {
                         holdings: Arc::default(),
                         generations: Arc::default(),
                         session: Arc::default(),
+                        redirect: Arc::default(),
                     };
                     let served = kafka::serve(of_shard, Arc::clone(&slots), connections);
                     servers.spawn(async {

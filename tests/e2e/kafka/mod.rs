@@ -9,6 +9,7 @@ mod consumer_groups;
 mod gaps;
 pub(crate) mod greedy;
 mod groups;
+mod isolation;
 mod sessions;
 mod stored;
 

@@ -26,6 +26,7 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, header: &RequestHeader, re
             ..Response::default()
         };
     }
+    kafka.redirect_if_isolated();
     let brokers = kafka.brokers.all();
     Response {
         cluster_id: kafka.context.about.cluster.as_str().into(),

@@ -48,6 +48,9 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
         Ok(home) => kafka.context.views.leader(home).0,
         Err(refusal) => return refused(codes::group(&refusal), &refusal.to_string()),
     };
+    if leader != kafka.context.views.node() {
+        kafka.redirect_if_isolated();
+    }
     match leader.and_then(|node| kafka.brokers.endpoint(node)) {
         Some(broker) => Coordinator {
             key,
