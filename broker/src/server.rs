@@ -14,6 +14,7 @@ mod listeners;
 mod oidc_keys;
 mod peers;
 mod recovery;
+mod secured;
 mod shards;
 
 use std::io;
@@ -27,6 +28,7 @@ use tonic_health::server::HealthReporter;
 use uuid::Uuid;
 
 pub use self::oidc_keys::OidcKeys;
+pub use self::secured::{KeyMissing, check_secured};
 use crate::api::About;
 use crate::config::Config;
 use crate::grpc::SERVICES;
@@ -83,6 +85,9 @@ pub enum ServeError {
     /// A file that the configuration names cannot be used.
     #[error(transparent)]
     Config(#[from] crate::config::ConfigError),
+    /// The data has been secured, and there is no cluster key.
+    #[error(transparent)]
+    KeyMissing(#[from] KeyMissing),
     /// A listener cannot be bound.
     #[error("cannot listen on {address} ({key}): {source}")]
     Bind {
@@ -169,7 +174,7 @@ fn run_boxed(
     let waiting = runtime().map_err(ServeError::Thread)?;
     let clock = Clock::start();
     let (uuid, oidc) = (folder.identity().node_uuid, OidcKeys::open(&config)?);
-    let renewal = Renewal::open(&config, uuid, clock.wall_ms())?;
+    let renewal = open_tls(&config, &folder, clock)?;
     let tls = renewal.as_ref().map(Renewal::tls).unwrap_or_default();
     let http_server = HttpServer::open(&config, shards, clock, &tls)?;
     let renewing = renewal.map(|renewal| renewal.start(clock, &http_server.life));
@@ -223,10 +228,19 @@ fn run_boxed(
     let listeners = (Listeners::by_shard(grpc_listeners, kafka, &broker), others);
     let threads = Shards::start(&broker, meta, logs, listeners, &health_service, &http_server.state)?;
     let bound = (grpc, peer, http_server.address, kafka_address);
-    waiting.block_on(broker.serve(bound, &health, &mut shutdown, on_ready));
+    let served = waiting.block_on(broker.serve(bound, &health, &mut shutdown, on_ready));
     threads.join();
     http_server.close();
-    broker.outcome()
+    broker.outcome(served)
+}
+
+/// Reads the cluster key and the certificates, if there is a key, and marks the data directory as secured.
+fn open_tls(config: &Config, folder: &Folder, clock: Clock) -> Result<Option<Renewal>, ServeError> {
+    let renewal = Renewal::open(config, folder.identity().node_uuid, clock.wall_ms())?;
+    if renewal.is_some() {
+        secured::mark(folder.root())?;
+    }
+    Ok(renewal)
 }
 
 /// Starts the thread of the peer listener.
@@ -256,8 +270,9 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
 }
 
 /// Opens the data folder and logs its path: an empty folder may be a disk that is not mounted.
-fn open_folder(config: &Config) -> Result<Folder, FolderError> {
+fn open_folder(config: &Config) -> Result<Folder, ServeError> {
     let folder = Folder::open(&config.data_dir, Uuid::new_v4())?;
+    check_secured(config)?;
     let (version, root) = (env!("CARGO_PKG_VERSION"), folder.root());
     let data = std::path::absolute(root).unwrap_or_else(|_| root.to_owned());
     let data = data.display();
@@ -325,7 +340,7 @@ impl Broker {
         health: &HealthReporter,
         shutdown: impl Future<Output = ()>,
         on_ready: impl FnOnce(Ready),
-    ) {
+    ) -> Result<(), KeyMissing> {
         tokio::pin!(shutdown);
         self.life.wait_for("partitions are being opened".to_owned());
         let ready = tokio::select! {
@@ -334,7 +349,8 @@ impl Broker {
             () = self.opened() => true,
             () = self.watch_cluster() => false,
         };
-        if ready {
+        let allowed = secured::check_cluster(&self.config, &self.views.catalog());
+        if ready && allowed.is_ok() {
             set_health(health, ServingStatus::Serving).await;
             self.life.serve();
             let node = self.views.node().map_or(0, |node| node.0);
@@ -346,8 +362,8 @@ impl Broker {
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
-                () = deleted_files::watch(&self.views) => {}
                 () = isolation::watch(&self.views) => {}
+                () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = watchdog::watch(&self.meters, &self.views.problems) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 () = self.watch_cluster() => {}
@@ -361,13 +377,15 @@ impl Broker {
         set_health(health, ServingStatus::NotServing).await;
         tracing::info!("stopping");
         self.life.stop();
+        allowed
     }
 
     /// How the broker has ended, once its threads have.
-    fn outcome(&self) -> Result<(), ServeError> {
+    fn outcome(&self, served: Result<(), KeyMissing>) -> Result<(), ServeError> {
         if let Some(failure) = self.life.take_failure() {
             return Err(failure.into());
         }
+        served?;
         tracing::info!("stopped");
         Ok(())
     }

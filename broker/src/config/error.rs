@@ -107,6 +107,12 @@ pub enum ConfigError {
         "{key} needs a cluster key, and none is found: make one with `caudal security init`, or set security.key"
     )]
     NoKey { key: &'static str },
+    /// Security is turned off and on at once.
+    #[error(
+        "security.disabled is true, but there is a cluster key in {key}: remove the setting to keep TLS and logins, or the key \
+         to turn them off"
+    )]
+    DisabledWithKey { key: String },
     /// A private key stands where its file is to be named. Any other message would show it.
     #[error("{key} holds a private key: put that into a file, and name the file")]
     KeyAsValue { key: &'static str },

@@ -304,6 +304,15 @@ pub(super) const KEYS: &[Key] = &[
         set: |config, text| boolean(text).map(|allow| config.allow_insecure = allow),
     },
     Key {
+        name: "security.disabled",
+        kind: Kind::Boolean,
+        default: Some("false"),
+        example: "",
+        doc: "A data directory that has been used with a cluster key does not start without one, unless this is true. The \
+              broker then ignores its users and ACLs, and anybody who reaches it may do everything.",
+        set: |config, text| boolean(text).map(|disabled| config.security.disabled = disabled),
+    },
+    Key {
         name: "tls.certificate",
         kind: Kind::Text,
         default: None,

@@ -56,7 +56,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
     // Using a copy of the file must be the same as using no file.
     let is_comment = key.default.is_none()
         || key.name.ends_with(".listen")
-        || ["security.require", STALL_TIMEOUT].contains(&key.name);
+        || ["security.require", "security.disabled", STALL_TIMEOUT].contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }
 

@@ -25,6 +25,8 @@ pub struct Security {
     pub key: Option<KeySource>,
     /// `security.require`: whether a broker with a key refuses plaintext and anonymous clients.
     pub require: bool,
+    /// `security.disabled`: a data directory that has been secured may be used without a key.
+    pub disabled: bool,
     /// `tls.certificate`: the operator's own certificate chain, for clients.
     pub certificate: Option<PathBuf>,
     /// `tls.key`: its private key.
@@ -79,6 +81,9 @@ pub(super) fn find_key(configuration: Option<&Path>) -> Option<KeySource> {
 /// Refuses settings that would have no effect: their author would think the broker protected.
 pub(super) fn check(config: &Config, given: &Given) -> Result<(), ConfigError> {
     let has_key = config.security.key.is_some();
+    if let Some(key) = config.security.key.as_ref().filter(|_| config.security.disabled) {
+        return Err(ConfigError::DisabledWithKey { key: key.to_string() });
+    }
     for group in GROUPS {
         let Some(key) = group.iter().copied().find(|key| given.contains_key(*key)) else { continue };
         if let Some(missing) = group.iter().copied().find(|key| !given.contains_key(*key)) {

@@ -6,6 +6,7 @@ mod parallel;
 mod removals;
 mod removed;
 mod reserve;
+mod restore;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,7 +18,8 @@ use self::parallel::each;
 pub use self::removals::{Left, RemovalError, Removals};
 use self::removed::Removed;
 use self::reserve::Reserve;
-use super::{Fatal, File, Fs, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
+use self::restore::Restorer;
+use super::{Fatal, File, Fs, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
 use crate::ids::PartitionId;
 
 /// The disk of one data folder. One thread owns it.
@@ -27,6 +29,7 @@ pub struct Disk {
     meta: MetaLog,
     reserve: Reserve,
     removed: Removed,
+    restorer: Restorer,
     /// Set when removed files have given their space back.
     freed: Arc<AtomicBool>,
     failed: bool,
@@ -36,7 +39,8 @@ impl Disk {
     /// The disk of the data folder at `root`.
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, meta: MetaLog) -> Disk {
         let (reserve, removed) = (Reserve::new(&root), Removed::new(&root));
-        Disk { fs, root, meta, reserve, removed, freed: Arc::default(), failed: false }
+        let restorer = Restorer { lock_file: None, waits: || false };
+        Disk { fs, root, meta, reserve, removed, restorer, freed: Arc::default(), failed: false }
     }
 
     /// Runs rounds of any number of shards together: the meta log is synced once, and so is each file.
@@ -54,7 +58,21 @@ impl Disk {
     /// # Errors
     /// As [`Disk::run`].
     pub fn settle(&mut self) -> Result<(), Fatal> {
-        self.guarded(|disk| disk.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e)))
+        self.guarded(|disk| disk.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e)))?;
+        self.check_meta()
+    }
+
+    /// Restores the meta log's file if another program has deleted it. Every round does that too.
+    ///
+    /// # Errors
+    /// As [`Disk::run`].
+    pub fn check_meta(&mut self) -> Result<(), Fatal> {
+        self.guarded(|disk| disk.keep_in_place(disk.meta.file()))
+    }
+
+    /// From now on, deleted files are restored only while the data directory has this lock file.
+    pub fn set_lock_file(&mut self, lock_file: LockFile) {
+        self.restorer.lock_file = Some(lock_file);
     }
 
     /// Removes what a crash left and no record refers to: folders of deleted partitions, generations other than the current
@@ -91,6 +109,7 @@ impl Disk {
     /// As [`MetaLog::wait_for_room`].
     pub fn wait_for_room(&mut self, waits: fn() -> bool) {
         self.meta.wait_for_room(waits);
+        self.restorer.waits = waits;
     }
 
     /// The meta log, for reading.
@@ -121,6 +140,11 @@ impl Disk {
         if changes.iter().any(|change| change.what.must_sync()) {
             self.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e))?;
         }
+        // After the syncs: a file that is in place now was in place with everything that this round acknowledges.
+        self.keep_in_place(self.meta.file())?;
+        for sync in rounds.iter().flat_map(|round| &round.sync) {
+            self.keep_in_place(&*sync.file)?;
+        }
         if self.freed.swap(false, Ordering::Acquire) {
             self.take_reserve()?;
         }
@@ -131,6 +155,10 @@ impl Disk {
             done.push(RoundDone { number: round.number, jobs });
         }
         Ok(done)
+    }
+
+    fn keep_in_place(&self, file: &dyn File) -> Result<(), Fatal> {
+        self.restorer.keep_in_place(&*self.fs, &self.root, file)
     }
 
     fn take_reserve(&mut self) -> Result<(), Fatal> {

@@ -1,5 +1,7 @@
 //! The real file system.
 
+mod mirror;
+
 use std::fs;
 use std::io::{self, IoSlice};
 use std::num::NonZero;
@@ -9,6 +11,7 @@ use std::sync::Arc;
 
 use rustix::fs::{Advice, CWD, FallocateFlags, FlockOperation, IFlags, Mode, OFlags, RenameFlags, SeekFrom};
 
+use self::mirror::MirroredFile;
 use super::mmap::FileMap;
 use super::{File, Fs, Map, OpenMode};
 
@@ -36,21 +39,7 @@ pub struct DiskFs;
 
 impl Fs for DiskFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let mut options = fs::OpenOptions::new();
-        let writes = matches!(mode, OpenMode::CreateNew | OpenMode::ReadWrite | OpenMode::Alone);
-        options.read(true).write(writes).create_new(mode == OpenMode::CreateNew);
-        let file = options.open(path).map_err(full)?;
-        // The kernel keeps the lock while the file is open here or mapped.
-        let lock = match mode {
-            OpenMode::Alone => FlockOperation::NonBlockingLockExclusive,
-            _ => FlockOperation::NonBlockingLockShared,
-        };
-        rustix::fs::flock(&file, lock)?;
-        if mode == OpenMode::CreateNew {
-            write_in_place(&file);
-        }
-        let direct = if mode == OpenMode::Direct { open_direct(path)? } else { None };
-        Ok(Arc::new(DiskFile { file: Arc::new(file), path: path.to_owned(), direct }))
+        Ok(Arc::new(MirroredFile::new(DiskFile::open(path, mode)?)))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -216,6 +205,24 @@ impl File for DiskFile {
 }
 
 impl DiskFile {
+    fn open(path: &Path, mode: OpenMode) -> io::Result<DiskFile> {
+        let mut options = fs::OpenOptions::new();
+        let writes = matches!(mode, OpenMode::CreateNew | OpenMode::ReadWrite | OpenMode::Alone);
+        options.read(true).write(writes).create_new(mode == OpenMode::CreateNew);
+        let file = options.open(path).map_err(full)?;
+        // The kernel keeps the lock while the file is open here or mapped.
+        let lock = match mode {
+            OpenMode::Alone => FlockOperation::NonBlockingLockExclusive,
+            _ => FlockOperation::NonBlockingLockShared,
+        };
+        rustix::fs::flock(&file, lock)?;
+        if mode == OpenMode::CreateNew {
+            write_in_place(&file);
+        }
+        let direct = if mode == OpenMode::Direct { open_direct(path)? } else { None };
+        Ok(DiskFile { file: Arc::new(file), path: path.to_owned(), direct })
+    }
+
     /// Whether a short file has exactly these bytes in the cache. Then they stay there, which saves the next read from the disk.
     fn cache_agrees(&self, whole: &[u8]) -> bool {
         if whole.len() > COMPARED_BYTES_MAX {

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 pub use identity::{Home, Identity};
 
-use super::paths;
+use super::{Fatal, paths};
 use crate::ids::{NodeId, ReplicaId};
 
 /// What a folder may hold before it is a data folder: the remains of an interrupted start, what a new file system contains,
@@ -195,6 +195,19 @@ impl LockFile {
             // Other errors are the disk's. A write reports them better.
             Err(error) => matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
         }
+    }
+
+    /// [`LockFile::is_lost`] as the error that stops the broker.
+    ///
+    /// # Errors
+    /// It is lost.
+    pub fn check(&self) -> Result<(), Fatal> {
+        if !self.is_lost() {
+            return Ok(());
+        }
+        let root = self.path.parent().unwrap_or(&self.path).display();
+        let source = io::Error::other("it was removed, moved or replaced while the broker ran");
+        Err(Fatal { what: format!("using the data folder {root}"), source })
     }
 }
 

@@ -25,6 +25,17 @@ pub enum OpenMode {
     Alone,
 }
 
+/// Whether the path under which a file was opened still leads to its content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Location<'a> {
+    /// It does.
+    InPlace,
+    /// The file, or a directory above it, was deleted, renamed or replaced. This is the path.
+    Missing(&'a Path),
+    /// It leads to the copy from [`File::mirror_to`].
+    Mirrored,
+}
+
 /// A file system: the real one, or a test's.
 pub trait Fs: Send + Sync {
     /// Opens a file.
@@ -86,6 +97,15 @@ pub trait File: Send + Sync {
     /// How many names the file has: none after it was deleted, several with hard links.
     fn links(&self) -> io::Result<u64> {
         Ok(1)
+    }
+    /// Looks up the path under which the file was opened.
+    fn location(&self) -> Location<'_> {
+        Location::InPlace
+    }
+    /// Creates a copy at a free path. From then on every write goes to both files, and [`File::sync`] syncs the copy. Maps stay
+    /// valid. Writes wait while the content is copied.
+    fn mirror_to(&self, _path: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
     /// Whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {

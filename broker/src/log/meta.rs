@@ -166,6 +166,11 @@ impl MetaLog {
         self.waits = waits;
     }
 
+    /// The file in use.
+    pub(super) fn file(&self) -> &dyn File {
+        &*self.file
+    }
+
     /// Whether there are records that no sync covers yet.
     pub fn is_dirty(&self) -> bool {
         self.synced < self.end

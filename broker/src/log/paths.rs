@@ -7,6 +7,7 @@
 //! <root>/meta.seen                             how far it was synced
 //! <root>/reserve                               disk space that is taken in advance
 //! <root>/rebuilt.txt                           a note for people: the list of topics was rebuilt
+//! <root>/secured                               exists once a broker with a cluster key has used the directory
 //! <root>/removed/<number>                      removed files that still use disk space
 //! <root>/topics/<topic id>/<partition>/        one partition's home
 //!     snapshot-<index, 20 digits>.snap         a state machine's snapshot
@@ -46,6 +47,11 @@ pub fn reserve_path(root: &Path) -> PathBuf {
 /// A note for people: the list of topics was rebuilt.
 pub fn rebuilt_path(root: &Path) -> PathBuf {
     root.join("rebuilt.txt")
+}
+
+/// The marker of a data directory that has been used with a cluster key.
+pub fn secured_path(root: &Path) -> PathBuf {
+    root.join("secured")
 }
 
 /// The folder for removed files, until their disk space is free again.

@@ -121,6 +121,8 @@ impl ClientListener {
         tokio::spawn(async move {
             life.reached(Phase::Serving).await;
             tokio::select! {
+                // A broker that stops before it is ready must not accept the connections that are waiting.
+                biased;
                 () = life.reached(Phase::Stopping) => {}
                 () = accepting => {}
             }

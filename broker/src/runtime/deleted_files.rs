@@ -1,6 +1,6 @@
-//! Reports segments that were deleted while the broker writes to them, for instance by a job that cleans up `*.log`.
+//! Finds active segments that another program has deleted, for instance a job that cleans up `*.log`, and reports them.
 //!
-//! The broker does not stop for it: the open file may be the only copy of its records.
+//! A log that is being written is restored by its next sync. An idle one has to be told.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,24 +8,26 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::mailbox::{Mail, Mailbox};
 use super::partition_view::PartitionView;
 use super::problems::ProblemKind;
+use super::shard::ShardInput;
 use super::views::Views;
 use crate::limits::{DISK_LOOK_MS, FILES_LOOK_MS};
 
-const TEXT: &str = "its newest segment file was deleted, and this replica loses its records when the broker stops: if there is no \
-                    other replica, copy them with `caudal consume` first; then restart the broker";
+const TEXT: &str = "another program deleted, renamed or replaced its newest segment file, and the broker restores it: stop that \
+                    program, and run `caudal cluster scrub` to find out whether older segments are missing";
 
 /// Watches all logs for ever.
-pub async fn watch(views: &Views) {
+pub async fn watch(views: &Views, mailboxes: &[Mailbox]) {
     let mut reported = BTreeSet::new();
     loop {
         sleep(Duration::from_millis(FILES_LOOK_MS)).await;
-        let mut found = deleted(views.all()).await;
+        let mut found = deleted(views.all(), mailboxes).await;
         if !found.is_empty() {
             // The broker deletes logs too, and lets go of them a moment later.
             sleep(Duration::from_millis(DISK_LOOK_MS)).await;
-            found = &found & &deleted(views.all()).await;
+            found = &found & &deleted(views.all(), mailboxes).await;
         }
         for place in found.symmetric_difference(&reported) {
             views.problems.note(
@@ -38,12 +40,18 @@ pub async fn watch(views: &Views) {
     }
 }
 
-async fn deleted(mut partitions: Vec<Arc<PartitionView>>) -> BTreeSet<String> {
+/// The partitions whose active segment was deleted. Their shards are asked to restore it.
+async fn deleted(mut partitions: Vec<Arc<PartitionView>>, mailboxes: &[Mailbox]) -> BTreeSet<String> {
     let look = move || {
         partitions.retain(|view| {
             view.state().closed.is_none() && view.reader().is_some_and(|reader| reader.is_deleted())
         });
-        partitions.iter().map(|view| view.place()).collect()
+        partitions
     };
-    tokio::task::spawn_blocking(look).await.unwrap_or_default()
+    let found = tokio::task::spawn_blocking(look).await.unwrap_or_default();
+    for view in &found {
+        let input = ShardInput::FileDeleted(view.id);
+        mailboxes[view.shard.0 as usize].post(&mut vec![Mail::Input(Box::new(input))]);
+    }
+    found.iter().map(|view| view.place()).collect()
 }

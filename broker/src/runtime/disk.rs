@@ -4,7 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::lifecycle::Lifecycle;
 use super::meters::Meters;
 use super::removals::Remover;
 use crate::ids::ShardId;
-use crate::limits::{REMOVAL_STEP_BYTES, ROOM_WAIT_MS};
+use crate::limits::{FILES_LOOK_MS, REMOVAL_STEP_BYTES, ROOM_WAIT_MS};
 use crate::log::{Disk, Round, RoundDone};
 
 /// Where the shards send their rounds. Each has at most one at the disk, so there is always room.
@@ -70,7 +70,14 @@ fn serve(
         if disk.has_removed() {
             remover.wake();
         }
-        let Ok(first) = waiting.recv() else { break };
+        let first = match waiting.recv_timeout(Duration::from_millis(FILES_LOOK_MS)) {
+            Ok(first) => first,
+            Err(RecvTimeoutError::Disconnected) => break,
+            Err(RecvTimeoutError::Timeout) => match meters.disk_progress.during(|| disk.check_meta()) {
+                Ok(()) => continue,
+                Err(fatal) => return life.fail(fatal),
+            },
+        };
         let (mut shards, mut rounds) = (vec![first.0], vec![first.1]);
         while let Ok((shard, round)) = waiting.try_recv() {
             shards.push(shard);

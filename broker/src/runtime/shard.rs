@@ -47,6 +47,8 @@ pub enum ShardInput {
     Machine(Input),
     /// A step of a repair that ran on another thread.
     Repair(RepairStep),
+    /// Another program may have deleted the partition's active segment.
+    FileDeleted(PartitionId),
 }
 
 /// What the runtime has to do for a shard.
@@ -258,6 +260,7 @@ impl Shard {
         let input = match input {
             ShardInput::Machine(input) => input,
             ShardInput::Repair(step) => return self.repair_step(now, step),
+            ShardInput::FileDeleted(partition) => return self.restore_file(partition),
         };
         match &input {
             Input::Tick => self.tick(now),
@@ -265,6 +268,13 @@ impl Shard {
             _ => {}
         }
         self.tell(now, input);
+    }
+
+    fn restore_file(&mut self, partition: PartitionId) {
+        if let Some(open) = self.logs.get_mut(&partition) {
+            open.log.restore_if_missing();
+            self.touched.insert(partition);
+        }
     }
 
     fn tell(&mut self, now: Now, input: Input) {

@@ -84,8 +84,7 @@ impl Shards {
         let (done, completions): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel(1)).unzip();
         let written = written_ends(&mut meta, &mut recovered)?;
         let (root, deleted) = (broker.folder.root().to_owned(), meta.deleted());
-        let disk = Disk::new(Arc::clone(&broker.fs), root.clone(), meta);
-        let life = Arc::clone(&broker.life);
+        let (disk, life) = (broker.disk(meta), Arc::clone(&broker.life));
         let (rounds, thread) =
             disk::start(disk, done, Arc::clone(&life), (Arc::clone(&broker.meters), broker.clock))
                 .map_err(ServeError::Thread)?;
@@ -192,6 +191,12 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
 }
 
 impl Broker {
+    fn disk(&self, meta: MetaLog) -> Disk {
+        let mut disk = Disk::new(Arc::clone(&self.fs), self.folder.root().to_owned(), meta);
+        disk.set_lock_file(self.folder.lock_file().clone());
+        disk
+    }
+
     fn security(&self, shards: usize) -> Arc<Security> {
         let provider = self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider));
         Arc::new(Security::new(

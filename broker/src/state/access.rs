@@ -102,6 +102,11 @@ impl Access {
         &self.rules
     }
 
+    /// Whether a user or a rule exists, or a user ever did.
+    pub fn was_used(&self) -> bool {
+        *self != Access::default()
+    }
+
     pub fn salt_key(&self) -> SaltKey {
         self.salt_key.unwrap_or_default()
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use caudal_broker::config::{Config, Setting, Source};
 use caudal_broker::runtime::tls::Renewal;
-use caudal_broker::server::OidcKeys;
+use caudal_broker::server::{OidcKeys, check_secured};
 use serde::Serialize;
 
 use super::{Args, cannot_start};
@@ -33,6 +33,7 @@ pub(super) fn show(
     config: &Config,
     settings: Vec<Setting>,
 ) -> Result<(), Failure> {
+    check_secured(config).map_err(cannot_start)?;
     OidcKeys::open(config).map_err(cannot_start)?;
     let renewal = Renewal::open(config, Default::default(), 0).map_err(cannot_start)?;
     let authorities = renewal.map(|renewal| renewal.tls().authorities()).unwrap_or_default();

@@ -252,6 +252,6 @@ async fn a_broker_that_has_users_and_no_key_says_so() {
         (&mut secured.cluster.brokers[0], "has users, but this broker has no cluster key");
     with_key.kill().unwrap();
     assert!(!with_key.log().contains(warning));
-    let without = Broker::start(with_key.data(), &[]).unwrap();
+    let without = Broker::start(with_key.data(), &["security.disabled=true"]).unwrap();
     until(async || without.log().contains(warning).then_some(())).await;
 }

@@ -113,7 +113,7 @@ pub async fn run(context: RequestContext) {
     }
 }
 
-/// A cluster that has users had a key, and whoever starts it without one may have forgotten it.
+/// Security was turned off, or the first user was created while this broker ran without a key.
 async fn warn_of_users(views: &Views) {
     let mut changes = views.changes();
     while views.catalog().access().users().next().is_none() {
@@ -122,8 +122,8 @@ async fn warn_of_users(views: &Views) {
         }
     }
     tracing::warn!(
-        "this cluster has users, but this broker has no cluster key, so it asks for no login and checks no right: \
-         start it with --cluster-key FILE"
+        "this cluster has users, but this broker has no cluster key, so it requires no login and checks no permission: \
+         to secure it, set CAUDAL_CLUSTER_KEY or pass --set security.key=FILE, without security.disabled"
     );
 }
 

@@ -244,6 +244,11 @@ impl Active {
         Ok(())
     }
 
+    /// Makes the segment need a sync, as a write does.
+    pub(in crate::log) fn mark_dirty(&mut self) {
+        self.writes += 1;
+    }
+
     /// The number of writes so far, for [`Active::synced`].
     pub(in crate::log) fn writes(&self) -> u64 {
         self.writes

@@ -151,6 +151,9 @@ impl Log {
     pub fn close(&mut self, round: &mut Round) {
         self.mark.due = true;
         self.plan_mark(self.mark.last_ms, round);
+        if self.is_file_missing() {
+            round.sync.push(SyncFile { partition: self.partition, file: self.active.file.clone() });
+        }
         let contents = &self.active.contents;
         let whole = !self.lost_end && self.cut.is_none() && contents.tip.index <= self.synced;
         let empty = self.active.allocated() <= SEGMENT_EMPTY_BYTES && contents.max_timestamp.is_none();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{OpenLog, Shard};
 use crate::ids::PartitionId;
-use crate::log::{Fatal, Fs, Round, SyncFile, sync_files};
+use crate::log::{Fatal, Fs, Location, Round, SyncFile, sync_files};
 use crate::node::Now;
 
 /// How far the plan of a paced log is.
@@ -30,15 +30,21 @@ pub struct PacedSync {
 }
 
 /// The logs of a [`PacedSync`] that has succeeded.
-pub struct PacedSyncDone(Vec<PartitionId>);
+pub struct PacedSyncDone {
+    logs: Vec<PartitionId>,
+    /// Files that were deleted meanwhile. Only a round can restore them.
+    missing: Vec<SyncFile>,
+}
 
 impl PacedSync {
     /// Syncs the files.
     ///
     /// # Errors
     /// A sync failed: the process must stop.
-    pub fn run(self) -> Result<PacedSyncDone, Fatal> {
-        sync_files(&*self.fs, self.files.iter()).map(|()| PacedSyncDone(self.logs))
+    pub fn run(mut self) -> Result<PacedSyncDone, Fatal> {
+        sync_files(&*self.fs, self.files.iter())?;
+        self.files.retain(|sync| matches!(sync.file.location(), Location::Missing(_)));
+        Ok(PacedSyncDone { logs: self.logs, missing: self.files })
     }
 }
 
@@ -84,12 +90,13 @@ impl Shard {
     ///
     /// # Errors
     /// A write failed: the process must stop.
-    pub fn paced_sync_done(&mut self, now: Now, done: PacedSyncDone) -> Result<(), Fatal> {
+    pub fn paced_sync_done(&mut self, now: Now, mut done: PacedSyncDone) -> Result<(), Fatal> {
         self.paced_in_flight = false;
-        for partition in done.0 {
+        for partition in done.logs {
             let Some(open) = self.logs.get_mut(&partition) else { continue };
             // A log that was opened since has no plan.
-            let Stage::Syncing(rest) = std::mem::take(&mut open.stage) else { continue };
+            let Stage::Syncing(mut rest) = std::mem::take(&mut open.stage) else { continue };
+            rest.sync.extend(done.missing.extract_if(.., |sync| sync.partition == partition));
             if rest.is_empty() {
                 self.log_done(now, partition, &[])?;
             } else {

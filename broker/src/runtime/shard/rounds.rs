@@ -44,6 +44,7 @@ impl Shard {
                 }
                 Stage::Synced(rest) => {
                     round.meta.append(&mut rest.meta);
+                    round.sync.append(&mut rest.sync);
                     round.jobs.append(&mut rest.jobs);
                     open.stage = Stage::Idle;
                 }
