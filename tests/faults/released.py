@@ -1,7 +1,11 @@
-"""The brokers of releases, built from the history of this clone."""
+"""The brokers of releases: prebuilt, or built from the history of this clone.
+
+`CAUDAL_FROM` selects one release by its commit. `CAUDAL_RELEASED` names a prebuilt binary of that release.
+"""
 
 import os
 import subprocess
+import sys
 import tempfile
 
 import lifeline
@@ -10,8 +14,14 @@ ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 
 
 def releases():
-    """The commits that users run."""
-    return sorted(os.listdir(os.path.join(ROOT, "tests", "compat", "releases")))
+    """The commits of the selected release, or of all."""
+    known = sorted(os.listdir(os.path.join(ROOT, "tests", "compat", "releases")))
+    selected = os.environ.get("CAUDAL_FROM")
+    if selected and selected not in known:
+        sys.exit(f"CAUDAL_FROM={selected} is not a release: use one of {', '.join(known)}")
+    if os.environ.get("CAUDAL_RELEASED") and not selected:
+        sys.exit(f"set CAUDAL_FROM to the release that CAUDAL_RELEASED was built from: one of {', '.join(known)}")
+    return [selected] if selected else known
 
 
 def git(*words, **more):
@@ -20,7 +30,7 @@ def git(*words, **more):
 
 def unusable():
     """Why a release cannot be built here, or nothing."""
-    if "CAUDAL_RELEASED" in os.environ:
+    if os.environ.get("CAUDAL_RELEASED"):
         return None
     for commit in releases():
         if git("cat-file", "-e", f"{commit}^{{commit}}").returncode:
@@ -29,31 +39,26 @@ def unusable():
 
 
 def binary(commit):
-    """The broker of a release, where `CAUDAL_RELEASED` does not name it. It is built once and kept with all that Cargo
-    makes, which it shares: what both use is not built again."""
-    if "CAUDAL_RELEASED" in os.environ:
+    """The broker of a release. Unless it is prebuilt, it is built once and kept in `target/releases/`."""
+    if os.environ.get("CAUDAL_RELEASED"):
         return os.path.abspath(os.environ["CAUDAL_RELEASED"])
     target = os.path.abspath(os.environ.get("CARGO_TARGET_DIR", os.path.join(ROOT, "target")))
     kept = os.path.join(target, "releases", commit, "caudal")
     if not os.path.exists(kept):
+        print(f"building release {commit}", flush=True)
+        built = _build(commit, os.path.join(target, "releases", "build"))
         os.makedirs(os.path.dirname(kept), exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix="caudal-release-") as source:
-            print(f"building release {commit}", flush=True)
-            subprocess.run(["tar", "-x", "-C", source], input=git("archive", commit, check=True).stdout, check=True)
-            _build(source, target, kept)
+        os.rename(built, kept)
     return kept
 
 
-def _build(source, target, kept):
-    # Today's binary of the same name must stay where it is.
-    made, aside = os.path.join(target, "debug", "caudal"), f"{kept}.today"
-    if os.path.exists(made):
-        os.rename(made, aside)
-    try:
-        # With an example the features are those of `cargo test`, and so are the crates that are built already.
-        command = ["cargo", "build", "--locked", "--workspace", "--bin", "caudal", "--example", "quickstart"]
-        subprocess.run([*command, "--target-dir", target], cwd=source, check=True, preexec_fn=lifeline.tie)
-        os.rename(made, kept)
-    finally:
-        if os.path.exists(aside):
-            os.rename(aside, made)
+def _build(commit, target):
+    """Cargo tells two checkouts of a workspace apart only by the times of their files. So releases have a target directory apart
+    from today's, and their files get the current time: they share dependencies with each other, and none of their own crates."""
+    with tempfile.TemporaryDirectory(prefix="caudal-release-") as source:
+        subprocess.run(["tar", "-x", "--touch", "-C", source], input=git("archive", commit, check=True).stdout, check=True)
+        directories = {"CARGO_TARGET_DIR": target, "CARGO_BUILD_BUILD_DIR": target}
+        environment = {**os.environ, **directories, "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "0"}
+        command = ["cargo", "build", "--locked", "--package", "caudal", "--bin", "caudal"]
+        subprocess.run(command, cwd=source, env=environment, check=True, preexec_fn=lifeline.tie)
+    return os.path.join(target, "debug", "caudal")

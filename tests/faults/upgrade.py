@@ -6,8 +6,10 @@ usage: upgrade.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 Three brokers, three replicas of each partition. Producers, a reader that follows and the members of a group are clients of
 both releases, and live through all rounds. In a round each broker is stopped, or killed, and started again with the other
 binary, until all are new, and then until all are old. Between two of them topics are made, changed and removed, and a member
-is killed. Nobody gets an error, and nothing is lost. `CAUDAL_RELEASED` names a binary of the release; else it is built from
-the history of this clone. Needs no root.
+is killed. Nobody gets an error, and nothing is lost. Needs no root.
+
+Releases are built from the history of this clone. `CAUDAL_FROM=COMMIT` selects one of them, and `CAUDAL_RELEASED` names a
+prebuilt binary of it.
 """
 
 import itertools
@@ -26,14 +28,18 @@ from group import Group, Sheet
 
 PARTITIONS, MEMBERS = 6, 3
 
+# It knows only level 1: a paced topic would end the way back to it.
+FIRST_RELEASE = "3830496"
+
 unusable = released.unusable
 
 
 class Mixed(Cluster):
     """Every second client is of the other release."""
 
-    def __init__(self, brokers, binaries):
+    def __init__(self, brokers, binaries, commit):
         super().__init__(brokers)
+        self.durabilities = itertools.cycle(("synced",) if commit == FIRST_RELEASE else ("synced", "memory"))
         self.binaries = itertools.cycle(binaries)
 
     def caudal(self, *arguments, **more):
@@ -56,7 +62,7 @@ def manage(cluster, number):
         # The machine may be busy: only what never comes is an error.
         return cluster.must("--timeout", f"{clients.PATIENCE}s", *words, stdin=stdin)
 
-    must("topic", "create", topic, "-p", "3", "-r", "3")
+    must("topic", "create", topic, "-p", "3", "-r", "3", "-c", f"durability={next(cluster.durabilities)}")
     must("topic", "alter", topic, "--set", "retention.ms=1d")
     must("topic", "add-partitions", topic, "-n", "1")
     must("produce", topic, stdin=b"one\ntwo\n")
@@ -115,7 +121,7 @@ def upgrade(commit, new, checker, count):
     old = released.binary(commit)
     with tempfile.TemporaryDirectory(prefix="caudal-upgrade-") as folder:
         history, sheet = clients.History(os.path.join(folder, "history")), Sheet(os.path.join(folder, "sheet"))
-        cluster = Mixed(in_folder(old, folder, 3).brokers, (old, new))
+        cluster = Mixed(in_folder(old, folder, 3).brokers, (old, new), commit)
         try:
             acked = run(cluster, history, sheet, count, old, new)
         finally:
