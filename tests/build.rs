@@ -8,9 +8,9 @@ const RELEASES: &str = "compat/releases";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
+    println!("cargo:rerun-if-changed={RELEASES}");
     for release in listed(Path::new(RELEASES))? {
         let protos = release.join("proto");
-        println!("cargo:rerun-if-changed={}", protos.display());
         let code = out.join(release.file_name().ok_or("a release has a name")?);
         fs::create_dir_all(&code)?;
         let files = protox::compile(listed(&protos.join("caudal/v1"))?, [protos])?;

@@ -28,6 +28,11 @@ impl Release {
         tar(Command::new("tar").arg("-xzf").arg(self.archive(name)).arg("-C").arg(to));
     }
 
+    /// Whether the release has the archive `name`. One without the feature that it shows has none.
+    pub(crate) fn has_archive(&self, name: &str) -> bool {
+        self.archive(name).exists()
+    }
+
     fn archive(&self, name: &str) -> PathBuf {
         self.folder.join(format!("{name}.tar.gz"))
     }

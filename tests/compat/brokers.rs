@@ -50,7 +50,10 @@ impl Brokers {
             Broker::start(&folder.join(number.to_string()), &settings.collect::<Vec<_>>())
         };
         if kind == Kind::Alone {
-            return Brokers { all: vec![start(1, &[]).unwrap()], _turn: None };
+            return Brokers {
+                all: vec![start(1, &["kafka.listen=127.0.0.1:0".to_owned()]).unwrap()],
+                _turn: None,
+            };
         }
         let turn = until("the addresses of the cluster are free", || TcpListener::bind(TURN).ok());
         let settings = |number: usize| {

@@ -8,7 +8,7 @@ use caudal_proto::batch::{Builder, Codec, Header, Producer};
 use crate::brokers::{Brokers, Kind};
 use crate::raw::Place;
 use crate::written::{self, GROUP};
-use crate::{holdings, releases};
+use crate::{holdings, kafka_groups, releases};
 
 /// How many lines of what is missing are shown.
 const SHOWN_MAX: usize = 20;
@@ -35,6 +35,7 @@ async fn opens_whole_and_goes_on(kind: Kind) {
             release.commit
         );
         all_there(&broken, kept.iter(), &holdings::of(&brokers).await);
+        kafka_groups::continue_all(&brokers).await;
         go_on(&brokers.addresses()).await;
         let grown = holdings::of(&brokers).await;
         all_there(&broken, kept.iter().filter(|line| holdings::stays(line)), &grown);
@@ -53,14 +54,17 @@ async fn record(kind: Kind) {
         Kind::Three => written::three::write(folder.path()).await,
     }
     release.pack(folder.path(), kind.name());
-    // What the release itself finds there is the truth: a killed broker has more than it had answered.
-    let folder = tempfile::tempdir().unwrap();
-    release.unpack(folder.path(), kind.name());
-    let brokers = Brokers::start(folder.path(), kind, &[]);
-    release.write(&format!("{}.txt", kind.name()), &holdings::of(&brokers).await);
+    // What the release itself finds there is the truth: a killed broker has more than it had answered. The first start removes
+    // the files in `/dev/shm`, so the second one finds what any other machine finds.
+    for _ in 0..2 {
+        let folder = tempfile::tempdir().unwrap();
+        release.unpack(folder.path(), kind.name());
+        let brokers = Brokers::start(folder.path(), kind, &[]);
+        release.write(&format!("{}.txt", kind.name()), &holdings::of(&brokers).await);
+    }
 }
 
-fn all_there<'a>(broken: &str, kept: impl Iterator<Item = &'a String>, found: &[String]) {
+pub(crate) fn all_there<'a>(broken: &str, kept: impl Iterator<Item = &'a String>, found: &[String]) {
     let found: BTreeSet<&String> = found.iter().collect();
     let missing: Vec<&str> = kept.filter(|line| !found.contains(line)).map(String::as_str).collect();
     let shown = missing[..missing.len().min(SHOWN_MAX)].join("\n  ");

@@ -6,9 +6,10 @@
 //! batch TOPIC:PARTITION OFFSETS …     a record batch as it travels, by its checksum: stays
 //! record TOPIC:PARTITION OFFSET …     what is in it, for people: stays
 //! topic TOPIC …                       identity, replicas, each value of its configuration: stays
-//! offsets TOPIC:PARTITION …           where the log begins and ends
+//! offsets TOPIC:PARTITION …           where the log begins and ends, and whether offsets are skipped after that
 //! producer TOPIC:PARTITION …          the last batch of an idempotent producer, which the broker knows when it comes again
 //! group GROUP TOPIC:PARTITION …       a committed offset
+//! member GROUP …                      a member of a group of Kafka clients, with its epoch and its partitions
 //! ```
 
 use std::fmt::Write;
@@ -19,6 +20,7 @@ use caudal_client::{Admin, Client, GroupSummary, TopicDescription};
 use caudal_proto::batch::{self, Header};
 
 use crate::brokers::Brokers;
+use crate::kafka_groups;
 use crate::raw::{Place, TRIES};
 
 /// Lines whose first word is one of these never change.
@@ -55,7 +57,9 @@ pub(crate) async fn of(brokers: &Brokers) -> Vec<String> {
 
 async fn groups(admin: &Admin, lines: &mut Vec<String>) {
     for group in all_groups(admin).await {
-        for one in admin.describe_group(&group.name).await.unwrap().partitions {
+        let description = admin.describe_group(&group.name).await.unwrap();
+        lines.extend(kafka_groups::members(&description));
+        for one in description.partitions {
             if let (Some(offset), Some(when)) = (one.committed, one.committed_ms) {
                 let place = format!("{}:{}", one.topic, one.partition);
                 let words = shown(Some(one.metadata.as_bytes()));
@@ -94,9 +98,13 @@ fn describe(topic: &TopicDescription, lines: &mut Vec<String>) {
 async fn read(client: &Client, place: Place<'_>, lines: &mut Vec<String>) {
     let name = format!("{}:{}", place.topic, place.partition);
     let (start, end) = place.ends(client).await;
-    lines.push(format!("offsets {name} from={start} to={end}"));
+    let batches = place.batches(client, start, end).await;
+    // For a paced topic, an archive is a power cut. How many offsets it skips depends on the elections that follow.
+    let written = batches.last().map_or(start, |last| Header::parse(last).unwrap().last_offset() + 1);
+    let skipped = if written < end { " then skipped" } else { "" };
+    lines.push(format!("offsets {name} from={start} to={written}{skipped}"));
     let mut last_of_producer = None;
-    for batch in place.batches(client, start, end).await {
+    for batch in batches {
         let header = Header::parse(&batch).unwrap();
         let codec = header.codec().unwrap();
         let crc = crc32fast::hash(&batch);

@@ -9,6 +9,8 @@ mod archives;
 mod brokers;
 mod data;
 mod holdings;
+mod kafka_groups;
 mod raw;
 mod releases;
+mod secured;
 mod written;

@@ -291,9 +291,11 @@ fn every_key_of_the_configuration_stays() {
     }
 }
 
-/// The programs of a release prove nothing of what they do not use.
+/// Programs prove nothing about what they do not use. An item that several releases have needs a program of only one of them.
 #[test]
-fn the_programs_of_a_release_use_every_name() {
+fn the_programs_of_the_releases_use_every_name() {
+    let part = |c: char| !c.is_alphanumeric() && c != '_';
+    let (mut released, mut used) = (BTreeSet::new(), BTreeSet::new());
     for release in releases::all() {
         let mut programs = String::new();
         for entry in fs::read_dir(&release.folder).unwrap() {
@@ -302,14 +304,16 @@ fn the_programs_of_a_release_use_every_name() {
                 programs += &fs::read_to_string(path).unwrap();
             }
         }
-        let part = |c: char| !c.is_alphanumeric() && c != '_';
-        let words: BTreeSet<&str> = programs.split(part).collect();
-        let kept = release.lines("sdk.txt");
-        let names =
-            kept.iter().filter(|line| !line.starts_with("impl")).flat_map(|line| line.split(part).skip(1));
-        let unused: BTreeSet<&str> = names.filter(|name| !words.contains(name)).collect();
-        assert!(unused.is_empty(), "no program of release {} uses {unused:?}", release.commit);
+        let words: BTreeSet<&str> = programs.split(part).chain([""]).collect();
+        for item in release.lines("sdk.txt").into_iter().filter(|line| !line.starts_with("impl")) {
+            if item.split(part).skip(1).all(|name| words.contains(name)) {
+                used.insert(item.clone());
+            }
+            released.insert(item);
+        }
     }
+    let unused: Vec<&String> = released.difference(&used).collect();
+    assert!(unused.is_empty(), "no program of a release uses all names of {unused:#?}");
 }
 
 #[test]

@@ -71,15 +71,13 @@ impl Place<'_> {
         (ends.next().unwrap().await, ends.next().unwrap().await)
     }
 
-    /// The whole batches with the offsets from `from` to before `to`.
+    /// The whole batches with the offsets from `from` to before `to`. They end earlier if the last offsets were skipped.
     pub(crate) async fn batches(&self, client: &Client, from: i64, to: i64) -> Vec<Bytes> {
         let mut found: Vec<Bytes> = Vec::new();
         let mut next = from;
         while next < to {
             let more = self.ask(client, async |channel| self.fetch(channel, next).await).await;
-            let last = more
-                .last()
-                .unwrap_or_else(|| panic!("{}:{} has nothing at {next}", self.topic, self.partition));
+            let Some(last) = more.last() else { break };
             next = batch::Header::parse(last).unwrap().last_offset() + 1;
             found.extend(more);
         }

@@ -18,6 +18,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use caudal_harness::broker_bin::{Broker, binary};
+use caudal_harness::cluster_key::KeyFile;
 use serde_json::Value;
 
 use crate::releases;
@@ -25,6 +26,9 @@ use crate::releases;
 /// Fields whose values scripts compare: each is one of a few words.
 const WORDS: [&str; 9] =
     ["bench", "cause", "codec", "key_encoding", "kind", "reason", "source", "state", "value_encoding"];
+
+/// The same for users and ACLs.
+const SECURITY_WORDS: [&str; 4] = ["effect", "operation", "resource", "security"];
 
 /// A command, and what came of it.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,9 +46,14 @@ fn scripts_see_what_a_release_said() {
         });
         release.write("said.txt", &lines.collect::<Vec<_>>());
     }
-    for release in releases::all() {
-        let kept = read(&release.lines("said.txt"));
-        let broken = differences(&kept, &all(&kept));
+    let runs = releases::all().into_iter().map(|release| {
+        std::thread::spawn(move || {
+            let kept = read(&release.lines("said.txt"));
+            (release, differences(&kept, &all(&kept)))
+        })
+    });
+    let results: Vec<_> = runs.collect::<Vec<_>>().into_iter().map(|run| run.join()).collect();
+    for (release, broken) in results.into_iter().map(Result::unwrap) {
         assert!(
             broken.is_empty(),
             "scripts written for `caudal` of release {} and the dashboards around it see something else: whoever upgrades \
@@ -93,11 +102,18 @@ const FLAGS: &str = "# flags";
 const READY: &str = "# the ready line";
 const METRICS: &str = "# metrics";
 
-/// What comes of these commands, one after the other, against a broker of their own.
+/// What comes of these commands, one after the other, against a broker of their own. `$SECURED` expands to the flags for
+/// a second broker, which has a cluster key.
 fn all(kept: &[Said]) -> Vec<Said> {
     let folder = tempfile::tempdir().unwrap();
     symlink(binary(), folder.path().join("caudal")).unwrap();
-    let broker = Broker::start(&folder.path().join("data"), &["shards=1"]).unwrap();
+    let settings = ["shards=1", "kafka.listen=127.0.0.1:0"];
+    let broker = Broker::start(&folder.path().join("data"), &settings).unwrap();
+    // Not in the working directory, where every command would find the key.
+    let key = KeyFile::create(&folder.path().join("secured")).unwrap();
+    let secured =
+        Broker::start(&folder.path().join("secured/data"), &[settings[0], settings[1], &key.setting()])
+            .unwrap();
     // It takes connections, and never says a word.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let shell = |command: &str| {
@@ -106,14 +122,15 @@ fn all(kept: &[Said]) -> Vec<Said> {
         let path = std::env::var("PATH").unwrap_or_default();
         shell.env("PATH", format!("{}:{path}", folder.path().display()));
         shell.env("DATA", broker.data()).env("NODE", broker.ready("node").unwrap());
+        shell.env("SECURED", format!("--brokers {} --cluster-key {}", secured.address(), key.path.display()));
         shell.env("NOBODY", nobody.local_addr().unwrap().to_string());
-        shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path());
+        shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path().join("config"));
         shell.output().unwrap()
     };
     let says = |said: &Said| {
         let lines = match said.command.as_str() {
             FLAGS => flags(&binary(), &[]),
-            READY => ["grpc", "peer", "http", "node", "cluster"]
+            READY => ["grpc", "peer", "http", "kafka", "node", "cluster"]
                 .into_iter()
                 .filter(|field| broker.ready(field).is_some_and(|value| !value.is_empty()))
                 .map(str::to_owned)
@@ -151,7 +168,7 @@ fn form(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
         Value::Number(_) => "number",
         Value::String(word) => {
             let name = path.rsplit('.').next().unwrap_or(path);
-            lines.insert(if WORDS.contains(&name) {
+            lines.insert(if WORDS.contains(&name) || SECURITY_WORDS.contains(&name) {
                 format!("{path} {word:?}")
             } else {
                 format!("{path} string")

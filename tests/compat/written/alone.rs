@@ -8,8 +8,9 @@ use caudal_client::{
 };
 use caudal_proto::batch::{Builder, Producer};
 
-use super::{GROUP, member};
+use super::{COMMANDS_TO_A_SNAPSHOT, GROUP, member, snapshot_control_partition};
 use crate::brokers::{Brokers, Kind};
+use crate::kafka_groups::{Member, Protocol};
 use crate::raw::{self, Place};
 
 /// In ms since the epoch: a time that records carry.
@@ -17,9 +18,6 @@ const WHEN: i64 = 1_600_000_000_000;
 
 /// Small segments, for many of them.
 const SMALL: [(&str, &str); 2] = [("segment.bytes", "1048576"), ("max.message.bytes", "65536")];
-
-/// Commands of a partition that holds state, after which its log begins with a snapshot.
-const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
 
 /// Writes the folder `alone` below `folder`, and kills its broker.
 pub(crate) async fn write(folder: &Path) {
@@ -36,6 +34,7 @@ pub(crate) async fn write(folder: &Path) {
     let client = Client::connect(&brokers.addresses()).await.unwrap();
     let admin = client.admin();
     snapshots(&client).await;
+    kafka_groups(&brokers).await;
     let _member = member(&client, "codecs").await;
     admin.create_topic(NewTopic::new("killed")).await.unwrap();
     let producer = client.producer().build().await.unwrap();
@@ -112,6 +111,11 @@ async fn changed(client: &Client) {
     let admin = client.admin();
     create(&admin, "memory", &[("durability", "memory"), ("flush.ms", "1000")]).await;
     send(client, Codec::None, "memory", 0, (0..10).map(|number| number.to_string())).await;
+    let converted = [("compression.type", "zstd"), ("message.timestamp.type", "LogAppendTime")];
+    create(&admin, "converted", &converted).await;
+    // Not idempotent: the stored batch is not one that a producer could send again.
+    let producer = client.producer().codec(Codec::Gzip).idempotent(false).build().await.unwrap();
+    producer.send(NewRecord::to("converted").value(&"converted ".repeat(20))).await.unwrap().await.unwrap();
     create(&admin, "grown", &[]).await;
     admin.add_partitions("grown", 2, false).await.unwrap();
     send(client, Codec::None, "grown", 2, std::iter::once("in a new partition".to_owned())).await;
@@ -147,23 +151,25 @@ async fn producers(client: &Client, address: &str) {
     }
 }
 
+/// Groups of both of Kafka's protocols, each with a member: some in a snapshot, and some only in the log.
+async fn kafka_groups(brokers: &Brokers) {
+    for (stored, commits) in [("snapshot", COMMANDS_TO_A_SNAPSHOT), ("log", 3)] {
+        for protocol in [Protocol::Classic, Protocol::Consumer] {
+            let mut member = Member::join(brokers, protocol, stored, "once", &[0, 1]).await;
+            for number in 0..commits as i64 {
+                member.commit("once", 0, number % 10).await;
+            }
+        }
+    }
+}
+
 /// So many commands that the partitions with state have snapshots, and logs that begin after them.
 async fn snapshots(client: &Client) {
     let admin = client.admin();
-    let mut working = tokio::task::JoinSet::new();
-    for worker in 0..64 {
-        let admin = admin.clone();
-        working.spawn(async move {
-            for number in 0..COMMANDS_TO_A_SNAPSHOT / 64 + 1 {
-                let set = [("flush.ms".to_owned(), (worker * 1000 + number).to_string())].into();
-                let alteration = TopicAlteration { name: "memory".to_owned(), set, unset: Vec::new() };
-                admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1.unwrap();
-            }
-        });
-    }
+    let altering = tokio::spawn(snapshot_control_partition(admin.clone(), "memory"));
     for number in 0..COMMANDS_TO_A_SNAPSHOT as i64 {
         let all = vec![TopicPartitions { topic: "codecs".to_owned(), partitions: Vec::new() }];
         admin.seek_group(GROUP, SeekTo::Offset(number % 10), all, false).await.unwrap();
     }
-    working.join_all().await;
+    altering.await.unwrap();
 }

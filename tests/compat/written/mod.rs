@@ -1,15 +1,35 @@
-//! What a release leaves on disks, written by its own broker: a broker alone, and a cluster of three.
+//! What a release leaves on disks, written by its own broker: a broker alone, a cluster of three, and a secured broker.
 
 use std::time::Duration;
 
-use caudal_client::{Client, Consumer, GroupConfig, NewOffset};
+use caudal_client::{Admin, Client, Consumer, GroupConfig, NewOffset, TopicAlteration};
 
 pub(crate) mod alone;
+pub(crate) mod secured;
 pub(crate) mod three;
 
 /// The group that has committed offsets. It has a member when its brokers are killed: one that nobody is in is forgotten a
 /// week later, whether brokers run or not.
 pub(crate) const GROUP: &str = "handlers";
+
+/// Commands of a partition that holds state, after which its log begins with a snapshot.
+const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
+
+/// Alters a topic until the control partition has a snapshot.
+async fn snapshot_control_partition(admin: Admin, topic: &'static str) {
+    let mut working = tokio::task::JoinSet::new();
+    for worker in 0..64 {
+        let admin = admin.clone();
+        working.spawn(async move {
+            for number in 0..COMMANDS_TO_A_SNAPSHOT / 64 + 1 {
+                let set = [("flush.ms".to_owned(), (worker * 1000 + number).to_string())].into();
+                let alteration = TopicAlteration { name: topic.to_owned(), set, unset: Vec::new() };
+                admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1.unwrap();
+            }
+        });
+    }
+    working.join_all().await;
+}
 
 /// A member of the group that has handled seven records of each partition of a topic. To be kept until the brokers die.
 async fn member(client: &Client, topic: &str) -> Consumer {

@@ -34,6 +34,10 @@ pub(crate) async fn write(folder: &Path) {
     decides.restart().unwrap();
     brokers.wait_until_well();
     fill(&client, &["shared", "single", "moved"], Codec::Zstd).await;
+    let paced = NewTopic::new("paced").partitions(2).replicas(3).config("durability", "memory");
+    admin.create_topic(paced.config("retention.ms", "-1")).await.unwrap();
+    fill(&client, &["paced"], Codec::None).await;
+    brokers.wait_until_well();
     admin.drain_node(2, true).await.unwrap();
     let _member = member(&client, "shared").await;
     brokers.kill();
