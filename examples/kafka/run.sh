@@ -1,7 +1,14 @@
 #!/usr/bin/env bash
 # Runs the clients of this folder, and kcat, against a broker alone, a cluster of three, and one with a key. It goes on with the
 # others where one needs what is not here. PIP_ARGS goes to pip; see ../brokers.sh.
+# usage: run.sh [python|java|node|rust|kcat]...     without arguments, all of them
 set -Eeuo pipefail
+all="python java node rust kcat"
+clients=${*:-$all}
+for client in $clients; do
+    [[ " $all " == *" $client "* ]] || { echo "there is no client \"$client\"; choose from: $all" >&2; exit 2; }
+done
+wanted() { [[ " $clients " == *" $1 "* ]]; }
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=examples/brokers.sh
 source "$here/../brokers.sh"
@@ -13,22 +20,24 @@ there() {
     return 1
 }
 
-python3 -m venv "$scratch/venv"
-# shellcheck disable=SC2086 # several arguments
-"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check ${PIP_ARGS:-} \
-    confluent-kafka==2.16.2 kafka-python==3.0.13 aiokafka==0.15.0 cramjam==2.15.0 python-snappy==0.7.3 lz4==4.4.5 zstandard==0.26.0
+if wanted python; then
+    python3 -m venv "$scratch/venv"
+    # shellcheck disable=SC2086 # several arguments
+    "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check ${PIP_ARGS:-} \
+        confluent-kafka==2.16.2 kafka-python==3.0.13 aiokafka==0.15.0 cramjam==2.15.0 python-snappy==0.7.3 lz4==4.4.5 zstandard==0.26.0
+fi
 java=no node=no rust=no kcat=no
-if there javac default-jdk-headless && there mvn maven; then
+if wanted java && there javac default-jdk-headless && there mvn maven; then
     mvn --quiet --batch-mode -f "$here/pom.xml" dependency:copy-dependencies \
         -DincludeScope=runtime "-DoutputDirectory=$scratch/jars"
     java=yes
 fi
-if there node nodejs && there npm npm; then
+if wanted node && there node nodejs && there npm npm; then
     npm install --silent --no-audit --no-fund --prefix "$scratch" kafkajs@2.2.4
     node=yes
 fi
 rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$here/rust/Cargo.toml")
-if there cargo rustup; then
+if wanted rust && there cargo rustup; then
     if printf '%s\n' "$rust_wanted" "$(rustc --version | cut -d' ' -f2)" | sort -CV; then
         rust=${CARGO_TARGET_DIR:-$root/target}/kafka-client
         (cd "$here/rust" && cargo build --quiet --locked --target-dir "$rust")
@@ -36,12 +45,12 @@ if there cargo rustup; then
         echo "!!! SKIPPED: a client that needs Rust $rust_wanted, and this is $(rustc --version)"
     fi
 fi
-if there kcat kcat; then kcat=yes; fi
+if wanted kcat && there kcat kcat; then kcat=yes; fi
 
 run() {
     local brokers topic=kcat-$RANDOM
     for program in clients administer; do
-        PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/$program.py" "$@"
+        if wanted python; then PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/$program.py" "$@"; fi
     done
     if [ "$java" = yes ]; then
         java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$scratch/jars/*" "$here/Clients.java" "$@"
@@ -69,7 +78,7 @@ secured() {
     printf '%s' 'a "b" \ río' | caudal user create 'java=1,2' --admin --password-stdin --for kafka >java.properties
     caudal user certificate shop
     for user in shop python; do caudal access allow "$user" produce,consume orders --group 'shop-*' >/dev/null; done
-    PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/secured.py"
+    if wanted python; then PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/secured.py"; fi
     if [ "$java" = yes ]; then
         java -Dorg.slf4j.simpleLogger.defaultLogLevel=off -cp "$scratch/jars/*" "$here/Secured.java"
     fi
@@ -81,4 +90,4 @@ secured() {
         echo "kcat: three mechanisms"
     fi
 }
-with_secured_brokers secured
+if wanted python || wanted java || wanted kcat; then with_secured_brokers secured; fi

@@ -51,6 +51,11 @@ class History:
         done = subprocess.run([binary, self.path], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
         return done.returncode, done.stdout.strip()
 
+    def losses(self, binary):
+        """Whether an acknowledged record was lost, and what check-history says."""
+        code, said = self.check(binary)
+        return code == 1 and "Lost {" in said, said
+
 
 class Door:
     """Where clients come in: `address` is what they are told, `binary` what they run."""

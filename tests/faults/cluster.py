@@ -1,12 +1,13 @@
 """Three brokers of one cluster, side by side."""
 
-import contextlib
 import os
-import random
 import socket
 import time
 
 import clients
+
+# The sockets that reserve ports, until the script exits.
+_RESERVED = []
 
 
 def loopback_settings(count):
@@ -18,16 +19,14 @@ def loopback_settings(count):
 
 
 def free_ports(count):
-    """Ports that nobody listens on, below those that the system hands out by itself: one of them could go to a
-    connection, or to a listener on port 0, before the broker that was to have it starts."""
-    sockets = []
-    while len(sockets) < count:
-        with contextlib.suppress(OSError):
-            sockets.append(socket.create_server(("127.0.0.1", random.randrange(10_240, 32_768))))
-    ports = [one.getsockname()[1] for one in sockets]
+    """Reserves ports with sockets that are bound but do not listen. Linux gives such a port only to a listener that names it and
+    sets SO_REUSEADDR, as a broker does."""
+    sockets = [socket.socket() for _ in range(count)]
     for one in sockets:
-        one.close()
-    return ports
+        one.bind(("127.0.0.1", 0))
+        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    _RESERVED.extend(sockets)
+    return [one.getsockname()[1] for one in sockets]
 
 
 def finish(cluster, producers, readers, history):

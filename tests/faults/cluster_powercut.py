@@ -29,7 +29,7 @@ from cluster import Cluster, finish, loopback_settings
 
 PARTITIONS = 3
 KINDS = ("one", "two", "three", "reborn", "starting")
-CONTROL_ROUNDS = 4
+CONTROL_ROUNDS = 4  # at most: the first loss ends them
 SMALL_SEGMENTS = ("-c", "segment.bytes=1048576", "-c", "max.message.bytes=65536")
 
 
@@ -108,7 +108,7 @@ def rounds(cluster, disks, history, count):
     return sum(producer.acked for producer in producers)
 
 
-def without_syncs(cluster, disks, history):
+def without_syncs(cluster, disks, history, checker):
     cluster.start()
     cluster.create_topic(PARTITIONS, *SMALL_SEGMENTS)
     for disk in disks:
@@ -123,6 +123,8 @@ def without_syncs(cluster, disks, history):
         power_on(everyone)
         cluster.start()
         clients.scan(cluster, history)
+        if history.losses(checker)[0]:
+            return
 
 
 def control(binary, checker, folder):
@@ -130,14 +132,13 @@ def control(binary, checker, folder):
     history = clients.History(os.path.join(folder, "control"))
     with three(binary, folder, clients.WITHOUT_SYNC) as (cluster, disks):
         try:
-            without_syncs(cluster, disks, history)
+            without_syncs(cluster, disks, history, checker)
         except clients.Broken as broken:
             # They cannot even start, or agree on nothing any more.
             if history.has_acks():
                 return True, f"they do not come back: {str(broken).splitlines()[0]}"
             raise
-    code, said = history.check(checker)
-    return code == 1 and "Lost {" in said, said
+    return history.losses(checker)
 
 
 def main():

@@ -118,9 +118,10 @@ def ruin_other(broker):
     return f"{os.path.relpath(path, broker.data)} {kind.__name__}"
 
 
-def ruin(broker, partition):
-    """Something happens to a segment, also to the one that a running broker writes to. What it was."""
-    path, kind = random.choice(segments(broker, partition)), random.choice((*KINDS, swap))
+def ruin(broker, partition, trial):
+    """Something happens to a segment, also to the one that a running broker writes to. What it was. The kinds take turns."""
+    kinds = (*KINDS, swap)
+    path, kind = random.choice(segments(broker, partition)), kinds[trial % len(kinds)]
     kind(path)
     if random.random() < 0.3:
         # Without its index a start reads the segment.
@@ -203,7 +204,7 @@ def trials(cluster, producers, filled, number, found):
         broker.wait_for_the_end()
     elif state == "killed":
         broker.kill()
-    done = [ruin(broker, partition) for partition in partitions]
+    done = [ruin(broker, partition, trial) for trial, partition in enumerate(partitions, number)]
     if random.random() < 0.3:
         done.append(ruin_other(broker))
         # Only a start reads most of these files, and the next trials must not meet two damaged disks.

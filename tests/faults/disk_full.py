@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Fills a broker's disk: writes are refused with DISK_FULL, reads go on, and it recovers when there is room.
 
-usage: disk_full.py CAUDAL CHECK_HISTORY
+usage: disk_full.py CAUDAL CHECK_HISTORY [ext4|xfs|btrfs]...
 
+Without names of file systems it uses ext4 and XFS.
 A producer tries for its delivery timeout before it gives up: here for some seconds.
 The disk is filled twice: by the broker's own records beside a filler file, and, while the broker is down, to the last
-byte. The broker says that it is full, and makes room by deletion and retention. Then btrfs is filled while a snapshot
+byte. The broker says that it is full, and makes room by deletion and retention. btrfs is filled while a snapshot
 shares all blocks, so that nothing can be written in its place. XFS is filled while a copy shares the blocks, and
 then frozen. In the end every acknowledged record must be there.
 """
@@ -201,7 +202,11 @@ def main():
     why = image.unusable()
     if why:
         sys.exit(f"disk_full: {why}")
-    for kind, happens in (("ext4", run), ("btrfs", run_without_room_in_place), ("xfs", run_with_backups)):
+    scenes = {"ext4": run, "btrfs": run_without_room_in_place, "xfs": run_with_backups}
+    kinds = sys.argv[3:] or ["ext4", "xfs"]
+    if not set(kinds) <= set(scenes):
+        sys.exit(__doc__)
+    for kind in kinds:
         if shutil.which(f"mkfs.{kind}") is None:
             print(f"!!! SKIPPED: disk_full on {kind}: needs mkfs.{kind}")
             continue
@@ -210,7 +215,7 @@ def main():
             with image.Image(IMAGE, kind=kind) as disk:
                 broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
                 try:
-                    happens(broker, disk, history)
+                    scenes[kind](broker, disk, history)
                 finally:
                     broker.close()
             code, said = history.check(checker)

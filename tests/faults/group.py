@@ -4,6 +4,7 @@ The sheet is part of a history as `tests/harness/history_text.rs` has it.
 """
 
 import json
+import os
 import random
 import signal
 import subprocess
@@ -29,6 +30,17 @@ class Sheet:
 
     def say(self, *fields):
         self.file.write((self.BEGIN + "\t".join(str(field) for field in fields) + self.END).encode())
+
+    def wait_for_a_record_of(self, member):
+        """Until the member handles one more record, so that it has a partition which another one can take over."""
+        until, written = time.monotonic() + clients.PATIENCE, b""
+        with open(self.path, "rb") as sheet:
+            sheet.seek(0, os.SEEK_END)
+            while b"\nhandle\t%d\t" % member.number not in written:
+                if time.monotonic() > until:
+                    raise clients.Broken(f"member {member.number} handles no record:\n{member.tail()}")
+                time.sleep(0.01)
+                written += sheet.read()
 
     def add_to(self, history):
         end = self.END.encode()

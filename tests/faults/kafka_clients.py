@@ -142,6 +142,7 @@ def blow(cluster, broker, producers, group):
     coordinator that it goes is missed for 45 s."""
     killed, restarted = group.take(newer=False), group.take(newer=True)
     stop([restarted])
+    group.sheet.wait_for_a_record_of(killed)
     broker.kill()
     killed.kill()
     clients.wait_for_more_acks(cluster, producers, 50)

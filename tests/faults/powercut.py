@@ -25,13 +25,13 @@ import lifeline
 import seeded
 
 PARTITIONS = 3
-KINDS = ("load", "reborn", "load", "starting")
-CONTROL_ROUNDS = 8
+KINDS = ("load", "reborn", "starting", "load")
+CONTROL_ROUNDS = 8  # at most: the first loss ends them
 # So that segments are sealed and prepared in the middle of it all.
 SMALL_SEGMENTS = ("-c", "segment.bytes=1048576", "-c", "max.message.bytes=65536")
 
 
-def rounds(binary, disk, history, folder, count, wrap=()):
+def rounds(binary, disk, history, folder, count, wrap=(), is_enough=lambda: False):
     broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"), wrap)
     acked = 0
     try:
@@ -65,6 +65,8 @@ def rounds(binary, disk, history, folder, count, wrap=()):
             broker.start()
             read = clients.scan(broker, history)
             print(f"round {number + 1}/{count} {kind}: {now} acknowledged, {read} read", flush=True)
+            if is_enough():
+                break
         broker.stop()
     finally:
         broker.close()
@@ -76,14 +78,13 @@ def control(binary, checker, folder):
     history = clients.History(os.path.join(folder, "control"))
     with image.Image(512) as disk:
         try:
-            rounds(binary, disk, history, folder, CONTROL_ROUNDS, clients.WITHOUT_SYNC)
+            rounds(binary, disk, history, folder, CONTROL_ROUNDS, clients.WITHOUT_SYNC, lambda: history.losses(checker)[0])
         except clients.Broken as broken:
             # It cannot even start, or has no topic any more.
             if history.has_acks():
                 return True, f"it does not come back: {str(broken).splitlines()[0]}"
             raise
-    code, said = history.check(checker)
-    return code == 1 and "Lost {" in said, said
+    return history.losses(checker)
 
 
 def main():

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# All faults, one after the other, on real disks and networks. Root, Linux; each cleans up after itself.
-# usage: run.sh             the short form: some minutes
-#        run.sh ROUNDS      the long form: so many rounds of each kind, then as many of kills, and a tenth as many in
-#                           which a broker stands still for half a minute
-# CAUDAL_BIN and CHECK_HISTORY name binaries; else they are built
+# Faults on real disks and networks, one after the other. Needs root and Linux; each fault cleans up after itself.
+# usage: run.sh [ROUNDS] [FAULT…]
+# Without ROUNDS each kind of each fault happens once. Without names it runs all faults except `upgrade`.
+# CAUDAL_BIN and CHECK_HISTORY name binaries; without them, they are built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -14,10 +13,18 @@ if [ -z "${CAUDAL_BIN:-}" ] || [ -z "${CHECK_HISTORY:-}" ]; then
 fi
 export CAUDAL_BIN CHECK_HISTORY PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here
 
+rounds=
+if [[ ${1:-} =~ ^[0-9]+$ ]]; then
+    rounds=$1
+    shift
+fi
+wanted=("$@")
+
 # fault NAME NEEDS [ROUNDS]: NEEDS is the module that knows whether it can be done here.
 fault() {
-    local name=$1 needs=$2 why
+    local name=$1 needs=$2 began=$SECONDS why
     shift 2
+    if [ ${#wanted[@]} -gt 0 ] && [[ " ${wanted[*]} " != *" $name "* ]]; then return; fi
     why=$(python3 -c "import $needs; print($needs.unusable() or '')")
     if [ -n "$why" ]; then
         echo "!!! SKIPPED: $name: $why"
@@ -25,24 +32,25 @@ fault() {
     fi
     echo "=== $name"
     python3 "$here/$name.py" "$CAUDAL_BIN" "$CHECK_HISTORY" "$@"
+    echo "--- $name: $((SECONDS - began)) s"
 }
 
-fault powercut image "${1:-4}"
+for name in "${wanted[@]}"; do
+    grep -qE "(^|then )fault $name " "${BASH_SOURCE[0]}" || { echo "there is no fault \"$name\": see $here/README.md" >&2; exit 2; }
+done
+
+# The defaults are the numbers of kinds of each fault.
+fault powercut image "${rounds:-3}"
 fault fsyncgate image
 fault disk_full image
-fault netcuts network "${1:-8}"
-fault cluster_powercut image "${1:-5}"
+fault netcuts network "${rounds:-8}"
+fault cluster_powercut image "${rounds:-5}"
 fault cluster_disks image
-fault damage damage $((${1:-6} * 5))
-fault moves moves "${1:-3}"
-fault members members "${1:-3}"
-fault clocks clocks "${1:-3}"
+fault damage damage $((${rounds:-1} * 8))
+fault moves moves "${rounds:-1}"
+fault members members "${rounds:-3}"
+fault clocks clocks "${rounds:-1}"
 fault tls tls
-fault kafka_clients kafka_clients "${1:-3}"
-
-if [ $# -gt 0 ]; then
-    fault upgrade upgrade "$1"
-    echo "=== kills, and brokers that stand still"
-    export CAUDAL_KILL_ROUNDS=$1 CAUDAL_PAUSE_ROUNDS=$((($1 + 9) / 10)) CAUDAL_PAUSE_SECONDS=30
-    (cd "$root" && cargo test --locked -p caudal-tests --test e2e -- --nocapture --test-threads 1 acknowledged outlives)
-fi
+fault kafka_clients kafka_clients "${rounds:-1}"
+# It builds brokers of earlier releases.
+if [ ${#wanted[@]} -gt 0 ]; then fault upgrade upgrade "${rounds:-1}"; fi

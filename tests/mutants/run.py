@@ -4,13 +4,14 @@
     python3 tests/mutants/run.py [WORDS OF A BUG]
 
 Each bug of bugs.json is a small change of production code. It is made in a copy of the tree (target/mutants), never
-here. First the unplanted copy must pass; then each planted one must fail, and not because it does not compile.
+here. Tests run in their full form. First the unplanted copy must pass; then each planted one must fail, and not because it does not compile.
 A bug that names a test must be found by that one; any other by the simulator and the models.
 A bug that says what masks it (a second defence that catches the same) may go unfound, and is listed as such.
 Exit 0 when all others are found, 1 when one is not or a change no longer fits the code.
 """
 
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -32,7 +33,7 @@ def target_and_name(bug):
 
 def cargo(target, name, *words):
     command = ["cargo", "test", "-q", *words, *target, "--", *name]
-    return subprocess.run(command, cwd=COPY, capture_output=True, text=True)
+    return subprocess.run(command, cwd=COPY, env={**os.environ, "CAUDAL_LONG": "1"}, capture_output=True, text=True)
 
 
 def copy_tree():
