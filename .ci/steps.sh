@@ -1,0 +1,227 @@
+# shellcheck shell=bash
+# What .ci/run and .ci/long share: the environment, the installation of tools, and running, timing and cleaning up after parts.
+set -Eeuo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 DEBIAN_FRONTEND=noninteractive PYTHONDONTWRITEBYTECODE=1
+# The same cases of property tests each time: a change is judged by itself.
+export PROPTEST_RNG_SEED=1
+# Without backtraces a failed test's message stands near the end of the output, and line tables are not needed.
+export RUST_BACKTRACE=0 CARGO_PROFILE_DEV_DEBUG=0
+export PATH="${CARGO_HOME:-$HOME/.cargo}/bin:$PATH"
+# Inherited by every process of this run, so that those left behind can be found.
+export CAUDAL_CI_RUN="$$-$RANDOM$RANDOM"
+exec </dev/null
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+scratch=$(mktemp -d)
+touch "$scratch/times" "$scratch/tests.log"
+names=()
+declare -A descriptions
+background_jobs=()
+
+die() {
+    echo "ci: $*" >&2
+    exit 1
+}
+
+# --- parts -------------------------------------------------------------------------------------------------------
+
+# part NAME DESCRIPTION: declares a part. Its function is part_NAME, with underscores for hyphens.
+part() {
+    names+=("$1")
+    descriptions[$1]=$2
+}
+
+# select_parts [--list | NAME…]: sets `selected` to the named parts, or to all of them.
+select_parts() {
+    local name
+    if [ "${1:-}" = --list ] || [ "${1:-}" = --help ]; then
+        echo "usage: $0 [--list | PART…]"
+        for name in "${names[@]}"; do printf '  %-18s %s\n' "$name" "${descriptions[$name]}"; done
+        exit
+    fi
+    for name in "$@"; do
+        [ -n "$name" ] && [ -n "${descriptions[$name]:-}" ] || die "there is no part \"$name\"; $0 --list shows them"
+    done
+    # shellcheck disable=SC2034 # for the script that sources this file
+    if [ $# -gt 0 ]; then selected=("$@"); else selected=("${names[@]}"); fi
+}
+
+# run_part NAME: runs a part in a subshell and records its time and result. It fails if it skips anything, except advisories.
+# Do not call it in a condition, where bash ignores `set -e`; `passed` tells the result.
+run_part() {
+    local name=$1 began=$SECONDS log=$scratch/$1.output result=ok
+    echo "=== $name"
+    set +e
+    (
+        set -e
+        "part_${name//-/_}"
+    ) 2>&1 | tee "$log"
+    [ "${PIPESTATUS[0]}" -eq 0 ] || result=FAILED
+    set -e
+    if grep -q '!!! SKIPPED' "$log" && [ "$result" = ok ]; then
+        if [ "$name" = advisories ]; then result=skipped; else result="FAILED (it skipped a check)"; fi
+    fi
+    echo "--- $name: $result, $((SECONDS - began)) s"
+    printf '%6d s  %-18s %s\n' $((SECONDS - began)) "$name" "$result" >>"$scratch/times"
+}
+
+passed() { ! grep -q FAILED "$scratch/times"; }
+
+# in_turn NAME…: runs parts one after the other, and exits once any part has failed.
+in_turn() {
+    local name
+    for name in "$@"; do
+        passed || exit 1
+        run_part "$name"
+    done
+    passed || exit 1
+}
+
+# in_background NICENESS NAME…: the same, alongside what follows. `join_background` waits for them and prints their output.
+in_background() {
+    (
+        renice --priority "$1" --pid "$BASHPID" >/dev/null
+        in_turn "${@:2}"
+    ) >"$scratch/background.${#background_jobs[@]}" 2>&1 &
+    background_jobs+=($!)
+}
+
+join_background() {
+    local at code=0
+    for at in "${!background_jobs[@]}"; do
+        wait "${background_jobs[at]}" || code=1
+        cat "$scratch/background.$at"
+    done
+    background_jobs=()
+    return "$code"
+}
+
+# --- the end of a run --------------------------------------------------------------------------------------------
+
+# The processes of this run that still exist, apart from this shell and the one that looks.
+left_behind() {
+    local dir pid
+    for dir in /proc/[0-9]*; do
+        pid=${dir#/proc/}
+        if [ "$pid" = "$$" ] || [ "$pid" = "$BASHPID" ]; then continue; fi
+        if tr '\0' '\n' 2>/dev/null <"$dir/environ" | grep -qx "CAUDAL_CI_RUN=$CAUDAL_CI_RUN"; then
+            echo "$pid"
+        fi
+    done 2>/dev/null
+}
+
+summary() {
+    [ -s "$scratch/times" ] || return 0
+    echo "=== times"
+    cat "$scratch/times"
+    printf '%6d s  in all\n' "$SECONDS"
+    [ -s "$scratch/tests.log" ] || return 0
+    echo "=== tests that took more than 10 s"
+    sed -n 's/^test \(.*\) \.\.\. .*<\([0-9.]*\)s>$/\2 \1/p' "$scratch/tests.log" | sort -rn |
+        awk '$1 > 10 { printf "%6.0f s  %s\n", $1, $2 }'
+    echo "=== test results"
+    grep -E '^ +(Running|Doc-tests)|^test result:' "$scratch/tests.log" || true
+}
+
+finish() {
+    local code=$? pid name
+    trap - EXIT
+    join_background || code=1
+    for pid in $(left_behind); do
+        name=$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") || continue
+        # The subshells of this loop have exited by now; a process that still has a command line was left behind.
+        if [ -z "$name" ] || ! kill -0 "$pid" 2>/dev/null; then continue; fi
+        echo "ci: left behind: $pid $name" >&2
+        kill -9 "$pid" 2>/dev/null || true
+        code=1
+    done
+    summary
+    if ! passed; then
+        echo "ci: FAILED in: $(awk '/FAILED/ { print $3 }' "$scratch/times" | xargs)" >&2
+        code=1
+    elif [ "$code" -ne 0 ]; then
+        echo "ci: FAILED (exit $code)" >&2
+    fi
+    rm -rf "$scratch"
+    exit "$code"
+}
+
+# --- tools -------------------------------------------------------------------------------------------------------
+
+# need COMMAND PACKAGE…: installs the Debian packages if the command is missing.
+need() {
+    local command=$1
+    shift
+    if command -v "$command" >/dev/null; then return; fi
+    if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
+        die "$command is missing and cannot be installed here (needs root and apt-get): install $*"
+    fi
+    if [ ! -e "$scratch/apt-updated" ]; then apt-get -q update && touch "$scratch/apt-updated"; fi
+    apt-get -q install -y --no-install-recommends "$@"
+}
+
+rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+rust_is_enough() {
+    local have
+    have=$(cargo --version 2>/dev/null | sed -n 's/^cargo \([0-9.]*\).*/\1/p') || true
+    [ -n "$have" ] && printf '%s\n' "$rust_wanted" "$have" | sort -CV
+}
+
+install_rust() {
+    if ! rust_is_enough; then
+        if ! command -v rustup >/dev/null; then
+            need curl curl ca-certificates
+            curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs -o "$scratch/rustup-init" ||
+                die "no Rust $rust_wanted or newer here, and https://sh.rustup.rs cannot be reached: install it by hand"
+            sh "$scratch/rustup-init" -y --profile minimal --default-toolchain stable --no-modify-path
+        else
+            rustup toolchain install stable --profile minimal
+            rustup default stable
+        fi
+        hash -r
+        rust_is_enough || die "Rust $rust_wanted or newer is needed; this is $(cargo --version 2>&1)"
+    fi
+    if ! cargo fmt --version >/dev/null 2>&1 || ! cargo clippy --version >/dev/null 2>&1; then
+        command -v rustup >/dev/null || die "this Rust has no rustfmt or clippy, and no rustup to add them"
+        rustup component add rustfmt clippy
+    fi
+}
+
+# What both suites need. A part of .ci/long installs the rest itself.
+part_tools() {
+    need cc gcc libc6-dev
+    need git git ca-certificates
+    need python3 python3
+    python3 -c 'import venv, ensurepip' 2>/dev/null || need python3-venv-module python3-venv
+    need mkfs.ext4 e2fsprogs
+    need mkfs.xfs xfsprogs
+    need mount mount
+    need ip iproute2
+    need strace strace
+    need javac default-jdk-headless
+    need mvn maven
+    need node nodejs
+    need npm npm
+    need kcat kcat
+    install_rust
+    cargo --version
+}
+
+# --- cargo -------------------------------------------------------------------------------------------------------
+
+# timed COMMAND…: runs a `cargo test`, which then prints the time of each test, and keeps its output for the summary.
+timed() {
+    local host
+    host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
+    env "CARGO_TARGET_${host}_RUNNER=$PWD/.ci/report-time" "$@" 2>&1 | tee -a "$scratch/tests.log"
+}
+
+# The binaries that `cargo test --workspace` builds, for all scripts. Built by package, they would be compiled again.
+use_test_binaries() {
+    export CAUDAL_BIN=$target/debug/caudal CHECK_HISTORY=$target/debug/check-history
+    export WORKER_BIN=$target/debug/examples/worker
+}
+
+trap finish EXIT
