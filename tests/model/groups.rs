@@ -10,6 +10,7 @@ mod entry;
 mod ledger;
 mod world;
 
+use caudal_harness::suite::size;
 use proptest::prelude::*;
 
 use world::{Step, World};
@@ -41,7 +42,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: size(150, 600), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_partition_is_one_members_until_that_one_let_it_go(steps in steps()) {

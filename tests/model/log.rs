@@ -11,6 +11,7 @@ mod world;
 
 use caudal_broker::limits::SMALL_SYNCS_IN_A_ROW;
 use caudal_harness::lying_fs::{Fault, Op};
+use caudal_harness::suite::size;
 use proptest::prelude::*;
 
 use entries::Maker;
@@ -42,7 +43,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: size(75, 300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn what_was_synced_is_there_after_every_end(seed: u64, steps in steps()) {

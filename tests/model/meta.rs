@@ -14,6 +14,7 @@ use caudal_broker::log::{
     Fs, LogStart, MetaChange, MetaField, MetaLog, OpenMode, PartitionMeta, Voters, paths,
 };
 use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op, ROOT, is_power_cut};
+use caudal_harness::suite::size;
 use proptest::prelude::*;
 
 /// Small, so that a few dozen records make a rewrite.
@@ -193,7 +194,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: size(100, 400), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn every_end_leaves_a_state_that_was(seed: u64, steps in steps()) {

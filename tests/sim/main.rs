@@ -1,7 +1,7 @@
 //! The simulator: brokers' whole lives from one seed, with crashes, lost and torn writes, failing syncs, full disks, and
 //! between them a network that loses, doubles, delays, reorders and cuts.
 //!
-//! `CAUDAL_SEEDS=FIRST..LAST` runs other seeds than the default ones, `CAUDAL_STEPS` longer lives, `CAUDAL_BROKERS`
+//! `CAUDAL_LONG=1` runs about four times as many seeds. `CAUDAL_SEEDS=FIRST..LAST` runs other seeds, `CAUDAL_STEPS` longer lives, `CAUDAL_BROKERS`
 //! another number of brokers. A failure prints the command that repeats it. `CAUDAL_DIGEST=1` prints a hash of the bytes on
 //! each life's disks: a change without a change of behaviour leaves them as they were.
 
@@ -28,26 +28,31 @@ mod words;
 mod world;
 mod writer;
 
+use caudal_harness::suite::size;
 use coverage::Counts;
 use world::{MEMORY_SEEDS, run};
 
 /// What lives are lived by default.
 struct Plan {
     brokers: usize,
-    seeds: std::ops::Range<u64>,
+    first_seed: u64,
+    /// The number of seeds in the short form, and in the full form.
+    seeds: (u64, u64),
     steps: u64,
 }
 
-const ALONE: Plan = Plan { brokers: 1, seeds: 0..150, steps: 600 };
-const THREE: Plan = Plan { brokers: 3, seeds: 0..100, steps: 1500 };
-const FIVE: Plan = Plan { brokers: 5, seeds: 0..25, steps: 2500 };
+const ALONE: Plan = Plan { brokers: 1, first_seed: 0, seeds: (32, 150), steps: 600 };
+const THREE: Plan = Plan { brokers: 3, first_seed: 0, seeds: (24, 100), steps: 1500 };
+const FIVE: Plan = Plan { brokers: 5, first_seed: 0, seeds: (8, 25), steps: 2500 };
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
 }
 
 fn seeds(plan: &Plan) -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("CAUDAL_SEEDS") else { return plan.seeds.clone() };
+    let Ok(text) = std::env::var("CAUDAL_SEEDS") else {
+        return plan.first_seed..plan.first_seed + size(plan.seeds.0, plan.seeds.1);
+    };
     let (first, last) = text.split_once("..").expect("CAUDAL_SEEDS=FIRST..LAST");
     first.parse().expect("a number")..last.parse().expect("a number")
 }
@@ -121,8 +126,8 @@ fn five_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
 
 #[test]
 fn power_cuts_under_memory_topics_give_no_offset_twice() {
-    for (plan, lives) in [(ALONE, 20), (THREE, 20), (FIVE, 4)] {
-        let (count, sum) = live(&Plan { seeds: MEMORY_SEEDS..MEMORY_SEEDS + lives, ..plan });
+    for (plan, seeds) in [(ALONE, (9, 20)), (THREE, (9, 20)), (FIVE, (2, 4))] {
+        let (count, sum) = live(&Plan { first_seed: MEMORY_SEEDS, seeds, ..plan });
         assert!(sum.early >= count, "{} batches acknowledged early in {count} lives", sum.early);
         assert!(sum.vanished >= count / 5, "{} records lost in {count} lives", sum.vanished);
     }
