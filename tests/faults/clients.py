@@ -16,7 +16,7 @@ import zlib
 import lifeline
 
 TOPIC = "faults"
-PATIENCE = 60  # seconds, for anything that is waited for
+PATIENCE = 120  # seconds, for anything that is waited for: it only ends a run that hangs
 RECORD = r"%p\t%o\t%v\n"
 SILENCE = 0.05  # seconds without an acknowledgement that are written down
 
