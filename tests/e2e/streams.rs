@@ -176,7 +176,7 @@ async fn a_producer_that_vanishes_leaves_whole_batches() {
 }
 
 /// A fetch stream that is open, with so much credit.
-async fn fetch_stream(
+pub(crate) async fn fetch_stream(
     api: &Api,
     credit_bytes: u64,
 ) -> (Sender<FetchStreamRequest>, Streaming<caudal_proto::v1::FetchStreamResponse>) {
@@ -193,7 +193,7 @@ fn ask(message: Ask) -> FetchStreamRequest {
     FetchStreamRequest { message: Some(message) }
 }
 
-fn subscribe(subscription: u32, topic: &str, offset: i64) -> FetchStreamRequest {
+pub(crate) fn subscribe(subscription: u32, topic: &str, offset: i64) -> FetchStreamRequest {
     let leader_epoch = None;
     ask(Ask::Subscribe(FetchSubscribe {
         subscription,

@@ -6,6 +6,7 @@ use super::{RequestContext, locate};
 use crate::ids::{Offset, Term};
 use crate::log::{ReadError, Reader};
 use crate::refusal::Refusal;
+use crate::runtime::isolation::is_isolated;
 use crate::runtime::partition_view::{PartitionState, PartitionView};
 use crate::runtime::views::Views;
 
@@ -35,6 +36,8 @@ pub fn serves(views: &Views, view: &PartitionView, state: &PartitionState) -> Re
     }
     match state.leader {
         Some(leader) if views.node() != Some(leader) => Err(locate::not_leader(views, view.id)),
+        // An election takes a moment, but an isolated broker would never learn its result.
+        None if is_isolated(views) => Err(locate::not_leader(views, view.id)),
         _ => Ok(false),
     }
 }

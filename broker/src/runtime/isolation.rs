@@ -42,6 +42,12 @@ pub async fn watch(views: &Views) {
     loop {
         sleep(Duration::from_millis(ISOLATION_CHECK_MS)).await;
         isolated_ms = if is_isolated(views) { isolated_ms + ISOLATION_CHECK_MS } else { 0 };
+        if isolated_ms > 0 {
+            // Readers that already wait for an election must learn that they need another broker.
+            for view in views.all().iter().filter(|view| view.state().leader.is_none()) {
+                view.watching().for_each(|shard| view.wake(shard));
+            }
+        }
         let lasting = isolated_ms >= ISOLATION_UNREADY_MS;
         match (views.isolation.0.swap(lasting, Ordering::Relaxed), lasting) {
             (false, true) => tracing::warn!("{PROBLEM}"),

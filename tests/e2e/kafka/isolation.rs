@@ -1,4 +1,4 @@
-//! A broker without a majority sends its Kafka clients to the other brokers, and reports that it is not ready.
+//! A broker without a majority sends its clients to the other brokers, and reports that it is not ready.
 //!
 //! The other brokers are paused: to the remaining one, that is the same as a network partition.
 
@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::wait::PATIENCE;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{describe_cluster, find_coordinator};
 use caudal_proto::batch::Codec;
+use caudal_proto::v1::Reason;
+use caudal_proto::v1::fetch_stream_response::Message;
 use tokio::time::{sleep, timeout};
 
 use super::LISTEN;
 use super::client::Client;
+use crate::api::Api;
 use crate::batches::batch;
 use crate::http::{get, window};
-
-/// Bounds a test that hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::streams::{fetch_stream, subscribe};
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waiting = async {
@@ -100,6 +102,43 @@ async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
     others[0].go_on().unwrap();
     until("two of three brokers are a majority", async || get(window(broker), "/readyz").0 == 200).await;
     until("the paused broker is omitted", async || metadata().await.brokers.len() == 2).await;
+}
+
+#[tokio::test]
+async fn an_isolated_leader_ends_the_subscriptions_of_grpc_consumers() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    let created = caudal(&cluster.addresses(), &["topic", "create", "t", "-p", "1", "-r", "3"], b"");
+    assert!(created.unwrap().status.success());
+    let mut subscribed = None;
+    until("the leader serves a subscription", async || {
+        for broker in &cluster.brokers {
+            let written = Client::connect(broker).await.produce("t", 0, batch(&[b"x"], Codec::None)).await;
+            if written.error_code == ErrorCode::NONE {
+                let (requests, mut responses) = fetch_stream(&Api::connect(broker).await, 1 << 20).await;
+                requests.send(subscribe(1, "t", 0)).await.unwrap();
+                let first = responses.message().await.unwrap().unwrap().message;
+                subscribed =
+                    matches!(first, Some(Message::Batches(_))).then(|| (broker.pid(), requests, responses));
+            }
+        }
+        subscribed.is_some()
+    })
+    .await;
+    let (leader, _requests, mut responses) = subscribed.unwrap();
+    cluster.brokers.iter().filter(|broker| broker.pid() != leader).for_each(|other| other.pause().unwrap());
+    let ended = async {
+        loop {
+            if let Some(Message::Error(ended)) = responses.message().await.unwrap().unwrap().message {
+                break ended.error.unwrap().reason();
+            }
+        }
+    };
+    assert_eq!(
+        timeout(PATIENCE, ended).await,
+        Ok(Reason::NotLeader),
+        "heartbeats would keep the consumer here"
+    );
 }
 
 #[tokio::test]
