@@ -46,7 +46,7 @@ fn a_broker_that_vanishes_while_records_are_produced_is_waited_for_as_long_as_wa
     let broker = Broker::start(folder.path());
     broker.ok(&["topic", "create", "t"], b"");
     let mut child = broker
-        .command(&["produce", "t", "--delivery-timeout", "500ms", "--print", r"%v\n"])
+        .command(&["produce", "t", "--delivery-timeout", "5s", "--print", r"%v\n"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

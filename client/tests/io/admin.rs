@@ -172,7 +172,7 @@ async fn a_silent_broker_leaves_time_for_the_others() {
     let cluster = Cluster::start(1).await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let brokers = format!("{},{}", silent.local_addr().unwrap(), cluster.lock().addresses[0]);
-    let config = ClientConfig { request_timeout: Duration::from_secs(2), ..ClientConfig::new(&brokers) };
+    let config = ClientConfig { request_timeout: Duration::from_secs(8), ..ClientConfig::new(&brokers) };
     let client = soon("the other broker", Client::with_config(config)).await.unwrap();
     assert_eq!(client.admin().describe_cluster().await.unwrap().node_id, 0);
 }

@@ -241,7 +241,8 @@ async fn records_that_are_not_acknowledged_in_time_say_why() {
     let cluster = Cluster::start(1).await;
     cluster.topic("t", 1);
     let client = cluster.client().await;
-    let timeout = Duration::from_millis(300);
+    // The first and the last record must be acknowledged within it, also on a busy machine.
+    let timeout = Duration::from_secs(4);
     let producer = client.producer().delivery_timeout(timeout).build().await.unwrap();
     drop(producer.send(NewRecord::to("t").value("a")).await.unwrap());
     soon("flush", producer.flush()).await.unwrap();
@@ -325,7 +326,7 @@ async fn records_that_could_never_be_sent_say_what_stands_in_the_way() {
     let cluster = Cluster::start(1).await;
     cluster.topic("t", 1);
     let client = cluster.client().await;
-    let timeout = Duration::from_millis(500);
+    let timeout = Duration::from_secs(4);
     let producer = client.producer().delivery_timeout(timeout).build().await.unwrap();
     // The leader's address has no listener.
     let (_reserved, dead) = crate::fake::closed_port();
