@@ -45,7 +45,7 @@ const BANS: &[Ban] = &[
     },
     Ban {
         name: "protobuf",
-        only_below: &["raft", "raft-proto", "protobuf-build", "protobuf-codegen", "caudal-broker"],
+        only_below: &["raft", "raft-proto", "protobuf-build", "protobuf-codegen", "caudal-broker-node"],
         reason: "RUSTSEC-2024-0437: only configuration changes that the broker itself encoded may reach its decoder",
     },
     Ban { name: "fxhash", only_below: &["raft"], reason: "RUSTSEC-2025-0057: no longer maintained" },

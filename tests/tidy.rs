@@ -25,7 +25,7 @@ fn none(breaches: &[String]) {
 }
 
 #[test]
-fn imports_between_modules_point_down() {
+fn layers_use_nothing_that_is_forbidden_to_them() {
     none(&modules::breaches(&source::tree()));
 }
 

@@ -1,32 +1,22 @@
-//! The Caudal broker as a library. Imports point only down (`docs/ARCHITECTURE.md`).
+//! The Caudal broker as a library: [`server`] starts and stops it. The crates below it are re-exported for the CLI and the tests.
 //!
-//! In reading order:
-//! * [`ids`], [`limits`], [`refusal`], [`nearest`]: typed numbers, bounds, refusals, and suggestions for mistyped words;
-//! * [`trusted_time`]: the time, by the clocks of several brokers;
-//! * [`config`]: what the operator sets;
+//! From the bottom up (`docs/ARCHITECTURE.md`):
+//! * [`ids`], [`refusal`], [`rights`], [`nearest`], [`trusted_time`]: what all others use;
 //! * [`mod@log`]: segments on the disk; [`state`]: topics, groups, producers; [`consensus`]: one Raft group;
-//! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk;
-//! * [`api`]: what every listener needs; [`grpc`] and [`kafka`]: the listeners; [`http`]: metrics and readiness.
+//! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;
+//! * [`api`]: the interface for listeners; [`grpc`], [`kafka`] and [`http`]: the listeners.
 
-#![allow(
-    missing_docs,
-    reason = "nobody but the CLI and the tests uses this crate: a comment gives a reason, and repeats no name"
-)]
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
-pub mod api;
-pub mod config;
-pub mod consensus;
-pub mod grpc;
-pub mod http;
-pub mod ids;
-pub mod kafka;
 pub mod limits;
-pub mod log;
-pub mod nearest;
-pub mod node;
-pub mod refusal;
-pub mod rights;
-pub mod runtime;
 pub mod server;
-pub mod state;
-pub mod trusted_time;
+
+pub use caudal_broker_api as api;
+pub use caudal_broker_base::{ids, nearest, refusal, rights, trusted_time};
+pub use caudal_broker_grpc as grpc;
+pub use caudal_broker_http as http;
+pub use caudal_broker_kafka as kafka;
+pub use caudal_broker_log as log;
+pub use caudal_broker_node::{self as node, consensus};
+pub use caudal_broker_runtime::{self as runtime, config};
+pub use caudal_broker_state as state;

@@ -23,27 +23,26 @@ use std::os::unix::fs::MetadataExt;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use tonic_health::ServingStatus;
-use tonic_health::server::HealthReporter;
 use uuid::Uuid;
 
 pub use self::oidc_keys::OidcKeys;
 pub use self::secured::{KeyMissing, check_secured};
-use crate::api::About;
+use crate::api::server::About;
 use crate::config::Config;
-use crate::grpc::SERVICES;
 use crate::ids::{PartitionId, TopicId};
+use crate::kafka;
 use crate::log::{Fatal, Folder, FolderError, Fs, meta};
 use crate::node::Identity;
 use crate::runtime::catch_up::CatchUpReader;
 use crate::runtime::clock::Clock;
 use crate::runtime::lifecycle::{Failure, Lifecycle, Phase};
+use crate::runtime::listener;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::meters::Meters;
 use crate::runtime::peers::{PeerThread, Questions, Transport};
 use crate::runtime::readers::Readers;
 use crate::runtime::scrub::Scrubber;
-use crate::runtime::tls::{Renewal, Tls, TlsError};
+use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
     clock_watch, control_rebuild, deleted_files, disk_space, isolation, memory, system_limits, watchdog,
@@ -52,7 +51,7 @@ use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use begin::{Begin, OpenedFolder};
 use formation::Unformed;
 use http_server::HttpServer;
-use listeners::{Listeners, Ports};
+use listeners::Ports;
 use peers::ClusterQuestions;
 use shards::Shards;
 
@@ -169,8 +168,10 @@ fn run_boxed(
     let mut folder = open_folder(&config)?;
     let shards = shard_count(&config);
     let ports = Ports::bind(&config, shards)?;
-    let Ports { grpc: (grpc, grpc_listeners), peer: (peer, peer_listener), kafka } = ports;
-    let kafka_address = kafka.as_ref().map(|kafka| kafka.addresses.join(","));
+    let bind = |source| ServeError::Bind { key: "peer.listen", address: config.peer_listen, source };
+    let (peer, peer_listener) = listener::listen_alone(config.peer_listen).map_err(bind)?;
+    let (grpc, endpoints) = (ports.grpc(), ports.advertised());
+    let kafka_address = endpoints.get(kafka::PROTOCOL.name).map(|addresses| addresses.join(","));
     let waiting = runtime().map_err(ServeError::Thread)?;
     let clock = Clock::start();
     let (uuid, oidc) = (folder.identity().node_uuid, OidcKeys::open(&config)?);
@@ -191,7 +192,7 @@ fn run_boxed(
         life: &http_server.life,
         clock,
         address: &address,
-        listeners: &grpc_listeners,
+        ports: &ports,
     };
     let opened = waiting.block_on(until(&mut shutdown, begin.run(&mut folder, &cluster_questions, shards)));
     let OpenedFolder { home, fs, meta, logs } = match opened {
@@ -204,7 +205,13 @@ fn run_boxed(
     };
     let readers = Readers::start(clock).map_err(ServeError::Thread)?;
     let broker = Broker {
-        about: Arc::new(About { cluster: home.cluster_id.to_string(), address: address.clone() }),
+        about: Arc::new(About {
+            cluster: home.cluster_id.to_string(),
+            address: address.clone(),
+            endpoints,
+            data_dir: folder.root().to_owned(),
+            directory: Arc::clone(transport.directory()),
+        }),
         identity: peers::identity(&home, transport.directory().me(), address, config.node_rack.clone()),
         life: Arc::clone(&http_server.life),
         meters: Arc::clone(&http_server.meters),
@@ -212,23 +219,20 @@ fn run_boxed(
         catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, config.move_bytes_per_second)),
         readers,
         clock,
-        tls,
         transport,
         oidc,
         cluster_questions,
         mailboxes,
-        connections: listeners::connections_each(files, shards, kafka.as_ref()),
+        connections: ports.connections_each(files),
         replica_limit: system_limits::replicas(files, system_limits::memory_maps()),
         config,
         folder,
         fs,
     };
-    let (health, health_service) = tonic_health::server::health_reporter();
-    waiting.block_on(set_health(&health, ServingStatus::NotServing));
-    let listeners = (Listeners::by_shard(grpc_listeners, kafka, &broker), others);
-    let threads = Shards::start(&broker, meta, logs, listeners, &health_service, &http_server.state)?;
+    let listeners = (ports.by_shard(&broker.transport, broker.connections), others);
+    let threads = Shards::start(&broker, meta, logs, listeners, &http_server.state)?;
     let bound = (grpc, peer, http_server.address, kafka_address);
-    let served = waiting.block_on(broker.serve(bound, &health, &mut shutdown, on_ready));
+    let served = waiting.block_on(broker.serve(bound, &mut shutdown, on_ready));
     threads.join();
     http_server.close();
     broker.outcome(served)
@@ -303,12 +307,6 @@ fn shard_count(config: &Config) -> u32 {
     if config.shards == 0 { cores() } else { config.shards }
 }
 
-async fn set_health(health: &HealthReporter, status: ServingStatus) {
-    for service in SERVICES.into_iter().chain([""]) {
-        health.set_service_status(service, status).await;
-    }
-}
-
 /// What the threads of a broker share.
 struct Broker {
     config: Config,
@@ -323,7 +321,7 @@ struct Broker {
     clock: Clock,
     mailboxes: Arc<[Mailbox]>,
     oidc: Option<OidcKeys>,
-    tls: Arc<Tls>,
+
     transport: Arc<Transport>,
     cluster_questions: Arc<ClusterQuestions>,
     identity: Identity,
@@ -337,7 +335,6 @@ impl Broker {
     async fn serve(
         &self,
         (grpc, peer, http, kafka): (SocketAddr, SocketAddr, SocketAddr, Option<String>),
-        health: &HealthReporter,
         shutdown: impl Future<Output = ()>,
         on_ready: impl FnOnce(Ready),
     ) -> Result<(), KeyMissing> {
@@ -351,7 +348,6 @@ impl Broker {
         };
         let allowed = secured::check_cluster(&self.config, &self.views.catalog());
         if ready && allowed.is_ok() {
-            set_health(health, ServingStatus::Serving).await;
             self.life.serve();
             let node = self.views.node().map_or(0, |node| node.0);
             let cluster = self.about.cluster.clone();
@@ -374,7 +370,6 @@ impl Broker {
                 () = self.life.reached(Phase::Stopping) => {}
             }
         }
-        set_health(health, ServingStatus::NotServing).await;
         tracing::info!("stopping");
         self.life.stop();
         allowed

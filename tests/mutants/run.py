@@ -26,8 +26,9 @@ def target_and_name(bug):
     if "test" not in bug:
         return ["-p", "caudal-sim", "-p", "caudal-model"], []
     path, name = bug["test"].split("::")
-    if path.startswith("broker/src/"):
-        return ["-p", "caudal-broker", "--lib"], [name]
+    if path.startswith("broker/") and "/src/" in path:
+        layer = path.split("/src/")[0].split("/")[1:][-1:]
+        return ["-p", "-".join(["caudal-broker", *layer]), "--lib"], [name]
     return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
 
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_broker::api::conversion;
+use caudal_broker::api::groups::{consumer_metadata, conversion};
 use caudal_broker::ids::{Offset, PartitionId};
 use caudal_broker::refusal::{GroupRefusal, Refusal};
 use caudal_broker::state::{
@@ -69,7 +69,7 @@ fn by_name(catalog: &Catalog, partitions: impl Iterator<Item = PartitionId>) -> 
 
 /// Shares out all partitions. What another member still has than the one that shall have it, nobody gets yet.
 fn assign(catalog: &Catalog, view: &ClassicView) -> Vec<Assignment> {
-    let read = |metadata: &Bytes| conversion::reads(catalog, metadata.clone()).expect("a subscription");
+    let read = |metadata: &Bytes| consumer_metadata(catalog, metadata.clone()).expect("a subscription");
     let owned: Vec<BTreeSet<PartitionId>> =
         view.members.iter().map(|(_, _, metadata)| read(metadata).owned.into_iter().collect()).collect();
     let mut given = vec![Vec::new(); view.members.len()];
@@ -173,7 +173,7 @@ impl World {
             protocol_type: CONSUMER.into(),
             protocols: vec![("p".into(), metadata.clone())],
         };
-        GroupRequest::Classic(ClassicRequest::Join { joining, reads: conversion::reads(catalog, metadata) })
+        GroupRequest::Classic(ClassicRequest::Join { joining, reads: consumer_metadata(catalog, metadata) })
     }
 
     /// The answer to a request that was sent at a tick.
@@ -283,7 +283,7 @@ impl World {
         let Some(catalog) = catalog(&self.hosts).filter(|_| told.summary.kind == GroupKind::Classic) else {
             return;
         };
-        match conversion::conversion(&catalog, *told) {
+        match conversion(&catalog, *told) {
             Ok(conversion) => {
                 let group = self.members.all[at].group;
                 self.say(group, at, Said::Leave, GroupRequest::Convert(conversion));

@@ -4,25 +4,33 @@ use std::collections::BTreeSet;
 
 use crate::source::Source;
 
-/// A crate's folder, the crate's name, and the workspace crates that it may depend on.
-const CRATES: &[(&str, &str, &[&str])] = &[
-    ("proto", "caudal-proto", &[]),
-    ("proto/kafka", "caudal-kafka", &[]),
-    ("client", "caudal-client", &["caudal-proto"]),
-    ("broker", "caudal-broker", &["caudal-proto", "caudal-kafka"]),
-    ("cli", "caudal", &["caudal-proto", "caudal-client", "caudal-broker"]),
-    (
-        "tests",
-        "caudal-tests",
-        &["caudal-proto", "caudal-kafka", "caudal-client", "caudal-broker", "caudal", "caudal-harness"],
-    ),
-    ("tests/features", "caudal-test-features", &[]),
-    ("tests/harness", "caudal-harness", &["caudal-proto", "caudal-broker"]),
-    ("tests/model", "caudal-model", &["caudal-proto", "caudal-broker", "caudal-harness"]),
-    ("tests/sim", "caudal-sim", &["caudal-proto", "caudal-kafka", "caudal-broker", "caudal-harness"]),
-    ("examples/kafka/rust", "kafka-client-example", &[]),
-    ("benches", "caudal-benches", &["caudal-proto", "caudal-client", "caudal-broker", "caudal"]),
-];
+/// The broker's layers, from the bottom: each may depend on those before it.
+const LAYERS: [&str; 6] = ["base", "log", "state", "node", "runtime", "api"];
+
+/// The largest crate, in lines of Rust: an edit compiles all of it again.
+const CRATE_LINES_MAX: usize = 20_000;
+
+/// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
+fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
+    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka");
+    let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
+    let other_layer = layer(other.strip_prefix("caudal-broker-"));
+    let may = match directory {
+        "proto" | "proto/kafka" | "tests/features" | "examples/kafka/rust" => false,
+        "client" => other == "caudal-proto",
+        "cli" => matches!(other, "caudal-proto" | "caudal-client" | "caudal-broker"),
+        "broker" => is_protocol || other.starts_with("caudal-broker-"),
+        "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
+        _ if directory.starts_with("broker/listeners/") => {
+            is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())
+        }
+        _ => {
+            let own = layer(directory.strip_prefix("broker/"))?;
+            is_protocol || other_layer.is_some_and(|other| other < own)
+        }
+    };
+    Some(may || (is_dev && other == "caudal-test-features"))
+}
 
 /// The only files of `cli/` that may name the broker: `serve` runs it, `log dump|verify` read its files, the errors of
 /// both become exit codes, and `values` takes durations and sizes as the broker's configuration does.
@@ -33,14 +41,20 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
     for source in sources.iter().filter(|s| s.path.ends_with("/Cargo.toml")) {
         let folder = source.path.trim_end_matches("/Cargo.toml");
-        let Some((_, name, may)) = CRATES.iter().find(|(f, ..)| *f == folder) else {
+        if may_depend(folder, "", false).is_none() {
             found.push(format!("{}: no rule says what this crate may depend on", source.path));
-            continue;
-        };
-        for other in depends(&source.text) {
-            if other != *name && other != "caudal-test-features" && !may.contains(&other.as_str()) {
-                found.push(format!("{}: {name} must not depend on {other}", source.path));
+        }
+        for (other, is_dev) in depends(&source.text) {
+            if may_depend(folder, &other, is_dev) == Some(false) {
+                found.push(format!("{}: must not depend on {other}", source.path));
             }
+        }
+        let own = sources.iter().filter(|s| s.is_rust() && s.path.starts_with(&format!("{folder}/src/")));
+        let lines: usize = own.map(|s| s.text.lines().count()).sum();
+        if lines > CRATE_LINES_MAX {
+            found.push(format!(
+                "{folder}: {lines} lines are more than the {CRATE_LINES_MAX} of one crate: split it"
+            ));
         }
     }
     for source in sources.iter().filter(|s| s.path.starts_with("cli/src/")) {
@@ -55,22 +69,21 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
     found
 }
 
-/// The workspace crates in a manifest's tables of dependencies.
-fn depends(manifest: &str) -> BTreeSet<String> {
+/// The workspace crates in a manifest's tables of dependencies, each with whether only tests use it.
+fn depends(manifest: &str) -> BTreeSet<(String, bool)> {
     let mut names = BTreeSet::new();
-    let mut in_table = false;
+    let (mut in_table, mut is_dev) = (false, false);
     for line in manifest.lines() {
         if let Some(table) = line.trim().strip_prefix('[') {
-            in_table = table.trim_end_matches(']').ends_with("dependencies");
-            if let Some((_, name)) = table.trim_end_matches(']').split_once("dependencies.") {
-                names.insert(name.to_owned());
-            }
+            let table = table.trim_end_matches(']');
+            (in_table, is_dev) = (table.ends_with("dependencies"), table.contains("dev-dependencies"));
+            names.extend(table.split_once("dependencies.").map(|(_, name)| (name.to_owned(), is_dev)));
         } else if in_table {
             let end = line.find(['.', ' ', '=']).unwrap_or(line.len());
-            names.insert(line[..end].to_owned());
+            names.insert((line[..end].to_owned(), is_dev));
         }
     }
-    names.retain(|name| CRATES.iter().any(|(_, known, _)| known == name));
+    names.retain(|(name, _)| name.starts_with("caudal"));
     names
 }
 
@@ -81,6 +94,14 @@ fn the_rules_can_be_broken() {
     assert_eq!(broken("client/Cargo.toml", "[dev-dependencies]\ncaudal-broker = { path = \"x\" }"), 1);
     assert_eq!(broken("broker/Cargo.toml", "[dependencies.caudal-client]\nworkspace = true"), 1);
     assert_eq!(broken("proto/Cargo.toml", "[build-dependencies]\ncaudal-client = \"1\""), 1);
+    let (listener, state) = ("broker/listeners/new/Cargo.toml", "broker/state/Cargo.toml");
+    assert_eq!(broken(listener, "[dependencies]\ncaudal-broker-api.workspace = true"), 0);
+    assert_eq!(broken(listener, "[dependencies]\ncaudal-broker-runtime.workspace = true"), 1);
+    assert_eq!(broken(state, "[dependencies]\ncaudal-broker-log.workspace = true"), 0);
+    assert_eq!(broken(state, "[dev-dependencies]\ncaudal-broker-node.workspace = true"), 1);
+    assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);
+    let large = Source::new("broker/state/src/a.rs", &"\n".repeat(CRATE_LINES_MAX + 1));
+    assert_eq!(breaches(&[Source::new(state, ""), large]).len(), 1);
     assert_eq!(broken("spare/Cargo.toml", "[package]"), 1);
     assert_eq!(broken("cli/src/topic.rs", "use caudal_broker::ids::NodeId;"), 1);
     assert_eq!(broken("cli/src/serve.rs", "use caudal_broker::server;"), 0);

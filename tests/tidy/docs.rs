@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// Where a path in a document may begin, beside the document's own folder: the root, and the modules as one speaks
-/// of them (`log/mmap.rs`).
-const BEGINNINGS: &[&str] = &["", "broker/src/", "client/src/", "cli/src/", "proto/"];
+/// of them (`api/src/lib.rs`).
+const BEGINNINGS: &[&str] = &["", "broker/", "broker/src/", "client/src/", "cli/src/", "proto/"];
 
 /// The ends of names that are files when they stand in backticks.
 const FILE_ENDS: &[&str] = &[".rs", ".md", ".toml", ".proto", ".sh", ".py"];

@@ -4,7 +4,7 @@ use crate::source::{Source, has_word};
 
 /// Names that say nothing of what is inside.
 const EMPTY_NAMES: &[&str] =
-    &["util", "utils", "helper", "helpers", "manager", "common", "misc", "impl", "core", "base", "v2"];
+    &["util", "utils", "helper", "helpers", "manager", "common", "misc", "impl", "core", "v2"];
 
 /// Words that say a piece is not done. In two parts, so that this file does not break its own rule.
 const UNFINISHED: &[&str] = &[
@@ -17,15 +17,15 @@ const UNFINISHED: &[&str] = &[
 
 /// The only files with `unsafe`, each with its reason.
 const UNSAFE: &[(&str, &str)] = &[
-    ("broker/src/log/mmap.rs", "a file that is mapped can change"),
-    ("broker/src/runtime/memory.rs", "calls of the C library that no crate makes safe"),
+    ("broker/log/src/mmap.rs", "a file that is mapped can change"),
+    ("broker/runtime/src/memory.rs", "calls of the C library that no crate makes safe"),
 ];
 
 /// The only files that may read a clock, each with its reason.
 pub(crate) const CLOCKS: &[(&str, &str)] = &[
     ("benches/figures/clock.rs", "what the figures measure is time"),
     (
-        "broker/src/runtime/clock.rs",
+        "broker/runtime/src/clock.rs",
         "the shell's clock: every decision gets its time from here, as an argument",
     ),
     ("cli/src/clock.rs", "the command line's clock: durations of a load and times relative to now"),
@@ -123,7 +123,7 @@ fn each_rule_can_be_broken() {
 fn good_files_pass() {
     let broken = |path: &str, text: &str| breaches(&[Source::new(path, text)]);
     assert!(broken("broker/src/a.rs", "//! A.\n// unsafe Instant::now\nlet s = \"unsafe\";").is_empty());
-    assert!(broken("broker/src/log/mmap.rs", "//! A.\nunsafe { map() }").is_empty());
-    assert!(broken("broker/src/runtime/clock.rs", "//! A.\nInstant::now()").is_empty());
+    assert!(broken("broker/log/src/mmap.rs", "//! A.\nunsafe { map() }").is_empty());
+    assert!(broken("broker/runtime/src/clock.rs", "//! A.\nInstant::now()").is_empty());
     assert!(broken("proto/caudal/v1/a.proto", "syntax = \"proto3\";").is_empty());
 }

@@ -1,116 +1,38 @@
-//! What listeners of every protocol share: finding what a request names, reading, waiting, and forwarding to another broker.
-//! Budgets bound what a request makes the broker hold in memory.
+//! The interface between the broker and its listeners.
 //!
-//! Each call finds its caller in its [`RequestContext`]. Budgets are taken before the work begins, and a client's own limits
-//! are checked before those of all clients. The values are in `limits.rs`, and for users in `docs/LIMITS.md`.
+//! A listener implements [`listener::Listener`]. It translates the requests of its protocol into calls of a
+//! [`RequestContext`], a handle that is bound to one caller. The handle checks that caller's permissions, charges its quotas and
+//! memory budgets, writes the audit trail, and forwards what another broker must decide. The modules have the types of those
+//! calls:
+//!
+//! | module | calls |
+//! |---|---|
+//! | [`topics`] | find, list, describe, create, alter, delete, trim |
+//! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time |
+//! | [`groups`] | membership, commits, lag, explanations, seek |
+//! | [`access`] | authenticate, check a permission, users, ACLs |
+//! | [`cluster`] | brokers, leaders, problems, reassignments |
+//! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
+//!
+//! [`monitoring`] has the metrics and readiness. [`server`] is for the code that starts a broker.
+//!
+//! # Invariants
+//! * A listener cannot reach a shard or the catalog, and cannot choose its caller's identity.
+//! * Budgets are taken before the work begins, and a client's own limits are checked before those of all clients.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 pub mod access;
-pub mod batches;
-pub mod channels;
-pub mod classic;
-pub mod clients;
-pub mod cluster_offsets;
-pub mod control;
-pub mod conversion;
-pub mod coordinator;
-pub mod counted;
-pub mod ends;
-pub mod forward;
-pub mod inflating;
-pub mod leaders;
-pub mod list_offsets;
-pub mod locate;
-pub mod missing;
-pub mod moves;
-pub mod permits;
-pub mod poll;
-pub mod producers;
-pub mod read_ahead;
-pub mod reading;
-pub mod reasons;
-pub mod rules;
-pub mod sent_ahead;
-pub mod shards;
-pub mod slots;
-pub mod steps;
-pub mod subscribing;
+pub mod budget;
+pub mod cluster;
+mod context;
+pub mod errors;
+pub mod groups;
+pub mod limits;
+pub mod listener;
+pub mod monitoring;
+pub mod records;
+pub mod server;
 pub mod topics;
-pub mod trim;
-pub mod turns;
-pub mod users;
 
-use std::sync::Arc;
-
-use self::access::{Caller, Security};
-use self::inflating::Inflating;
-use self::permits::Permits;
-use self::shards::Shards;
-use self::slots::RequestSlot;
-use self::turns::Turns;
-use crate::ids::ShardId;
-use crate::refusal::Refusal;
-use crate::runtime::clock::Clock;
-use crate::runtime::lifecycle::Lifecycle;
-use crate::runtime::meters::ShardMeter;
-use crate::runtime::meters::groups::GroupsMeter;
-use crate::runtime::readers::Readers;
-use crate::runtime::views::Views;
-
-/// What clients learn about this broker.
-#[derive(Debug)]
-pub struct About {
-    /// The cluster's id.
-    pub cluster: String,
-    /// HOST:PORT of the gRPC listener, as clients reach it.
-    pub address: String,
-}
-
-/// Gives a request access to the broker: one for each shard, with the caller of the request.
-#[derive(Clone)]
-pub struct RequestContext {
-    /// Calls the shards.
-    pub shards: Shards,
-    /// Checks logins and rights.
-    pub security: Arc<Security>,
-    /// What the shards publish.
-    pub views: Arc<Views>,
-    /// Reads records that are not in memory.
-    pub readers: Readers,
-    /// Inflates batches.
-    pub inflating: Inflating,
-    /// Limits how many groups are described at a time for this shard's connections.
-    pub describing: Arc<Permits>,
-    /// Lets clients with long requests take turns.
-    pub turns: Turns,
-    /// The client, or [`Caller::NOBODY`].
-    pub caller: Caller,
-    /// The request's slot, which counts the memory of its answer; `None` for requests of the broker itself.
-    pub slot: Option<Arc<RequestSlot>>,
-    pub clock: Clock,
-    /// The broker's life.
-    pub life: Arc<Lifecycle>,
-    /// The shard that serves the connection.
-    pub shard: ShardId,
-    /// What clients are told.
-    pub about: Arc<About>,
-    /// Connections for requests that another broker must decide.
-    pub channels: Arc<channels::Channels>,
-    /// The ends of partitions, to check committed offsets.
-    pub ends: Arc<ends::Ends>,
-    /// The last survey of the groups that this broker coordinates.
-    pub groups: Arc<GroupsMeter>,
-    /// This shard's counters.
-    pub meter: Arc<ShardMeter>,
-}
-
-impl RequestContext {
-    /// This broker's number; 0 until it is registered.
-    pub fn node(&self) -> i32 {
-        self.views.node().map_or(0, |node| node.0)
-    }
-}
-
-/// The control partition's answer does not fit the request.
-pub fn mismatched_reply() -> Refusal {
-    Refusal::Internal { why: "the control partition's answer is of another kind than the request".to_owned() }
-}
+pub use self::context::RequestContext;

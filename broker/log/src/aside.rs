@@ -75,9 +75,9 @@ pub(super) fn free_name(fs: &dyn Fs, path: &Path, ending: &str) -> io::Result<Pa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::recovery::tests::crashed;
-    use crate::log::rig::{PARTITION, SMALL};
-    use crate::log::{DiskFs, paths};
+    use crate::recovery::tests::crashed;
+    use crate::rig::{PARTITION, SMALL};
+    use crate::{DiskFs, paths};
 
     #[test]
     fn a_folder_is_emptied_of_everything_but_entries() {

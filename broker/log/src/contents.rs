@@ -1,6 +1,9 @@
 //! What a segment holds, collected frame by frame: by the writer while it writes, and by a scan while it reads.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
+
+use caudal_broker_base::ids::{Index, Position, Term};
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::damage::Hole;
 use super::index::{IndexEntry, SparseIndex};
@@ -8,7 +11,6 @@ use super::producers::{ProducerFold, ProducerFrame};
 use super::segment::SEGMENT_HEADER_BYTES;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{FrameHeader, Kind, Tip};
-use crate::ids::{Index, Position, Term};
 
 /// The two indexes of a segment. The writer adds to them while readers search them.
 #[derive(Debug, Default)]
@@ -21,11 +23,11 @@ impl Indexes {
 
     /// Both indexes, for a search. The lock is held for one binary search.
     pub(super) fn read(&self) -> RwLockReadGuard<'_, (SparseIndex, TimeIndex)> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     fn push(&self, entry: IndexEntry, timestamp: Option<i64>) {
-        let mut indexes = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut indexes = self.0.write();
         indexes.0.push(entry);
         if let Some(timestamp) = timestamp {
             indexes.1.push(TimeEntry { timestamp, position: entry.position });

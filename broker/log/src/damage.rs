@@ -1,6 +1,6 @@
 //! Damage: stored bytes that do not validate and are no torn tail. They are marked, never truncated and never served.
 
-use crate::ids::{Index, Offset};
+use caudal_broker_base::ids::{Index, Offset};
 
 /// Offsets, both ends included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,13 +14,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use caudal_broker_base::ids::PartitionId;
+
 use self::parallel::each;
 pub use self::removals::{Left, RemovalError, Removals};
 use self::removed::Removed;
 use self::reserve::Reserve;
 use self::restore::Restorer;
 use super::{Fatal, File, Fs, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
-use crate::ids::PartitionId;
 
 /// The disk of one data folder. One thread owns it.
 pub struct Disk {

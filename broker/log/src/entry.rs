@@ -1,9 +1,9 @@
 //! An entry of a partition's log: what Raft agrees on, and what a frame stores.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
 
 use super::chain_of;
-use crate::ids::{Index, Offset, Term};
 
 /// The kind of an entry. A partition stops at a kind that it does not know: skipping one would make replicas differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

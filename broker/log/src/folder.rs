@@ -7,12 +7,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
+use caudal_broker_base::ids::{NodeId, ReplicaId};
 use uuid::Uuid;
 
-pub use identity::{Home, Identity};
-
 use super::{Fatal, paths};
-use crate::ids::{NodeId, ReplicaId};
+pub use identity::{Home, Identity};
 
 /// What a folder may hold before it is a data folder: the remains of an interrupted start, what a new file system contains,
 /// and the cluster key.

@@ -7,6 +7,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Position, Term};
 use prost::Message;
 
 use super::contents::{Contents, Indexes, OtherEntry};
@@ -16,7 +17,6 @@ use super::producers::{ProducerFold, ProducerFrame};
 use super::segment::SegmentHeader;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{File, Fs, Kind, LogStart, OpenMode, Tip, is_no_space, paths};
-use crate::ids::{Index, Offset, PartitionId, Position, Term};
 
 const MAGIC: [u8; 4] = *b"CDLI";
 
@@ -364,12 +364,12 @@ fn read_whole(file: &dyn File, bytes: &mut [u8]) -> io::Result<usize> {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::TopicId;
     use proptest::collection::vec;
     use proptest::prelude::*;
     use proptest::sample::Index as Place;
 
     use super::*;
-    use crate::ids::TopicId;
 
     const HEADER: SegmentHeader = SegmentHeader {
         partition: PartitionId { topic: TopicId::CONTROL, partition: 1 },

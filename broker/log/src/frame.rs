@@ -7,9 +7,9 @@
 //! Everything is little-endian except the payload of a [`Kind::Batch`], which is a Kafka record batch.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
 
 use super::{Entry, Kind, LogStart};
-use crate::ids::{Index, Offset, Term};
 
 /// The size of a frame's header.
 pub const FRAME_HEADER_BYTES: usize = 72;

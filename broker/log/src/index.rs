@@ -1,6 +1,6 @@
 //! The sparse index of a segment: it finds a frame's position by Raft index or by record offset. Both only rise.
 
-use crate::ids::{Index, Offset, Position};
+use caudal_broker_base::ids::{Index, Offset, Position};
 
 /// The distance between two index entries, in bytes of frames.
 pub const INDEX_STEP_BYTES: u64 = 32 * 1024;

@@ -1,5 +1,7 @@
 //! One partition's log on the disk. Everything here blocks; nothing here knows Raft or a network protocol.
 
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
 mod aside;
 mod contents;
 mod damage;
@@ -14,6 +16,7 @@ mod frame;
 mod fs;
 mod gather;
 mod index;
+pub mod limits;
 mod mend;
 pub mod meta;
 mod meta_change;

@@ -179,7 +179,7 @@ fn known_of_next(tip: &Tip) -> ([u8; FRAME_HEADER_BYTES], [bool; FRAME_HEADER_BY
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::rig::Script;
+    use crate::rig::Script;
 
     #[test]
     fn any_changed_byte_of_a_header_is_known_again_and_two_are_not() {

@@ -16,10 +16,10 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use record::{Encoder, HEADER_BYTES, Header, HeaderCheck, Scan};
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 
 use super::{File, Fs, MARK_UNKNOWN, MetaChange, MetaField, OpenMode, PartitionMeta, is_no_space, paths};
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
+use record::{Encoder, HEADER_BYTES, Header, HeaderCheck, Scan};
 
 /// A larger file is rewritten, unless most of its records are still current.
 pub const META_REWRITE_BYTES: u64 = 4 * 1024 * 1024;

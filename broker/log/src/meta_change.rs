@@ -4,7 +4,7 @@
 //! the index at which it was applied, and the marks of a log with its generation. New fields may be added; a field's number is
 //! never used again.
 
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 
 use super::round::LogStart;
 
@@ -116,8 +116,8 @@ impl PartitionMeta {
             prev_term: Term(self.prev_term),
             chain: self.chain,
             append_time: self.append_time,
-            next_offset: crate::ids::Offset(self.next_offset),
-            log_start: crate::ids::Offset(self.log_start),
+            next_offset: caudal_broker_base::ids::Offset(self.next_offset),
+            log_start: caudal_broker_base::ids::Offset(self.log_start),
         }
     }
 
@@ -186,7 +186,7 @@ pub struct Inherited {
     /// Its term.
     pub last_term: Term,
     /// The first offset that readers may see.
-    pub log_start: crate::ids::Offset,
+    pub log_start: caudal_broker_base::ids::Offset,
 }
 
 /// A change of a [`PartitionMeta`]. Each variant says whether it must be durable before the round is complete.

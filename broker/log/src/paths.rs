@@ -17,7 +17,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::ids::{Index, PartitionId, TopicId};
+use caudal_broker_base::ids::{Index, PartitionId, TopicId};
 
 /// The lock of the running broker, with its process id.
 pub fn lock_path(root: &Path) -> PathBuf {

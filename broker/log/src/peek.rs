@@ -4,11 +4,11 @@ use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 
 use super::frame::MAGIC;
 use super::pages::{From, Pages};
 use super::{FRAME_HEADER_BYTES, FrameHeader, Fs, Kind, OpenMode, paths, read_snapshot};
-use crate::ids::PartitionId;
 
 /// Everything that validates in a partition's directory, in all generations, whether it was committed or not.
 #[derive(Debug, Default)]

@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use caudal_broker_base::ids::{Index, Offset, Term};
+
 use super::frame::BATCH_HEADER_BYTES;
 use super::{FrameHeader, Kind};
-use crate::ids::{Index, Offset, Term};
 use crate::limits::{
     PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT, PRODUCERS_PER_PARTITION_MAX,
 };

@@ -14,6 +14,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset};
 
 pub use self::by_offset::Dates;
 pub use self::uncommitted::UncommittedTail;
@@ -23,7 +24,6 @@ use super::damage::Damage;
 use super::scan::ScanError;
 use super::segment::Sealed;
 use super::shared::{Segments, Shared, View};
-use crate::ids::{Index, Offset};
 
 /// A handle for readers. It stays valid when segments are added or removed, and is cheap to clone.
 #[derive(Clone)]

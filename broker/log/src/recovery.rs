@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::fold::Fold;
 pub(super) use self::strays::is_misplaced;
@@ -30,7 +31,6 @@ use super::{
     Entry, EntryEnd, FRAME_HEADER_BYTES, FrameHeader, Fs, Kind, OffsetRange, PartitionMeta, ProducerFrame,
     ReadError, Tip, paths, read_snapshot,
 };
-use crate::ids::{Index, Offset, PartitionId, Term};
 
 /// An opened log, and what was found in it.
 pub struct Recovered {

@@ -13,6 +13,8 @@ use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset, Term};
+
 pub(super) use self::damaged_entries::DamagedEntries;
 use self::lost_entries::replacements;
 use self::sources::Sources;
@@ -23,7 +25,6 @@ use super::recovery::is_misplaced;
 use super::segment::{Sealed, SegmentHeader};
 use super::shared::{Segments, Shared};
 use super::{Entry, FRAME_HEADER_BYTES, File, Hole, Log, OffsetRange, OpenMode, Reader, Tip, paths};
-use crate::ids::{Index, Offset, Term};
 
 /// How many bytes are collected for one write.
 const WRITE_BYTES: u64 = 1024 * 1024;

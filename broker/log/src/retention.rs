@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::trusted_time::Now;
+
 use super::SegmentFacts;
-use crate::ids::{Index, Offset};
-use crate::trusted_time::Now;
 
 /// The retention settings of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,8 +96,9 @@ impl FutureDated {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Index;
+
     use super::*;
-    use crate::ids::Index;
 
     const NEVER: RetentionConfig = RetentionConfig { retention_ms: -1, retention_bytes: -1 };
 

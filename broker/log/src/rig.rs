@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_proto::batch::{Builder, Codec, Producer};
 
 use super::segment::SEGMENT_HEADER_BYTES;
@@ -11,7 +12,6 @@ use super::{
     Disk, DiskFs, Entry, FRAME_HEADER_BYTES, FrameHeader, Fs, Job, Kind, Log, LogConfig, LogStart,
     MetaChange, MetaField, MetaLog, OpenError, OpenMode, PartitionMeta, Recovered, Round, Voters, paths,
 };
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
 
 pub(super) const PARTITION: PartitionId =
     PartitionId { topic: TopicId(uuid::Uuid::from_u128(77)), partition: 3 };

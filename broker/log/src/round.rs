@@ -13,9 +13,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use super::{File, MetaChange, ProducerFrame};
-use crate::ids::{Index, Offset, PartitionId, Term};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -145,7 +145,7 @@ pub struct LogStart {
 }
 
 /// The generation of a log that never had to start again.
-pub(in crate::log) const FIRST_GENERATION: u64 = 1;
+pub(crate) const FIRST_GENERATION: u64 = 1;
 
 impl LogStart {
     /// The start of a new partition's log: its chain of checksums begins with the partition's id.

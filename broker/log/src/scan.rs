@@ -6,12 +6,13 @@
 
 use std::io;
 
+use caudal_broker_base::ids::Index;
+
 use super::contents::Contents;
 use super::frame::MAGIC;
 use super::mend::{Payload, mend, mend_payload};
 use super::pages::Pages;
 use super::{FRAME_HEADER_BYTES, FrameError, FrameHeader, MARK_UNKNOWN, Tip};
-use crate::ids::Index;
 
 /// How the readable frames of a segment end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

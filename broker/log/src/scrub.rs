@@ -6,6 +6,8 @@
 use std::io;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset};
+
 use super::contents::Contents;
 use super::damage::Hole;
 use super::pages::{From, Pages};
@@ -13,7 +15,6 @@ use super::producers::ProducerFold;
 use super::scan::{ScanError, scan};
 use super::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use super::{OpenMode, Reader, Tip, paths};
-use crate::ids::{Index, Offset};
 
 /// Limits how fast a scrub reads.
 pub trait Pace: Send + Sync {

@@ -10,11 +10,11 @@ use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, TopicId};
+
 use super::contents::Contents;
 use super::paths;
 use super::{FRAME_HEADER_BYTES, File, Fs, OpenMode, is_no_space};
-use crate::ids::{Index, Offset, PartitionId, TopicId};
-
 pub(super) use active::{Active, ActiveView};
 pub(super) use sealed::{Loaded, Sealed};
 

@@ -2,10 +2,12 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
+use caudal_broker_base::ids::{Index, Offset};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::contents::Indexes;
 use super::damage::Damage;
@@ -13,7 +15,6 @@ use super::repair::DamagedEntries;
 use super::scan::ScanError;
 use super::segment::{ActiveView, Loaded, Sealed};
 use super::{File, Fs, Map, Tip};
-use crate::ids::{Index, Offset};
 use crate::limits::SEALED_MAPS_PER_LOG_MAX;
 
 /// The segments of a log, beginning with the oldest. The whole list is replaced when a segment is sealed, truncated or removed.
@@ -71,12 +72,12 @@ impl Shared {
     }
 
     pub(super) fn damage(&self) -> MutexGuard<'_, Damage> {
-        self.damage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.damage.lock()
     }
 
     /// The damaged entries. Never lock them while [`Shared::damage`] is locked.
     pub(super) fn damaged_entries(&self) -> MutexGuard<'_, DamagedEntries> {
-        self.damaged_entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.damaged_entries.lock()
     }
 
     pub(super) fn recent_from(&self) -> Offset {
@@ -97,7 +98,7 @@ impl Shared {
     }
 
     fn loaded(&self) -> MutexGuard<'_, VecDeque<(u64, Arc<Loaded>)>> {
-        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+        self.loaded.lock()
     }
 
     /// Keeps a sealed segment open.

@@ -6,10 +6,10 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, PartitionId, Term};
 
 use super::pages::is_bad_sector;
 use super::{Fs, OpenMode, paths};
-use crate::ids::{Index, PartitionId, Term};
 
 /// The largest snapshot that is written or read.
 pub const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
@@ -203,7 +203,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::DiskFs;
+    use crate::DiskFs;
 
     fn home(root: &Path) -> PathBuf {
         let home = paths::partition_home(root, PartitionId::CONTROL);

@@ -3,7 +3,7 @@
 //! Clients choose timestamps, so they do not always rise. The largest timestamp so far does. An index entry says that no record
 //! before `position` has a timestamp above `timestamp`.
 
-use crate::ids::Position;
+use caudal_broker_base::ids::Position;
 
 /// No record before `position` has a timestamp above `timestamp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,6 +15,8 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+
 use self::cut::Cut;
 use self::plan::Planned;
 use self::small_syncs::SmallSyncs;
@@ -27,9 +29,7 @@ use super::{
     Entry, FRAME_HEADER_BYTES, Fatal, FrameHeader, Fs, Kind, LogStart, OffsetRange, SegmentFacts, Tip,
     is_no_space,
 };
-use crate::ids::{Index, Offset, PartitionId, Term};
 use crate::limits::RECENT_TAIL_BYTES;
-
 pub(super) use plan::{Mark, ProducersBefore};
 pub(super) use roll::{Next, Prepared};
 pub use room::{NoSpace, RoomFor};

@@ -8,10 +8,11 @@ use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, PartitionId, Term};
+
 use super::{
     DiskFs, Fatal, File, Fs, MetaChange, MetaField, MetaLog, OpenError, OpenMode, PartitionMeta, Recovered,
 };
-use crate::ids::{Index, PartitionId, Term};
 
 /// The term and index of a log's last entry. Their order is that of Raft's votes.
 type LogEnd = (Term, Index);

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::TopicConfig;
+
 use super::Node;
 use super::event::Output;
 use super::partition::Partition;
 use super::placement::ReplicaPlacement;
-use crate::ids::{PartitionId, ReplicaId};
-use crate::refusal::Refusal;
-use crate::state::TopicConfig;
 
 impl Node {
     /// Adds or updates a replica on this shard, as a committed command says.

@@ -4,6 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
+use caudal_broker_state::{
+    Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_LEVEL, FIRST_NODE, Member, NewMember,
+};
 use caudal_proto::peer;
 use uuid::Uuid;
 
@@ -13,9 +17,7 @@ use super::partition::{Partition, new_message};
 use super::placement::ReplicaPlacement;
 use super::shard_message::ShardMessage;
 use crate::consensus::voters_from_peer;
-use crate::ids::{NodeId, PartitionId, ReplicaId, ShardId};
 use crate::limits::{CONTROL_VOTERS, CONTROL_VOTERS_OF_FIVE, MOVES_AT_ONCE};
-use crate::state::{Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_LEVEL, FIRST_NODE, Member, NewMember};
 
 impl Node {
     /// The brokers that the cluster began with, in the order of their numbers.
@@ -251,9 +253,10 @@ fn finished(catalog: &Catalog, status: &peer::PartitionStatus) -> Option<(Partit
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::TopicId;
+    use caudal_broker_state::TopicSpec;
+
     use super::*;
-    use crate::ids::TopicId;
-    use crate::state::TopicSpec;
 
     const TOPIC: TopicId = TopicId(Uuid::from_u128(9));
 

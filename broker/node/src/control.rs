@@ -4,6 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Term, TopicId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::Entry;
+use caudal_broker_state::{Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic};
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
 use super::levels::check_own_release;
@@ -15,13 +19,9 @@ use super::reports::PartitionReports;
 use super::shard_message::ShardMessage;
 use super::{Node, shard_of};
 use crate::consensus::Replica;
-use crate::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Term, TopicId};
-use crate::log::Entry;
-use crate::refusal::Refusal;
-use crate::state::{Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic};
 
 impl State for Catalog {
-    type Outcome = (crate::state::Reply, Vec<Delta>);
+    type Outcome = (caudal_broker_state::Reply, Vec<Delta>);
 
     fn restore(snapshot: &[u8]) -> Result<Catalog, String> {
         Catalog::restore(snapshot).map_err(|error| error.to_string())
@@ -93,7 +93,7 @@ impl Node {
         ticket: Ticket,
         request: Request,
         disk: &mut dyn DiskSpace,
-    ) -> Result<Option<crate::state::Reply>, Refusal> {
+    ) -> Result<Option<caudal_broker_state::Reply>, Refusal> {
         if self.shard.stopping {
             return Err(Refusal::ShuttingDown);
         }
@@ -302,13 +302,13 @@ impl Node {
     }
 
     /// The voters that the replica here knows, and the last change of them; `None` if it does not take part.
-    pub fn voters(&self, id: PartitionId) -> Option<(crate::log::Voters, Index)> {
+    pub fn voters(&self, id: PartitionId) -> Option<(caudal_broker_log::Voters, Index)> {
         let partition = self.partitions.get(&id)?;
         Some((partition.replica()?.voters().clone(), partition.voters_index()?))
     }
 
     /// Whether another replica may have entries that are damaged here. The range includes both ends.
-    pub(crate) fn elsewhere(&self, id: PartitionId, run: (Index, Index)) -> Elsewhere {
+    pub fn elsewhere(&self, id: PartitionId, run: (Index, Index)) -> Elsewhere {
         let partition = self.partitions.get(&id);
         partition.map_or(Elsewhere::Perhaps, |partition| partition.elsewhere(run, &self.shard.down))
     }
@@ -321,10 +321,11 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_state::TopicDefaults;
+
     use super::*;
-    use crate::node::event::NoDisk;
-    use crate::node::{Identity, Options};
-    use crate::state::TopicDefaults;
+    use crate::event::NoDisk;
+    use crate::{Identity, Options};
 
     #[test]
     fn a_command_of_an_earlier_leadership_is_not_waited_for() {

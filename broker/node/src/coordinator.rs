@@ -8,19 +8,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, Term};
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_log::Entry;
+use caudal_broker_state::{
+    Catalog, Commit, GroupCommand, GroupPlan, GroupReply, GroupRequest, GroupRound, Groups, GroupsApplied,
+    GroupsContext,
+};
 
 use super::event::{Effect, Output, ReplicaStart, Ticket};
 use super::replicated::{Replicated, State};
 use super::reply::Reply;
 use crate::consensus::Replica;
-use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::limits::{COMMAND_BYTES_MAX, FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
-use crate::log::Entry;
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{
-    Catalog, Commit, GroupCommand, GroupPlan, GroupReply, GroupRequest, GroupRound, Groups, GroupsApplied,
-    GroupsContext,
-};
 
 mod rounds;
 mod sessions;
@@ -397,12 +397,12 @@ impl Coordinator {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Offset;
+    use caudal_broker_state::{Command, NewMember, NewOffset};
     use caudal_proto::name::GroupName;
     use uuid::Uuid;
 
     use super::*;
-    use crate::ids::Offset;
-    use crate::state::{Command, NewMember, NewOffset};
 
     #[test]
     fn a_change_waits_until_the_cluster_uses_its_level() {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use crate::ids::PartitionId;
+use caudal_broker_base::ids::PartitionId;
 
 #[derive(Debug, Default)]
 pub(super) struct DirtyPartitions {
@@ -58,8 +58,9 @@ impl DirtyPartitions {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::TopicId;
+
     use super::*;
-    use crate::ids::TopicId;
 
     fn id(partition: i32) -> PartitionId {
         PartitionId { topic: TopicId::GROUPS, partition }

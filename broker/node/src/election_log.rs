@@ -2,10 +2,12 @@
 //! No decision depends on it.
 
 use std::collections::BTreeSet;
+use std::fmt;
+
+use caudal_broker_base::ids::{NodeId, PartitionId, Term};
 
 use super::placement::ReplicaPlacement;
 use crate::consensus::{Replica, Role};
-use crate::ids::{NodeId, PartitionId, Term};
 use crate::limits::ELECTION_NEWS_MAX;
 
 /// One step of an election, of a replica that is here.
@@ -136,6 +138,17 @@ impl ElectionLog {
         }
         if self.news.len() < ELECTION_NEWS_MAX {
             self.news.push(election);
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Cause::Beginning => f.write_str("no leader is known yet"),
+            Cause::Down(node) => write!(f, "node {node}, which led, is down"),
+            Cause::HandedOver(node) => write!(f, "node {node} hands over"),
+            Cause::Silent(node) => write!(f, "node {node}, which led, was not heard in time"),
         }
     }
 }

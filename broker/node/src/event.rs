@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term};
+pub use caudal_broker_base::trusted_time::Now;
+use caudal_broker_log::{Entry, LogStart, RoomFor, SegmentFacts, Voters};
+use caudal_broker_state::{
+    Catalog, GroupRequest, ProducerFrame, Request as ControlRequest, SuccessorReplica, TopicConfig,
+};
 use caudal_proto::batch::Header;
 use caudal_proto::peer;
 
 use super::reply::{Published, Reply};
 use super::shard_message::ShardMessage;
 use crate::consensus;
-use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term};
-use crate::log::{Entry, LogStart, RoomFor, SegmentFacts, Voters};
-use crate::state::Request as ControlRequest;
-use crate::state::{Catalog, GroupRequest, ProducerFrame, SuccessorReplica, TopicConfig};
-pub use crate::trusted_time::Now;
 
 /// Why a partition is closed if the disk has no room for its new log. It is opened when there is room.
 pub const NO_ROOM_FOR_LOG: &str = "no room on the disk for a new log: free some space, then it is made";

@@ -1,7 +1,7 @@
 //! The identity of a broker, and the founders of its cluster.
 
-use crate::ids::{NodeId, ReplicaId};
-use crate::state::{FIRST_CONTROL_REPLICA, FIRST_NODE, LEVEL, NewMember};
+use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_state::{FIRST_CONTROL_REPLICA, FIRST_NODE, LEVEL, NewMember};
 
 /// The identity of a broker.
 #[derive(Debug, Clone)]

@@ -1,9 +1,10 @@
 //! Command levels: the cluster begins to use a new one when a request needs it, if every broker supports it.
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Catalog, Command, FIRST_LEVEL};
+
 use super::Node;
 use super::event::{DiskSpace, Now};
-use crate::refusal::Refusal;
-use crate::state::{Catalog, Command, FIRST_LEVEL};
 
 impl Node {
     /// Checks that the control partition may use commands of a level. If every broker supports it but it is not in use yet,
@@ -33,13 +34,13 @@ pub(super) fn check_own_release(catalog: &Catalog, level: u32) -> Result<(), Str
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{NodeId, ShardId, TopicId};
+    use caudal_broker_state::{ConfigSource, ConfigValue, LEVEL, NewMember, TopicDefaults, TopicSpec};
     use uuid::Uuid;
 
     use super::*;
-    use crate::ids::{NodeId, ShardId, TopicId};
-    use crate::node::event::NoDisk;
-    use crate::node::{Identity, Options};
-    use crate::state::{ConfigSource, ConfigValue, LEVEL, NewMember, TopicDefaults, TopicSpec};
+    use crate::event::NoDisk;
+    use crate::{Identity, Options};
 
     const NEXT: u32 = LEVEL + 1;
     const NOW: Now = Now::at(0, 0);

@@ -17,8 +17,11 @@
 //! * A panic in one partition refuses that partition's waiting requests and affects no other. The partition is opened again
 //!   once.
 
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
 mod assignment;
 mod cluster;
+pub mod consensus;
 mod control;
 mod coordinator;
 mod dirty;
@@ -27,6 +30,7 @@ mod election_log;
 mod event;
 mod identity;
 mod levels;
+pub mod limits;
 mod partition;
 mod placement;
 mod recovery;
@@ -41,8 +45,13 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_log::Entry;
+use caudal_broker_state::{ReplicaLimit, TopicConfig, TopicDefaults};
 use caudal_proto::peer;
 
+use crate::limits::HAND_OVER_TICKS;
 use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
@@ -50,7 +59,7 @@ pub use event::{
     Acks, Batch, Call, DiskSpace, Effect, Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
-pub(crate) use partition::Elsewhere;
+pub use partition::Elsewhere;
 use partition::Partition;
 pub use partition::{producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
@@ -58,12 +67,6 @@ pub use reply::{Published, Receipt, Reply};
 pub use shard_message::ShardMessage;
 use shard_state::ShardState;
 pub use stats::{Lag, Led, ShardStats};
-
-use crate::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
-use crate::limits::HAND_OVER_TICKS;
-use crate::log::Entry;
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{ReplicaLimit, TopicConfig, TopicDefaults};
 
 /// The shard of a partition; the control partition is on the first. Nothing on disk depends on it.
 pub fn shard_of(partition: PartitionId, shards: u32) -> ShardId {

@@ -34,18 +34,21 @@ mod write_progress;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, LogStart, ProducerFrame};
+use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
-
-pub(super) use self::messages::new_message;
-pub(crate) use self::repairs::Elsewhere;
-pub use self::snapshot::{producers_of, start_of, voters_of};
 
 use self::full_disks::FullDisks;
 use self::high_watermark::HighWatermark;
 use self::idle_timer::IdleTimer;
 use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
+pub(super) use self::messages::new_message;
+pub use self::repairs::Elsewhere;
 use self::rest::RestOffer;
+pub use self::snapshot::{producers_of, start_of, voters_of};
 use self::uncommitted::Uncommitted;
 use self::voter_changes::VoterChanges;
 use self::waiters::Waiters;
@@ -57,11 +60,7 @@ use super::placement::ReplicaPlacement;
 use super::reply::Published;
 use super::shard_state::ShardState;
 use crate::consensus::{self, Proposal, Replica};
-use crate::ids::{Index, NodeId, PartitionId, ReplicaId, TopicId};
 use crate::limits::REOPEN_INTERVAL_MS;
-use crate::log::{Entry, FRAME_HEADER_BYTES, LogStart, ProducerFrame};
-use crate::refusal::Refusal;
-use crate::state::{Producers, ReplicaReport, TopicConfig};
 
 /// A partition with a replica on this shard.
 pub(super) struct Partition {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{NodeId, ReplicaId};
-use crate::state::SuccessorReplica;
+use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_state::SuccessorReplica;
 
 /// The placement of a partition's replicas, and which of them should vote.
 #[derive(Debug, Clone, PartialEq, Eq)]

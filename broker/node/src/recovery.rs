@@ -1,12 +1,13 @@
 //! Recovers a partition that lost its majority. A command of the control partition makes a successor take over the log of a
 //! remaining replica; it leads, and skips the lost offsets.
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Answered, Command, Recovery, Reply as ControlReply};
+
 use super::Node;
 use super::event::{DiskSpace, Now, Ticket};
 use super::reply::Reply;
-use crate::ids::PartitionId;
-use crate::refusal::Refusal;
-use crate::state::{Answered, Command, Recovery, Reply as ControlReply};
 
 impl Node {
     /// Says what recovery would lose, and recovers the partition unless the request only validates.

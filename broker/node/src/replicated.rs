@@ -4,11 +4,11 @@
 use std::ops::Deref;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_broker_log::Entry;
 
 use super::event::{Output, ReplicaStart};
-use crate::ids::{Index, PartitionId, Term};
 use crate::limits::SNAPSHOT_LOG_BYTES;
-use crate::log::Entry;
 
 /// A state that committed commands change.
 pub(super) trait State: Default {

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
-use crate::refusal::Refusal;
-use crate::state::{GroupReply, Reply as ControlReply};
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{GroupReply, Reply as ControlReply};
 
 /// An answer of the state machine.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
+use caudal_broker_state::{Catalog, Command, Condition, Evidence, ReplicaReport};
 use caudal_proto::peer;
 
 use super::Node;
@@ -11,11 +13,9 @@ use super::event::{DiskSpace, Effect, Now};
 use super::partition::Partition;
 use super::shard_message::ShardMessage;
 use crate::consensus::{voters_from_peer, voters_to_peer};
-use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
 use crate::limits::{
     ELECTION_TICKS, REPLACEMENTS_AT_ONCE, REPORT_TICKS, REPORTS_PER_SECOND_MAX, SECOND_TICKS, STATUS_TICKS,
 };
-use crate::state::{Catalog, Command, Condition, Evidence, ReplicaReport};
 
 /// The reports of one shard's replicas.
 pub(super) type Reports = Vec<(PartitionId, ReplicaReport)>;

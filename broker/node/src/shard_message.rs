@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
+use caudal_broker_state::{Catalog, ReplicaReport, TopicConfig};
+
 use super::placement::ReplicaPlacement;
-use crate::ids::{NodeId, PartitionId, ReplicaId, ShardId};
-use crate::state::{Catalog, ReplicaReport, TopicConfig};
 
 /// A message from one shard to another. Those of the control partition's shard arrive in the order of the catalog's revisions.
 #[derive(Debug, Clone)]

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_state::Catalog;
 use caudal_proto::peer;
 
 use super::dirty::DirtyPartitions;
@@ -11,9 +13,7 @@ use super::disk_watch::DiskWatch;
 use super::election_log::ElectionLog;
 use super::event::{Effect, Now, Output, Ticket};
 use super::reply::Reply;
-use crate::ids::NodeId;
 use crate::limits::{SECOND_TICKS, SHARD_UNCOMMITTED_BYTES_MAX, STOOD_STILL_MS};
-use crate::state::Catalog;
 
 /// Heartbeats of one pass, and answers to others, by the broker that gets them.
 pub(super) type Heartbeats = BTreeMap<NodeId, Vec<peer::Beat>>;

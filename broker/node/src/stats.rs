@@ -1,8 +1,9 @@
 //! Counters of a shard's state machine, for the metrics. No decision depends on them.
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
+
 use super::Node;
 use super::election_log::Elections;
-use crate::ids::{NodeId, PartitionId};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardStats {

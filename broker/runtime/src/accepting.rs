@@ -243,7 +243,7 @@ mod tests {
     use socket2::{Domain, Socket, Type};
 
     use super::*;
-    use crate::runtime::tls::Port;
+    use crate::tls::Port;
 
     fn connect(from: Ipv4Addr, to: SocketAddr) -> TcpStream {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();

@@ -7,9 +7,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::ids::PartitionId;
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_node::ShardMessage;
+
 use crate::limits::ASSIGNMENTS_PER_PASS_MAX;
-use crate::node::ShardMessage;
 
 /// What the disk is doing with the jobs of earlier assignments.
 #[derive(Debug, Clone, Copy)]
@@ -70,9 +71,10 @@ impl Assignments {
 mod tests {
     use std::sync::Arc;
 
+    use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
+    use caudal_broker_node::ReplicaPlacement;
+
     use super::*;
-    use crate::ids::{NodeId, ReplicaId, TopicId};
-    use crate::node::ReplicaPlacement;
 
     const MOST: i32 = ASSIGNMENTS_PER_PASS_MAX as i32;
 

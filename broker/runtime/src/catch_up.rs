@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_log::Entry;
+use caudal_broker_node::{Input, LogEvent};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::sleep;
 
@@ -15,8 +17,6 @@ use super::clock::Clock;
 use super::readers::{NotRead, Readers};
 use super::shard::{LogRead, ShardInput};
 use crate::limits::CATCH_UP_READS_AT_ONCE;
-use crate::log::Entry;
-use crate::node::{Input, LogEvent};
 
 /// Shared by the shards of a broker.
 pub struct CatchUpReader {
@@ -107,9 +107,10 @@ fn hold(entries: &mut [Entry], room: OwnedSemaphorePermit) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{Index, Offset, Term};
+    use caudal_broker_log::Kind;
+
     use super::*;
-    use crate::ids::{Index, Offset, Term};
-    use crate::log::Kind;
 
     #[test]
     fn what_can_wait_stays_below_its_bytes_a_second() {

@@ -1,16 +1,17 @@
 //! The only file of the broker that reads a clock; all other code takes the time as an argument.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::trusted_time::{Apart, TrustedTime};
+use caudal_broker_node::Now;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::ids::NodeId;
 use crate::limits::CLOCK_LOOK_MS;
-use crate::node::Now;
-use crate::trusted_time::{Apart, TrustedTime};
 
 /// It includes the time that the machine sleeps, if the system has such a clock.
 #[cfg(target_os = "linux")]
@@ -100,7 +101,7 @@ impl Clock {
     }
 
     fn time(&self) -> MutexGuard<'_, TrustedTime> {
-        self.0.time.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.time.lock()
     }
 
     fn change(&self, change: impl FnOnce(&mut TrustedTime, u64)) {

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::trusted_time::Apart;
+
 use super::clock::Clock;
 use super::problems::ProblemKind;
 use super::views::Views;
 use crate::limits::{CLOCK_APART_MS, CLOCK_FOLLOWED_MS, CLOCK_TOLD_MS};
-use crate::trusted_time::Apart;
 
 /// Compares the clock with the newest dates on the disk, at a start.
 pub fn begin(clock: Clock, dates_ms: &[i64]) {

@@ -9,9 +9,8 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use caudal_broker_state::{TopicDefaults, check_topic_value};
 use caudal_proto::authority::KEY_PREFIX;
-
-use crate::state::{TopicDefaults, check_topic_value};
 
 mod error;
 mod file;

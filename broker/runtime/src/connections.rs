@@ -9,11 +9,12 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
@@ -37,18 +38,18 @@ impl Closer {
     /// Closes the connection: its next read and write fail.
     pub fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
-        if let Some(waker) = self.reading.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(waker) = self.reading.lock().take() {
             waker.wake();
         }
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.closed.load(Ordering::SeqCst)
     }
 
     /// Fails if the connection is closed. Otherwise the task is woken when it is.
     pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = self.reading.lock();
         match reading.as_ref() {
             Some(known) if known.will_wake(cx.waker()) => {}
             _ => *reading = Some(cx.waker().clone()),

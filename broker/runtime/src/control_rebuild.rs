@@ -9,18 +9,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use super::problems::ProblemKind;
-use super::views::Views;
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
-use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, DISK_LOOK_MS, SEGMENT_FIRST_BYTES};
-use crate::log::{
-    self, Disk, Entry, Fatal, Fs, Job, JobDone, Jumped, Kind, LogStart, MARK_UNKNOWN, MetaChange, MetaField,
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{
+    Disk, Entry, Fatal, Fs, Job, JobDone, Jumped, Kind, LogStart, MARK_UNKNOWN, MetaChange, MetaField,
     MetaLog, OpenError, OpenMode, PartitionMeta, Recovered, Round, Voters, is_aside, paths, read_snapshot,
     set_aside,
 };
-use crate::node::Identity;
-use crate::state::{self, Catalog, Command, CommandError, NewMember};
+use caudal_broker_node::Identity;
+use caudal_broker_state::{Catalog, Command, CommandError, NewMember};
+
+use super::problems::ProblemKind;
+use super::views::Views;
+use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, DISK_LOOK_MS, SEGMENT_FIRST_BYTES};
 
 const ID: PartitionId = PartitionId::CONTROL;
 
@@ -194,14 +194,14 @@ fn is_cut(fs: &dyn Fs, root: &Path, meta: &PartitionMeta) -> bool {
 /// The topics and brokers from a snapshot and the commands after it, as far as they can be read. `None` if a newer release
 /// wrote them, or if this broker cannot read them at the moment: then nothing is lost.
 fn catalog_of<'a>(
-    snapshot: Option<Result<Bytes, log::SnapshotError>>,
+    snapshot: Option<Result<Bytes, caudal_broker_log::SnapshotError>>,
     entries: impl Iterator<Item = &'a Entry>,
     own: NewMember,
 ) -> Option<Catalog> {
     let restored = match snapshot {
         Some(Err(error)) if error.is_unread() => return None,
         Some(Ok(snapshot)) => match Catalog::restore(&snapshot) {
-            Err(state::SnapshotError::Version { .. }) => return None,
+            Err(caudal_broker_state::SnapshotError::Version { .. }) => return None,
             restored => restored.ok(),
         },
         _ => None,
@@ -232,8 +232,9 @@ pub async fn watch(root: PathBuf, fs: Arc<dyn Fs>, views: Arc<Views>) {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Offset;
+
     use super::*;
-    use crate::ids::Offset;
 
     fn entry(payload: &[u8]) -> Entry {
         Entry {
@@ -252,13 +253,13 @@ mod tests {
     fn what_a_newer_release_wrote_is_not_lost() {
         let own = || Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()).entry();
         let whole = Catalog::alone(own());
-        let damaged = || log::SnapshotError::Missing { file: PathBuf::new() };
+        let damaged = || caudal_broker_log::SnapshotError::Missing { file: PathBuf::new() };
         let of = |snapshot, entries: &[Entry]| catalog_of(snapshot, entries.iter(), own());
         assert_eq!(of(Some(Ok(whole.snapshot())), &[]), Some(whole.clone()));
         assert_eq!(of(Some(Err(damaged())), &[]), Some(whole.clone()), "what is known without it");
         assert_eq!(of(Some(Ok(Bytes::from_static(b"\xff\xff"))), &[entry(b"\xff")]), Some(whole));
         // First too many open files, then a bad sector.
-        let fails = |code| log::SnapshotError::Io {
+        let fails = |code| caudal_broker_log::SnapshotError::Io {
             file: PathBuf::new(),
             source: io::Error::from_raw_os_error(code),
         };

@@ -8,15 +8,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use caudal_broker_base::ids::ShardId;
+use caudal_broker_log::{Disk, Round, RoundDone};
 use tokio::sync::mpsc;
 
 use super::clock::Clock;
 use super::lifecycle::Lifecycle;
 use super::meters::Meters;
 use super::removals::Remover;
-use crate::ids::ShardId;
 use crate::limits::{FILES_LOOK_MS, REMOVAL_STEP_BYTES, ROOM_WAIT_MS};
-use crate::log::{Disk, Round, RoundDone};
 
 /// Where the shards send their rounds. Each has at most one at the disk, so there is always room.
 #[derive(Clone)]

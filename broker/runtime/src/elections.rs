@@ -7,10 +7,9 @@
 //! last step is logged, in one line for all of them; for internal topics not even that.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use crate::ids::{PartitionId, ShardId};
-use crate::node::{Cause, Election, Step};
+use caudal_broker_base::ids::{PartitionId, ShardId};
+use caudal_broker_node::{Cause, Election, Step};
 
 /// Elections that begin within a second and are logged with every step.
 const SINGLE_ELECTIONS: usize = 3;
@@ -147,24 +146,14 @@ fn tell_one(election: &Election, partition: &str, took_ms: Option<u64>) {
     }
 }
 
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Cause::Beginning => f.write_str("no leader is known yet"),
-            Cause::Down(node) => write!(f, "node {node}, which led, is down"),
-            Cause::HandedOver(node) => write!(f, "node {node} hands over"),
-            Cause::Silent(node) => write!(f, "node {node}, which led, was not heard in time"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Write;
     use std::sync::{Arc, Mutex};
 
+    use caudal_broker_base::ids::{NodeId, Term, TopicId};
+
     use super::*;
-    use crate::ids::{NodeId, Term, TopicId};
 
     #[derive(Clone, Default)]
     struct Told(Arc<Mutex<Vec<u8>>>);

@@ -14,6 +14,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
+use caudal_broker_log::{Fatal, RoundDone};
+use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published};
+use caudal_broker_state::{Catalog, TopicConfig};
 use caudal_proto::peer::PartitionStatus;
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, yield_now};
@@ -35,11 +39,7 @@ use super::problems::ProblemKind;
 use super::shard::{LogRead, PacedSyncDone, RepairStep, Shard, ShardEffect, ShardInput};
 use super::tickets::Tickets;
 use super::views::Views;
-use crate::ids::{NodeId, PartitionId, ShardId};
 use crate::limits;
-use crate::log::{Fatal, RoundDone};
-use crate::node::{Acks, Call, Effect, Input, Now, Published};
-use crate::state::{Catalog, TopicConfig};
 
 /// Everything that a loop works with.
 pub struct Parts {

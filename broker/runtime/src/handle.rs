@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::{Acks, Batch, Call, Receipt, ShardStats, shard_of};
+use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 use tokio::sync::{mpsc, oneshot};
 
 use super::tickets::{ReplyTo, Sent};
-use crate::ids::{NodeId, Offset, PartitionId, ShardId};
-use crate::node::shard_of;
-use crate::node::{Acks, Batch, Call, Receipt, ShardStats};
-use crate::refusal::Refusal;
-use crate::state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 
 /// A request to a shard.
 #[derive(Debug)]
@@ -91,9 +90,9 @@ impl Handle {
         batch: Batch,
         acks: Acks,
         to: &mpsc::Sender<Sent>,
-        (sequence, tag): (u64, u32),
+        sequence: u64,
     ) -> Result<(), Refusal> {
-        let reply = ReplyTo::Stream { to: to.clone(), sequence, tag };
+        let reply = ReplyTo::Stream { to: to.clone(), sequence };
         self.send(partition, ShardCall::Machine(Call::Produce { partition, batch, acks }, reply)).await
     }
 
@@ -112,7 +111,7 @@ impl Handle {
     /// answered when something has changed, which may be never: drop the call to stop waiting.
     ///
     /// # Errors
-    /// What it refuses. [`crate::refusal::GroupRefusal::NotCoordinator`] if another broker leads the partition. Or the broker
+    /// What it refuses. [`caudal_broker_base::refusal::GroupRefusal::NotCoordinator`] if another broker leads the partition. Or the broker
     /// stops.
     pub async fn group(&self, partition: PartitionId, request: GroupRequest) -> Result<GroupReply, Refusal> {
         let (to, outcome) = oneshot::channel();

@@ -5,10 +5,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use tokio::time::sleep;
 
 use super::views::Views;
-use crate::ids::{PartitionId, TopicId};
 use crate::limits::{ISOLATION_CHECK_MS, ISOLATION_UNREADY_MS};
 
 const PROBLEM: &str = "this broker cannot reach a majority of the cluster: check that the other brokers are running, and the \

@@ -14,11 +14,14 @@
 //! * Every queue has a limit, and no shard waits for another.
 //! * Requests that wait for a partition are woken after every change of it: no wake-up is lost.
 
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
 pub mod accepting;
 mod assignments;
 pub mod catch_up;
 pub mod clock;
 pub mod clock_watch;
+pub mod config;
 pub mod connections;
 pub mod control_rebuild;
 pub mod deleted_files;
@@ -29,6 +32,7 @@ pub mod event_loop;
 pub mod handle;
 pub mod isolation;
 pub mod lifecycle;
+pub mod limits;
 pub mod listener;
 pub mod mailbox;
 pub mod memory;

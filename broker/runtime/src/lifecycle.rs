@@ -1,10 +1,10 @@
 //! The phase of the broker's life (starting, serving, stopping, failed), which every thread can wait for.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_log::Fatal;
+use parking_lot::Mutex;
 use tokio::sync::watch;
-
-use crate::log::Fatal;
 
 /// The phase of a broker. It only moves forward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,12 +74,12 @@ impl Lifecycle {
 
     /// Sets what a starting broker waits for, as one line of text.
     pub fn wait_for(&self, what: String) {
-        *self.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = what;
+        *self.waits_for.lock() = what;
     }
 
     /// What a start waits for.
     pub fn waits_for(&self) -> String {
-        self.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waits_for.lock().clone()
     }
 
     /// Called when everything is open: requests are accepted from now on.
@@ -114,7 +114,7 @@ impl Lifecycle {
 
     fn end_with(&self, failure: Failure) {
         {
-            let mut first = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut first = self.failure.lock();
             if first.is_none() {
                 match &failure {
                     Failure::Disk(fatal) => tracing::error!("{fatal}"),
@@ -131,7 +131,7 @@ impl Lifecycle {
 
     /// The failure, if there was one.
     pub fn take_failure(&self) -> Option<Failure> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.failure.lock().take()
     }
 
     /// Waits until `phase` or a later one is reached.

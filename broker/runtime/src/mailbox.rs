@@ -5,15 +5,16 @@
 //! other brokers are counted in bytes. After each envelope with entries, the reader of the connection waits for
 //! [`Mailbox::room`]. Control messages above their limit are dropped.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_node::ShardMessage;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::partition_view::PartitionView;
 use super::peers::{Incoming, PeerEvent};
 use super::shard::ShardInput;
 use crate::limits::{PEER_BACKLOG_BYTES_MAX, PEER_CONTROL_BACKLOG_BYTES_MAX};
-use crate::node::ShardMessage;
 
 /// One message.
 #[derive(Debug)]
@@ -135,14 +136,15 @@ impl Mailbox {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        self.held.lock()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::NodeId;
+
     use super::*;
-    use crate::ids::NodeId;
 
     #[tokio::test]
     async fn a_full_mailbox_has_room_again_when_it_is_emptied() {

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId, Term};
+use caudal_broker_log::Reader;
+use caudal_broker_node::Published;
+use caudal_broker_state::TopicConfig;
 
 use super::meters::traffic::Traffic;
 use super::watcher::{Watcher, Watchers};
-use crate::ids::{NodeId, Offset, PartitionId, ShardId, Term};
-use crate::log::Reader;
-use crate::node::Published;
-use crate::state::TopicConfig;
 
 /// The part of the published state that rarely changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -152,7 +152,7 @@ impl PartitionView {
         self.config.store(config);
     }
 
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         self.gone.store(true, Ordering::SeqCst);
         self.reader.store(None);
     }

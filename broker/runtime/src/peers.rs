@@ -40,26 +40,25 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_proto::peer::{Beat, Class, Envelope, Message, PartitionStatus};
 use tokio::sync::watch;
 
 use super::accepting::FromBrokers;
 use super::clock::Clock;
 use super::mailbox::{Mail, Mailbox};
-use crate::ids::{NodeId, ShardId};
-use envelope::{CLASSES, place};
-use link::{Link, Route};
-use liveness::Liveness;
-use queues::Queues;
-use trouble::Troubles;
-
 pub use directory::{Contact, Directory, Me, Membership};
+use envelope::{CLASSES, place};
 pub use event::{PeerEvent, Undelivered};
 pub use hello::{GreetError, PROTOCOL};
 pub use incoming::PeerThread;
+use link::{Link, Route};
+use liveness::Liveness;
 pub use questions::{Answering, Newcomers, QuestionConnection, Questions};
+use queues::Queues;
 pub use queues::{PeerQueues, QueueReading};
 pub use reading::Incoming;
+use trouble::Troubles;
 
 /// Shared by the shards of a broker and its peer listener.
 #[derive(Debug)]

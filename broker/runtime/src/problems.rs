@@ -1,7 +1,8 @@
 //! Problems that this broker has found with itself, for the log, `cluster health` and the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Kinds of problems. Their names are public: scripts and alerts use them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +101,7 @@ impl Problems {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<(ProblemKind, String), String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,14 +5,15 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_base::ids::Offset;
+use caudal_broker_log::{ReadBatches, ReadError, Reader};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::clock::Clock;
-use crate::ids::Offset;
 use crate::limits;
-use crate::log::{ReadBatches, ReadError, Reader};
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -108,7 +109,7 @@ impl Readers {
 
 fn serve(waiting: &Mutex<mpsc::Receiver<Job>>) {
     loop {
-        let job = waiting.lock().unwrap_or_else(PoisonError::into_inner).blocking_recv();
+        let job = waiting.lock().blocking_recv();
         let Some(job) = job else { return };
         if catch_unwind(AssertUnwindSafe(job)).is_err() {
             tracing::error!("a read panicked; the request that asked for it is refused");

@@ -6,10 +6,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use caudal_broker_log::{Left, Removals};
+
 use super::clock::Clock;
 use super::lifecycle::Lifecycle;
 use crate::limits::{REMOVAL_IN_USE_MS, REMOVAL_RETRY_MS};
-use crate::log::{Left, Removals};
 
 /// The thread. It ends after its current step when this is dropped; the next start continues.
 pub(super) struct Remover {

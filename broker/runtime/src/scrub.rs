@@ -8,9 +8,12 @@ mod position;
 mod steady;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_log::{Pace, Scrubbed};
+use caudal_broker_node::{Input, LogEvent};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -22,8 +25,6 @@ use super::partition_view::PartitionView;
 use super::shard::{RepairStep, ShardInput};
 use super::views::Views;
 use crate::limits::{SCRUB_KEPT_MS, SCRUB_REST_MS};
-use crate::log::{Pace, Scrubbed};
-use crate::node::{Input, LogEvent};
 
 /// The scrub's progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -104,7 +105,7 @@ impl Scrub {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -19,23 +19,23 @@ mod room;
 mod rounds;
 mod successors;
 
-pub use paced::{PacedSync, PacedSyncDone};
-pub use reading::LogRead;
-pub use repairs::RepairStep;
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use self::room::Logs;
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
-use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
-use crate::log::{
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{
     Fatal, Fs, Log, LogConfig, LogStart, MetaChange, MetaField, OpenError, PartitionMeta, Reader, Recovered,
     Round, UncommittedTail, Voters, WrittenEnds,
 };
-use crate::node::{Effect, Election, Input, LogEvent, Node, Now, Options, Output};
-use crate::state::TopicConfig;
+use caudal_broker_node::{Effect, Election, Input, LogEvent, Node, Now, Options, Output};
+use caudal_broker_state::TopicConfig;
+
+use self::room::Logs;
+use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
+pub use paced::{PacedSync, PacedSyncDone};
+pub use reading::LogRead;
+pub use repairs::RepairStep;
 
 /// An input of a shard.
 #[derive(Debug)]

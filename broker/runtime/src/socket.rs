@@ -108,7 +108,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_does_not_read_is_noticed_below_tls() {
-        let (mut server, _client) = crate::runtime::tls::tests::pair().await;
+        let (mut server, _client) = crate::tls::tests::pair().await;
         server.socket_mut().limit_stalls(Arc::new(ShardMeter::new(&[])));
         let error = loop {
             // The time is over as soon as it has begun.

@@ -4,9 +4,11 @@
 //! for `stall_timeout_ms` after its last bytes, whatever the socket does.
 
 use std::sync::atomic::{AtomicIsize, AtomicU32, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::connections::Closer;
 use crate::limits;
@@ -76,7 +78,7 @@ impl Stalls {
     ) -> Arc<Progress> {
         let (sweeps, bytes) = (AtomicU32::new(TAKEN), AtomicUsize::new(0));
         let progress = Arc::new(Progress { sweeps, bytes, connection, client, is_bulk, closer });
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&progress));
+        self.watched.lock().push(Arc::downgrade(&progress));
         progress
     }
 
@@ -87,7 +89,7 @@ impl Stalls {
 
     /// Bytes of responses that clients have not read.
     pub fn outstanding_bytes(&self) -> usize {
-        let watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+        let watched = self.watched.lock();
         let live = watched.iter().filter_map(Weak::upgrade);
         live.map(|progress| progress.bytes.load(Ordering::Relaxed)).sum()
     }
@@ -103,7 +105,7 @@ impl Stalls {
 
     /// Closes the connections of stalled responses, and forgets finished ones.
     fn sweep(&self) {
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner).retain(|watched| {
+        self.watched.lock().retain(|watched| {
             let Some(progress) = watched.upgrade() else { return false };
             let sweeps = progress.sweeps.load(Ordering::Relaxed);
             if sweeps == TAKEN {
@@ -179,7 +181,7 @@ impl Outstanding {
         if self.bytes() < self.max {
             return true;
         }
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push(waker.clone());
+        self.waiting.lock().push(waker.clone());
         // Bytes released before the waker was in the list would not wake it.
         self.bytes() < self.max
     }
@@ -208,7 +210,7 @@ impl Outstanding {
             let whole = |bytes: isize| bytes - bytes.rem_euclid(limits::CLIENT_STEP_BYTES.cast_signed());
             all.grow(whole(before + by) - whole(before));
         } else if by < 0 && before >= self.max.cast_signed() {
-            let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+            let waiting = std::mem::take(&mut *self.waiting.lock());
             waiting.into_iter().for_each(Waker::wake);
         }
     }
@@ -242,7 +244,7 @@ mod tests {
         assert_eq!((stalls.closed(), stalls.outstanding_bytes()), (1, 0));
         drop(quiet);
         stalls.sweep();
-        assert!(stalls.watched.lock().unwrap().is_empty());
+        assert!(stalls.watched.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]

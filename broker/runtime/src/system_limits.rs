@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use caudal_broker_state::ReplicaLimit;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits;
-use crate::state::ReplicaLimit;
 
 /// A start warns if a shard may have fewer connections than this: a service of many processes needs as many.
 const CONNECTIONS_FEW: usize = 1000;

@@ -1,19 +1,16 @@
 //! The callers that wait for replies of the state machine. Only the shard's thread uses them.
 
+use caudal_broker_base::ids::Offset;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::{Receipt, Reply, Ticket};
+use caudal_broker_state::{GroupReply, Reply as ControlReply};
 use tokio::sync::{mpsc, oneshot};
-
-use crate::ids::Offset;
-use crate::node::{Receipt, Reply, Ticket};
-use crate::refusal::Refusal;
-use crate::state::{GroupReply, Reply as ControlReply};
 
 /// The outcome of one batch of a produce stream.
 #[derive(Debug)]
 pub struct Sent {
-    /// The stream's sequence number of the batch.
+    /// The number that the sender gave the batch.
     pub sequence: u64,
-    /// A number of the sender's own: the partition in a stream, or the batch in a request.
-    pub tag: u32,
     /// Boxed: a channel takes memory for 32 of these at once, and keeps it while its connection is idle.
     pub outcome: Box<Result<Receipt, Refusal>>,
 }
@@ -28,8 +25,6 @@ pub enum ReplyTo {
         to: mpsc::Sender<Sent>,
         /// The stream's sequence number of the batch.
         sequence: u64,
-        /// See [`Sent::tag`].
-        tag: u32,
     },
     /// A request to the control partition.
     Control(oneshot::Sender<Result<ControlReply, Refusal>>),
@@ -48,8 +43,8 @@ impl ReplyTo {
     fn deliver(self, reply: Reply) {
         match (self, reply) {
             (ReplyTo::Produce(to), Reply::Produced(outcome)) => drop(to.send(outcome)),
-            (ReplyTo::Stream { to, sequence, tag }, Reply::Produced(outcome)) => {
-                let sent = Sent { sequence, tag, outcome: Box::new(outcome) };
+            (ReplyTo::Stream { to, sequence }, Reply::Produced(outcome)) => {
+                let sent = Sent { sequence, outcome: Box::new(outcome) };
                 if let Err(mpsc::error::TrySendError::Full(_)) = to.try_send(sent) {
                     tracing::error!(
                         sequence,

@@ -15,11 +15,12 @@ pub(super) mod tests;
 mod trust;
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use caudal_proto::authority::AuthorityHash;
 use caudal_proto::tls::{ALPN_H2, FIRST_BYTE, explain};
+use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
@@ -28,9 +29,8 @@ use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 use super::connections::Closer;
 use super::socket::Socket;
 use crate::limits::TLS_HANDSHAKES_AT_ONCE;
-use generation::Generation;
-
 pub use files::TlsError;
+use generation::Generation;
 pub use renewal::Renewal;
 pub use stream::{Detached, Stream};
 
@@ -195,7 +195,7 @@ impl Tls {
     }
 
     fn verified(&self) -> MutexGuard<'_, Vec<Verified>> {
-        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
+        self.verified.lock()
     }
 }
 

@@ -1,10 +1,14 @@
 //! The published state of the broker, which listeners read without asking a shard.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
+use caudal_broker_node::NO_ROOM_FOR_LOG;
+use caudal_broker_state::{Catalog, Topic};
 use caudal_proto::peer::PartitionStatus;
+use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::isolation::Isolation;
@@ -12,10 +16,7 @@ use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
 use super::problems::Problems;
 use super::scrub::Scrub;
-use crate::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
 use crate::limits::STATUSES_EARLY_MAX;
-use crate::node::NO_ROOM_FOR_LOG;
-use crate::state::{Catalog, Topic};
 
 /// Every partition with a replica here, the catalog, and this broker's number.
 pub struct Views {
@@ -58,23 +59,23 @@ impl Views {
 
     /// The view of a partition that has a replica here.
     pub fn partition(&self, id: PartitionId) -> Option<Arc<PartitionView>> {
-        self.partitions.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
+        self.partitions.read().get(&id).cloned()
     }
 
     /// The views of all partitions that have a replica here.
     pub fn all(&self) -> Vec<Arc<PartitionView>> {
-        self.partitions.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.partitions.read().values().cloned().collect()
     }
 
     /// The counters of a topic: shared by all its partitions, for as long as the topic exists.
     pub fn traffic(&self, topic: TopicId) -> Arc<Traffic> {
-        let mut known = self.traffic.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.traffic.write();
         Arc::clone(known.entry(topic).or_default())
     }
 
     /// The counters of all topics that have, or had, a replica here.
     pub fn all_traffic(&self) -> Vec<(TopicId, Arc<Traffic>)> {
-        let known = self.traffic.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.traffic.read();
         known.iter().map(|(topic, traffic)| (*topic, Arc::clone(traffic))).collect()
     }
 
@@ -132,18 +133,18 @@ impl Views {
 
     /// The newest status from a partition's leader.
     pub fn status(&self, id: PartitionId) -> Option<PartitionStatus> {
-        self.statuses.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
+        self.statuses.read().get(&id).cloned()
     }
 
     /// Whether a broker is up; this one always is.
     pub fn is_up(&self, node: NodeId) -> bool {
-        Some(node) == self.node() || self.up.read().unwrap_or_else(PoisonError::into_inner).contains(&node)
+        Some(node) == self.node() || self.up.read().contains(&node)
     }
 
     /// Takes in statuses from leaders: a newer term replaces an older one. Some may arrive before the catalog has their topics.
     pub(super) fn note_statuses(&self, statuses: &[PartitionStatus]) {
         let most = self.catalog().partitions().saturating_add(STATUSES_EARLY_MAX) as usize;
-        let mut known = self.statuses.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.statuses.write();
         for status in statuses {
             let Some(id) = PartitionId::of_fields(&status.topic_id, status.partition) else { continue };
             let newer = match known.get(&id) {
@@ -160,7 +161,7 @@ impl Views {
 
     /// Notes that a broker is up or down.
     pub(super) fn note_peer(&self, node: NodeId, up: bool) {
-        let mut known = self.up.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.up.write();
         if up {
             known.insert(node)
         } else {
@@ -180,22 +181,22 @@ impl Views {
     }
 
     pub(super) fn insert(&self, view: &Arc<PartitionView>) {
-        self.partitions.write().unwrap_or_else(PoisonError::into_inner).insert(view.id, Arc::clone(view));
+        self.partitions.write().insert(view.id, Arc::clone(view));
         self.note_change();
     }
 
     pub(super) fn remove(&self, id: PartitionId) {
-        self.partitions.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        self.partitions.write().remove(&id);
         self.note_change();
     }
 
-    pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
+    pub fn set_catalog(&self, catalog: Arc<Catalog>) {
         let before = self.catalog.swap(Arc::clone(&catalog));
         let deleted = |id: TopicId| before.topic_by_id(id).is_some() && catalog.topic_by_id(id).is_none();
-        let mut statuses = self.statuses.write().unwrap_or_else(PoisonError::into_inner);
+        let mut statuses = self.statuses.write();
         statuses.retain(|id, _| !deleted(id.topic));
         drop(statuses);
-        self.traffic.write().unwrap_or_else(PoisonError::into_inner).retain(|id, _| !deleted(*id));
+        self.traffic.write().retain(|id, _| !deleted(*id));
         self.note_change();
     }
 

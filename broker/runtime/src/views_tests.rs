@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::{Offset, ShardId, Term};
+use caudal_broker_node::{NO_ROOM_FOR_LOG, Published};
+use caudal_broker_state::{Command, TopicConfig, TopicSpec, TopicValues};
+
 use super::*;
-use crate::ids::{Offset, ShardId, Term};
-use crate::node::{NO_ROOM_FOR_LOG, Published};
-use crate::runtime::watcher::Watcher;
-use crate::state::{Command, TopicConfig, TopicSpec, TopicValues};
+use crate::watcher::Watcher;
 
 fn view() -> Arc<PartitionView> {
     let id = PartitionId { topic: TopicId(uuid::Uuid::from_u128(9)), partition: 3 };

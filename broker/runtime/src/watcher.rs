@@ -4,9 +4,10 @@
 //! looks for waiters. Both sides are sequentially consistent, so at least one of them sees the other.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// A request that waits for partitions. It numbers them itself.
@@ -29,11 +30,11 @@ impl Watcher {
 
     /// Moves the numbers of the partitions that changed into `hits`.
     pub fn take(&self, hits: &mut Vec<u32>) {
-        hits.append(&mut self.hits.lock().unwrap_or_else(PoisonError::into_inner));
+        hits.append(&mut self.hits.lock());
     }
 
     fn hit(&self, number: u32) {
-        self.hits.lock().unwrap_or_else(PoisonError::into_inner).push(number);
+        self.hits.lock().push(number);
         self.woken.notify_one();
     }
 }
@@ -54,7 +55,7 @@ struct List {
 impl Watchers {
     /// Adds a watcher. The returned key removes it. Check the partition after this call and before waiting.
     pub fn add(&self, watcher: &Arc<Watcher>, number: u32) -> u64 {
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock();
         let key = list.next;
         list.next += 1;
         list.waiting.insert(key, (Arc::clone(watcher), number));
@@ -64,7 +65,7 @@ impl Watchers {
 
     /// Removes a watcher, if it has not been woken.
     pub fn remove(&self, key: u64) {
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock();
         list.waiting.remove(&key);
         self.count.store(list.waiting.len(), Ordering::SeqCst);
     }
@@ -77,7 +78,7 @@ impl Watchers {
     /// Wakes all of them.
     pub fn wake(&self) {
         let waiting = {
-            let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut list = self.list.lock();
             self.count.store(0, Ordering::SeqCst);
             std::mem::take(&mut list.waiting)
         };

@@ -5,17 +5,17 @@
 //! one.
 
 use std::collections::BTreeSet;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use caudal_proto::peer::Join;
 
 use super::ServeError;
 use super::formation::{self, Seeker, Unformed};
+use super::listeners::Ports;
 use super::peers::{self, ClusterQuestions};
 use super::recovery;
 use crate::config::Config;
-use crate::grpc;
 use crate::ids::{PartitionId, ReplicaId};
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_RESERVED};
 use crate::log::{DiskFs, Folder, Fs, Home, MetaLog};
@@ -34,7 +34,7 @@ pub(super) struct Begin<'a> {
     /// HOST:PORT of its gRPC listener, as clients reach it.
     pub(super) address: &'a str,
     /// Where clients are answered while the broker waits for its cluster.
-    pub(super) listeners: &'a [TcpListener],
+    pub(super) ports: &'a Ports,
 }
 
 /// An opened data folder with a known cluster.
@@ -189,7 +189,7 @@ impl Begin<'_> {
     async fn answering<T>(&self, waiting: impl Future<Output = Result<T, Unformed>>) -> Result<T, Unformed> {
         tokio::select! {
             found = waiting => found,
-            deaf = grpc::waiting::serve(self.listeners, self.life, self.transport.directory().tls()) => Err(Unformed::Deaf(deaf)),
+            deaf = self.ports.serve_starting( self.life, self.transport.directory().tls()) => Err(Unformed::Deaf(deaf)),
         }
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ServeError;
+use crate::api::monitoring::Monitor;
 use crate::config::Config;
 use crate::grpc;
-use crate::http::{HttpState, HttpThread};
+use crate::http::HttpThread;
 use crate::runtime::clock::Clock;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::listener;
@@ -18,7 +19,7 @@ use crate::runtime::tls::Tls;
 pub(super) struct HttpServer {
     pub(super) life: Arc<Lifecycle>,
     pub(super) meters: Arc<Meters>,
-    pub(super) state: Arc<HttpState>,
+    pub(super) state: Arc<Monitor>,
     /// Its address, with the real port.
     pub(super) address: SocketAddr,
     thread: HttpThread,
@@ -41,7 +42,7 @@ impl HttpServer {
         let life = Arc::<Lifecycle>::default();
         let meters =
             Arc::new(Meters::new(shards, &grpc::METHODS, Duration::from_millis(config.stall_timeout_ms)));
-        let state = Arc::new(HttpState::new(Arc::clone(&life), Arc::clone(&meters), clock, Arc::clone(tls)));
+        let state = Arc::new(Monitor::new(Arc::clone(&life), Arc::clone(&meters), clock, Arc::clone(tls)));
         let thread = HttpThread::start(listener, Arc::clone(&state)).map_err(ServeError::Thread)?;
         Ok(HttpServer { life, meters, state, address, thread })
     }

@@ -1,235 +1,202 @@
 //! The listeners. Their ports are bound at the start, before anything slow; each shard serves its own sockets of them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tonic_health::pb::health_server::{Health, HealthServer};
+use tokio::time::sleep;
 
-use super::{Broker, ServeError};
-use crate::api::RequestContext;
-use crate::api::clients::Clients;
-use crate::api::slots::RequestSlots;
+use super::ServeError;
+use crate::api::listener::{Listener, Protocol};
+use crate::api::{self, RequestContext};
 use crate::config::Config;
-use crate::kafka::{Beginnings, Brokers, Kafka, NewTopics, Settings};
+use crate::limits::{CONNECTIONS_PER_SHARD_MAX, STOP_GRACE_MS, WAITS_QUIETLY_MS};
 use crate::log::Fatal;
 use crate::runtime::accepting::{ClientListener, FromBrokers};
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::meters::kafka::ConnectedClient;
-use crate::runtime::tls::{Acceptor, Port, Tls};
+use crate::runtime::lifecycle::{Lifecycle, Phase};
+use crate::runtime::meters::ShardMeter;
+use crate::runtime::peers::Transport;
+use crate::runtime::tls::{Acceptor, Tls};
 use crate::runtime::{listener, system_limits};
-use crate::{grpc, kafka, limits};
+use crate::{grpc, kafka};
 
-/// The bound ports, each with its real address.
-pub(super) struct Ports {
-    /// One socket for each shard.
-    pub(super) grpc: (SocketAddr, Vec<TcpListener>),
-    pub(super) peer: (SocketAddr, TcpListener),
-    pub(super) kafka: Option<KafkaPort>,
+/// Every listener for clients.
+fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
+    vec![
+        // The first one also serves the requests that other brokers forward.
+        Arc::new(grpc::GrpcListener::new(config)),
+        Arc::new(kafka::KafkaListener::new(config)),
+    ]
 }
 
-/// The listeners for Kafka clients.
-pub(super) struct KafkaPort {
-    /// For each address, one socket for each shard.
-    sockets: Vec<Vec<TcpListener>>,
-    /// HOST:PORT of each, as clients reach it.
-    pub(super) addresses: Vec<String>,
-    new_topics: NewTopics,
+/// The bound endpoints of all listeners. The first one is that of gRPC.
+pub(super) struct Ports(Vec<Port>);
+
+struct Port {
+    listener: Arc<dyn Listener>,
+    /// Its position among the listener's endpoints.
+    endpoint: usize,
+    /// With the real port.
+    bound: SocketAddr,
+    advertised: String,
+    /// One for each shard.
+    sockets: Vec<TcpListener>,
 }
 
 impl Ports {
-    /// Binds one socket for each shard.
-    ///
     /// # Errors
-    /// An address is taken.
+    /// An address is in use, and its endpoint is not optional.
     pub(super) fn bind(config: &Config, shards: u32) -> Result<Ports, ServeError> {
-        let bind = |key, address| move |source| ServeError::Bind { key, address, source };
-        let grpc =
-            listener::listen(config.grpc_listen, shards).map_err(bind("grpc.listen", config.grpc_listen))?;
-        let peer =
-            listener::listen_alone(config.peer_listen).map_err(bind("peer.listen", config.peer_listen))?;
-        let kafka = KafkaPort::bind(config, shards)?;
-        Ok(Ports { grpc, peer, kafka })
-    }
-}
-
-impl KafkaPort {
-    /// `None` if Kafka clients are not served, or only the default address was wanted and is taken.
-    fn bind(config: &Config, shards: u32) -> Result<Option<KafkaPort>, ServeError> {
-        if config.kafka_is_unreachable() {
-            tracing::info!("Kafka's clients are not served: set kafka.listen to an address that they reach");
-            return Ok(None);
+        let mut ports = Vec::new();
+        for listener in all(config) {
+            ports.extend(bind(&listener, shards)?);
         }
-        let (create, partitions) = (config.kafka_auto_create_topics, config.kafka_partitions);
-        let new_topics = NewTopics { create, partitions };
-        let mut kafka = KafkaPort { sockets: Vec::new(), addresses: Vec::new(), new_topics };
-        for (at, &address) in config.kafka_listen.iter().enumerate() {
-            let (bound, sockets) = match listener::listen(address, shards) {
-                Ok(listening) => listening,
-                Err(error) if config.kafka_by_default => {
-                    tracing::warn!(
-                        "Kafka's clients are not served: cannot listen on {address} ({error}); set kafka.listen \
-                         to another address"
-                    );
-                    return Ok(None);
+        Ok(Ports(ports))
+    }
+
+    pub(super) fn grpc(&self) -> SocketAddr {
+        self.0[0].bound
+    }
+
+    /// HOST:PORT of each endpoint as clients reach it, by protocol.
+    pub(super) fn advertised(&self) -> BTreeMap<&'static str, Vec<String>> {
+        let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for port in &self.0 {
+            all.entry(port.listener.protocol().name).or_default().push(port.advertised.clone());
+        }
+        all
+    }
+
+    /// How many connections each endpoint of a shard may have at a time, if the process may open this many files.
+    pub(super) fn connections_each(&self, files: u64) -> usize {
+        system_limits::connections(files, self.0.iter().map(|port| port.sockets.len() as u32).sum())
+    }
+
+    /// Tells gRPC clients what the broker waits for. Returns only if it cannot do so. It begins after a delay, so that the clients
+    /// of a short start just wait.
+    pub(super) async fn serve_starting(&self, life: &Arc<Lifecycle>, tls: &Arc<Tls>) -> io::Error {
+        sleep(Duration::from_millis(WAITS_QUIETLY_MS)).await;
+        let (mut serving, mut accepting) = (JoinSet::new(), JoinSet::new());
+        for socket in &self.0[0].sockets {
+            let meter = Arc::new(ShardMeter::new(&[]));
+            let listener =
+                |socket| client_listener(socket, grpc::PROTOCOL, tls, meter, CONNECTIONS_PER_SHARD_MAX);
+            match socket.try_clone().map(listener).and_then(ClientListener::accepting) {
+                Ok((connections, accept)) => {
+                    accepting.spawn(accept);
+                    serving.spawn(grpc::waiting::serve(connections, api::server::starting(life, tls)));
                 }
-                Err(source) => return Err(ServeError::Bind { key: "kafka.listen", address, source }),
-            };
-            kafka.sockets.push(sockets);
-            let told = config.kafka_advertise.get(at).cloned();
-            kafka.addresses.push(told.unwrap_or_else(|| bound.to_string()));
+                Err(error) => return error,
+            }
         }
-        Ok((!kafka.sockets.is_empty()).then_some(kafka))
+        serving
+            .join_next()
+            .await
+            .map_or(io::ErrorKind::BrokenPipe.into(), |ended| ended.unwrap_or_else(io::Error::other))
     }
-}
 
-/// How many connections each listener of a shard may have at a time.
-pub(super) fn connections_each(files: u64, shards: u32, kafka: Option<&KafkaPort>) -> usize {
-    let listeners = 1 + kafka.map_or(0, |kafka| kafka.addresses.len() as u32);
-    system_limits::connections(files, shards * listeners)
-}
-
-/// The sockets of one shard, and what serves their connections.
-pub(super) struct Listeners {
-    grpc: TcpListener,
-    kafka: Vec<KafkaListener>,
-    /// Shared by all shards.
-    clients: Arc<Clients>,
-    tls: Arc<Tls>,
-    from_brokers: Arc<FromBrokers>,
-}
-
-struct KafkaListener {
-    socket: TcpListener,
-    brokers: Arc<Brokers>,
-    new_topics: NewTopics,
-    settings: Arc<Settings>,
-    beginnings: Arc<Beginnings>,
-}
-
-impl Listeners {
-    /// The listeners of each shard.
-    pub(super) fn by_shard(
-        grpc: Vec<TcpListener>,
-        kafka: Option<KafkaPort>,
-        broker: &Broker,
-    ) -> Vec<Listeners> {
-        let clients = Arc::<Clients>::default();
-        let of_shard = |grpc| Listeners {
-            grpc,
-            kafka: Vec::new(),
-            clients: Arc::clone(&clients),
-            tls: Arc::clone(&broker.tls),
-            from_brokers: broker.transport.forwarding(),
+    /// The sockets of each shard. Each may have `max` connections at a time.
+    pub(super) fn by_shard(self, transport: &Transport, max: usize) -> Vec<Listeners> {
+        let of_shard = |_| Listeners {
+            sockets: Vec::new(),
+            max,
+            tls: Arc::clone(transport.directory().tls()),
+            from_brokers: transport.forwarding(),
         };
-        let mut shards: Vec<Listeners> = grpc.into_iter().map(of_shard).collect();
-        let Some(KafkaPort { sockets, addresses, new_topics }) = kafka else { return shards };
-        let (data_dir, topics) = (broker.folder.root().to_owned(), broker.config.topic.clone());
-        let (settings, beginnings) = (Arc::new(Settings { data_dir, topics }), Arc::default());
-        for (at, (sockets, address)) in sockets.into_iter().zip(addresses).enumerate() {
-            let (transport, views) = (Arc::clone(&broker.transport), Arc::clone(&broker.views));
-            let brokers = Arc::new(Brokers::new((at, address), transport, views));
+        let mut shards: Vec<Listeners> = self.0[0].sockets.iter().map(of_shard).collect();
+        for Port { listener, endpoint, sockets, .. } in self.0 {
             for (shard, socket) in shards.iter_mut().zip(sockets) {
-                shard.kafka.push(KafkaListener {
-                    socket,
-                    brokers: Arc::clone(&brokers),
-                    new_topics,
-                    settings: Arc::clone(&settings),
-                    beginnings: Arc::clone(&beginnings),
-                });
+                shard.sockets.push((Arc::clone(&listener), endpoint, socket));
             }
         }
         shards
     }
+}
 
-    fn access(&self, context: &RequestContext) -> grpc::Access {
-        let brokers = self.kafka.first().map(|listener| Arc::clone(&listener.brokers));
-        let kafka_addresses =
-            Box::new(move || brokers.as_deref().map(Brokers::addresses).unwrap_or_default());
-        grpc::Access { context: context.clone(), tls: Arc::clone(&self.tls), kafka_addresses }
-    }
-
-    /// Serves at most `max` connections of each listener at a time, until the broker stops and the clients' open requests are
-    /// answered. Returns `false` if the broker has failed.
-    pub(super) async fn serve<H: Health>(
-        self,
-        context: RequestContext,
-        health: HealthServer<H>,
-        max: usize,
-    ) -> bool {
-        let (life, access) = (Arc::clone(&context.life), self.access(&context));
-        let slots = Arc::new(RequestSlots::new(Arc::clone(&context.meter), self.clients));
-        let mut servers = JoinSet::new();
-        let accept = |socket, greeting, port, brokers| {
-            let (acceptor, meter) = (Acceptor::new(&self.tls, port), Arc::clone(&context.meter));
-            ClientListener { socket, max, greeting, acceptor, meter, brokers }.accept(Arc::clone(&life))
-        };
-        match accept(self.grpc, grpc::GREETING, Port::Grpc, Some(self.from_brokers)) {
-            Ok(connections) => {
-                let served = grpc::serve(context.clone(), Arc::clone(&slots), connections, health, access);
-                servers.spawn(async { served.await.map_err(|error| ("gRPC", io::Error::other(error))) })
+/// The ports of a listener; none if an optional address is in use.
+fn bind(listener: &Arc<dyn Listener>, shards: u32) -> Result<Vec<Port>, ServeError> {
+    let (key, mut ports) = (listener.protocol().greeting.key, Vec::new());
+    for (endpoint, wanted) in listener.endpoints().into_iter().enumerate() {
+        let address = wanted.address;
+        let (bound, sockets) = match listener::listen(address, shards) {
+            Ok(listening) => listening,
+            Err(error) if wanted.optional => {
+                let name = listener.protocol().name;
+                tracing::warn!(
+                    "the {name} listener is off: cannot listen on {address} ({error}); set {key} to another address"
+                );
+                return Ok(Vec::new());
             }
-            Err(error) => return fail(&context, Fatal::new("use", "the gRPC listener", error)),
+            Err(source) => return Err(ServeError::Bind { key, address, source }),
         };
-        for KafkaListener { socket, brokers, new_topics, settings, beginnings } in self.kafka {
-            match accept(socket, kafka::GREETING, Port::Kafka, None) {
-                Ok(connections) => {
-                    let client = Arc::new(ConnectedClient::new(Arc::clone(&context.meter)));
-                    let of_shard = Kafka {
-                        context: context.clone(),
-                        brokers,
-                        new_topics,
-                        settings,
-                        beginnings,
-                        client,
-                        holdings: Arc::default(),
-                        generations: Arc::default(),
-                        session: Arc::default(),
-                        redirect: Arc::default(),
-                    };
-                    let served = kafka::serve(of_shard, Arc::clone(&slots), connections);
-                    servers.spawn(async {
-                        served.await;
-                        Ok(())
-                    })
-                }
-                Err(error) => return fail(&context, Fatal::new("use", "the Kafka listener", error)),
-            };
+        let advertised = wanted.advertised.unwrap_or_else(|| bound.to_string());
+        ports.push(Port { listener: Arc::clone(listener), endpoint, bound, advertised, sockets });
+    }
+    Ok(ports)
+}
+
+fn client_listener(
+    socket: TcpListener,
+    protocol: Protocol,
+    tls: &Arc<Tls>,
+    meter: Arc<ShardMeter>,
+    max: usize,
+) -> ClientListener {
+    let acceptor = Acceptor::new(tls, protocol.tls);
+    ClientListener { socket, max, greeting: protocol.greeting, acceptor, meter, brokers: None }
+}
+
+/// The sockets of one shard, each with its listener and the position of its endpoint.
+pub(super) struct Listeners {
+    sockets: Vec<(Arc<dyn Listener>, usize, TcpListener)>,
+    max: usize,
+    tls: Arc<Tls>,
+    from_brokers: Arc<FromBrokers>,
+}
+
+impl Listeners {
+    /// Serves until the broker stops and the clients' open requests are answered. Returns `false` if the broker has failed.
+    pub(super) async fn serve(self, context: RequestContext, life: &Arc<Lifecycle>) -> bool {
+        let _maintaining = api::server::maintain(&context);
+        let (mut servers, mut from_brokers) = (JoinSet::new(), Some(self.from_brokers));
+        for (listener, endpoint, socket) in self.sockets {
+            let protocol = listener.protocol();
+            let clients = client_listener(socket, protocol, &self.tls, Arc::clone(context.meter()), self.max);
+            let accepted =
+                ClientListener { brokers: from_brokers.take(), ..clients }.accept(Arc::clone(life));
+            let serving = accepted.map(|connections| listener.serve(endpoint, context.clone(), connections));
+            servers.spawn(async move {
+                async { serving?.await }
+                    .await
+                    .map_err(|error| Fatal::new("serve", protocol.greeting.key, error))
+            });
         }
         let serving = async {
             while let Some(ended) = servers.join_next().await {
                 match ended {
-                    Ok(Ok(())) => {}
-                    Ok(Err((protocol, error))) => {
-                        return fail(&context, Fatal::new("serve", protocol, error));
-                    }
-                    Err(_) => {
-                        life.panicked("the server of a listener");
-                        return false;
-                    }
+                    Ok(Ok(())) => continue,
+                    Ok(Err(fatal)) => life.fail(fatal),
+                    Err(_) => life.panicked("the server of a listener"),
                 }
+                return false;
             }
             true
         };
         let overdue = async {
             life.reached(Phase::Stopping).await;
-            tokio::time::sleep(Duration::from_millis(limits::STOP_GRACE_MS)).await;
+            sleep(Duration::from_millis(STOP_GRACE_MS)).await;
         };
-        let in_order = tokio::select! {
-            in_order = serving => in_order,
+        let is_graceful = tokio::select! {
+            is_graceful = serving => is_graceful,
             () = overdue => true,
         };
         // The end of the runtime closes the streams of clients that keep them open.
         servers.detach_all();
-        in_order
+        is_graceful
     }
-}
-
-fn fail(context: &RequestContext, fatal: Fatal) -> bool {
-    context.life.fail(fatal);
-    false
 }
 
 #[cfg(test)]
@@ -238,11 +205,11 @@ mod tests {
 
     #[test]
     fn kafka_clients_are_served_by_default_where_that_can_be() {
-        let bind = |config: &Config| KafkaPort::bind(config, 2);
+        let bind = |config: &Config| bind(&all(config)[1], 2).map(|mut ports| ports.pop());
         let free: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let config = Config { kafka_listen: vec![free], ..Config::default() };
         let first = bind(&config).unwrap().expect("a free port");
-        let taken: SocketAddr = first.addresses[0].parse().unwrap();
+        let taken: SocketAddr = first.advertised.parse().unwrap();
         let second = Config { kafka_listen: vec![taken], ..config.clone() };
         assert!(bind(&second).unwrap().is_none(), "a broker beside another, or beside Kafka, starts");
         let asked = Config { kafka_by_default: false, ..second };

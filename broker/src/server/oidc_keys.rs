@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::api::access::{KeySet, Provider};
+use crate::api::server::{KeySet, Provider};
 use crate::config::{Config, ConfigError, read_text};
 use crate::limits::OIDC_RELOAD_MS;
 

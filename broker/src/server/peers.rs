@@ -10,8 +10,8 @@ use caudal_proto::peer::{
 };
 use uuid::Uuid;
 
+use crate::api;
 use crate::config::Config;
-use crate::grpc::members;
 use crate::ids::{NodeId, PartitionId, ReplicaId};
 use crate::log::Home;
 use crate::node::{Founder, Identity};
@@ -211,7 +211,7 @@ impl Questions for ClusterQuestions {
         Box::pin(async move {
             match (self.home.get(), self.control.get()) {
                 (Some(home), Some((_, views))) => {
-                    members::newcomers(views, &home.cluster_id.to_string(), self.directory.tls()).await
+                    api::server::newcomers(views, &home.cluster_id.to_string(), self.directory.tls()).await
                 }
                 _ => BTreeMap::new(),
             }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::num::NonZero;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::ids::{Index, PartitionId};
 use crate::log::{Fs, Log, LogConfig, MetaLog};
@@ -29,14 +31,14 @@ pub(super) fn open_logs(fs: &Arc<dyn Fs>, root: &Path, meta: &MetaLog, shards: u
         for number in 0..threads {
             let work = || {
                 loop {
-                    let one = next.lock().unwrap_or_else(PoisonError::into_inner).next();
+                    let one = next.lock().next();
                     let Some((&partition, meta)) = one else { return };
                     let log = Log::open(Arc::clone(fs), root, partition, meta, config());
                     if let Err(error) = &log {
                         tracing::error!(%partition, "the log cannot be opened: {error}");
                     }
                     let shard = shard_of(partition, shards).0 as usize;
-                    let mut opened = opened.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut opened = opened.lock();
                     opened[shard].insert(partition, (meta.clone(), log));
                 }
             };
@@ -44,7 +46,7 @@ pub(super) fn open_logs(fs: &Arc<dyn Fs>, root: &Path, meta: &MetaLog, shards: u
         }
         io::Result::Ok(())
     })?;
-    Ok(opened.into_inner().unwrap_or_else(PoisonError::into_inner))
+    Ok(opened.into_inner())
 }
 
 /// The append time of the newest entry of each log.

@@ -5,38 +5,27 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use tokio::sync::mpsc;
-use tonic_health::pb::health_server::{Health, HealthServer};
 use uuid::Uuid;
 
 use super::OidcKeys;
 use super::listeners::Listeners;
 use super::recovery;
 use super::{Broker, ServeError};
-use crate::api::access::{self, Caller, Security};
-use crate::api::channels::Channels;
-use crate::api::ends::Ends;
-use crate::api::inflating::Inflating;
-use crate::api::permits::Permits;
-use crate::api::turns::Turns;
+use crate::api::monitoring::Monitor;
+use crate::api::server::RunningBroker;
 use crate::api::{self, RequestContext};
-use crate::http::{HttpState, RunningBroker};
 use crate::ids::ShardId;
-use crate::limits;
-use crate::limits::{
-    DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, GROUP_PARTITIONS, RESTING_FROM_REPLICAS,
-    SNAPSHOT_ENTRIES,
-};
+use crate::limits::{self, GROUP_PARTITIONS, RESTING_FROM_REPLICAS, SNAPSHOT_ENTRIES};
 use crate::log::{Disk, MemoryFolder, MetaLog, WrittenEnds};
 use crate::node::Options;
-use crate::runtime::clock_watch;
 use crate::runtime::control_rebuild::Logs;
-use crate::runtime::disk;
 use crate::runtime::event_loop::{EventLoop, Parts};
 use crate::runtime::handle::{Handle, ShardCall};
 use crate::runtime::lifecycle::{Lifecycle, Phase};
 use crate::runtime::peers::{PeerThread, Peers};
 use crate::runtime::polling::Polling;
 use crate::runtime::shard::{Shard, ShardOptions};
+use crate::runtime::{clock_watch, disk};
 
 /// The running threads.
 pub(super) struct Shards {
@@ -49,15 +38,14 @@ pub(super) struct Shards {
 }
 
 /// What the thread of one shard needs.
-struct ShardThread<H: Health> {
+struct ShardThread {
     id: ShardId,
     machine: EventLoop,
     listeners: Listeners,
-    /// How many connections each listener may have at a time.
-    connections: usize,
+
     own: mpsc::Sender<ShardCall>,
     context: RequestContext,
-    health: HealthServer<H>,
+    life: Arc<Lifecycle>,
     /// Only the first shard has them.
     oidc: Option<OidcKeys>,
 }
@@ -67,17 +55,17 @@ impl Shards {
     ///
     /// # Errors
     /// The system cannot start a thread or its runtime.
-    pub(super) fn start<H: Health>(
+    pub(super) fn start(
         broker: &Broker,
         mut meta: MetaLog,
         mut recovered: Vec<Logs>,
         (listeners, peers): (Vec<Listeners>, PeerThread),
-        health: &HealthServer<H>,
-        state: &HttpState,
+
+        state: &Monitor,
     ) -> Result<Shards, ServeError> {
         // Before anything is decided by the time.
         clock_watch::begin(broker.clock, &recovery::newest_dates(&recovered));
-        let (count, connections) = (listeners.len(), broker.connections);
+        let count = listeners.len();
         let (inboxes, calls): (Vec<_>, Vec<_>) =
             (0..count).map(|_| mpsc::channel(limits::SHARD_INBOX_MAX)).unzip();
         // Each shard has at most one round at the disk.
@@ -90,11 +78,10 @@ impl Shards {
                 .map_err(ServeError::Thread)?;
         let mut shards = Shards { threads: vec![thread], rounds, peers, life };
         let handle = Handle::new(inboxes.clone());
-        let inflating = Inflating::new(broker.readers.clone());
-        let (channels, ends) = (Arc::new(Channels::new(Arc::clone(&broker.tls))), Arc::<Ends>::default());
+
         broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views));
-        let security = broker.security(count);
-        state.set_running(broker.running(handle.clone(), &security));
+        let contexts = broker.contexts(handle.clone());
+        state.set_running(broker.running(handle, &contexts[0]));
         let parts = (0..).zip(recovered).zip(listeners).zip(calls.into_iter().zip(completions)).zip(inboxes);
         for (((((number, recovered), listeners), (inbox, done)), own), written_ends) in parts.zip(written) {
             let id = ShardId(number);
@@ -114,37 +101,19 @@ impl Shards {
                 transport: Arc::clone(&broker.transport),
                 life: Arc::clone(&broker.life),
                 clock: broker.clock,
-                meter: Arc::clone(&meter),
+                meter,
                 polling: Polling::new(broker.config.poll_us),
             });
-            let context = RequestContext {
-                shards: api::shards::Shards::new(handle.clone()),
-                security: Arc::clone(&security),
-                views: Arc::clone(&broker.views),
-                readers: broker.readers.clone(),
-                inflating: inflating.clone(),
-                describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
-                turns: Turns::new(broker.clock),
-                caller: Caller::NOBODY,
-                slot: None,
-                clock: broker.clock,
-                life: Arc::clone(&broker.life),
-                shard: id,
-                about: Arc::clone(&broker.about),
-                channels: Arc::clone(&channels),
-                ends: Arc::clone(&ends),
-                groups: Arc::clone(&broker.meters.groups),
-                meter,
-            };
-            let (health, oidc) = (health.clone(), broker.oidc.clone().filter(|_| number == 0));
-            let thread = ShardThread { id, machine, listeners, connections, own, context, health, oidc };
+            let (context, life) = (contexts[number as usize].clone(), Arc::clone(&broker.life));
+            let oidc = broker.oidc.clone().filter(|_| number == 0);
+            let thread = ShardThread { id, machine, listeners, own, context, life, oidc };
             shards = shards.with(thread)?;
         }
         Ok(shards)
     }
 
     /// Starts one more thread. If that fails, the others are stopped.
-    fn with<H: Health>(mut self, thread: ShardThread<H>) -> Result<Shards, ServeError> {
+    fn with(mut self, thread: ShardThread) -> Result<Shards, ServeError> {
         match thread.start() {
             Ok(thread) => self.threads.push(thread),
             Err(error) => {
@@ -197,21 +166,24 @@ impl Broker {
         disk
     }
 
-    fn security(&self, shards: usize) -> Arc<Security> {
-        let provider = self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider));
-        Arc::new(Security::new(
-            self.tls.mode(),
-            Arc::clone(&self.views),
-            self.clock,
-            provider,
-            shards * self.connections,
-        ))
+    fn contexts(&self, handle: Handle) -> Vec<RequestContext> {
+        api::server::contexts(api::server::Parts {
+            about: Arc::clone(&self.about),
+            handle,
+            views: Arc::clone(&self.views),
+            readers: self.readers.clone(),
+            clock: self.clock,
+            life: Arc::clone(&self.life),
+            meters: Arc::clone(&self.meters),
+            oidc: self.oidc.as_ref().map(|keys| Arc::clone(&keys.provider)),
+            connections: self.meters.shards.len() * self.connections,
+        })
     }
 
     /// The broker as the HTTP pages see it; `handle` calls its shards.
-    fn running(&self, handle: Handle, security: &Arc<Security>) -> RunningBroker {
+    fn running(&self, handle: Handle, context: &RequestContext) -> RunningBroker {
         RunningBroker {
-            security: Arc::clone(security),
+            context: context.clone(),
             cluster: self.about.cluster.clone(),
             root: self.folder.root().to_owned(),
             views: Arc::clone(&self.views),
@@ -223,7 +195,7 @@ impl Broker {
     }
 }
 
-impl<H: Health> ShardThread<H> {
+impl ShardThread {
     fn start(self) -> io::Result<JoinHandle<()>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let name = format!("shard-{}", self.id);
@@ -232,8 +204,8 @@ impl<H: Health> ShardThread<H> {
 
     /// Serves until the broker stops and the shard's work is done. After a failure it ends at once.
     async fn run(self) {
-        let life = Arc::clone(&self.context.life);
-        let meter = Arc::clone(&self.context.meter);
+        let life = Arc::clone(&self.life);
+        let meter = Arc::clone(self.context.meter());
         tokio::select! {
             () = life.reached(Phase::Failed) => {}
             () = meter.progress.heartbeat() => {}
@@ -242,14 +214,15 @@ impl<H: Health> ShardThread<H> {
     }
 
     async fn serve(self) {
-        let needed = self.context.life.needs(format!("shard {}", self.id));
+        let needed = self.life.needs(format!("shard {}", self.id));
         let machine = tokio::spawn(async move {
             let _needed = needed;
             self.machine.run().await;
         });
         let _reloading = self.oidc.map(|keys| tokio::spawn(keys.reload()));
-        let auditing = (self.id == ShardId(0)).then(|| tokio::spawn(access::run(self.context.clone())));
-        if !self.listeners.serve(self.context, self.health, self.connections).await {
+        let auditing =
+            (self.id == ShardId(0)).then(|| tokio::spawn(api::server::audit(self.context.clone())));
+        if !self.listeners.serve(self.context, &self.life).await {
             return;
         }
         if let Some(auditing) = auditing

@@ -13,11 +13,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::{Operation, ResourceType, Right, UserId};
+
 pub use self::rules::{EVERY, Rule, Rules};
 pub use self::user::{Credential, NewCredential, Password, Quota, SubjectKind, User, UserChange};
 use crate::limits::{ACCESS_NAME_BYTES_MAX, RULES_MAX, RULES_PER_REQUEST_MAX, USERS_MAX};
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::{Operation, ResourceType, Right, UserId};
 
 /// The topic of the audit trail.
 pub const AUDIT_TOPIC: &str = "__audit";

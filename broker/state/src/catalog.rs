@@ -15,9 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
 use uuid::Uuid;
-
-use crate::ids::{NodeId, ReplicaId, TopicId};
 
 use super::access::Access;
 use super::level::FIRST_LEVEL;

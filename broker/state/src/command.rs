@@ -3,8 +3,7 @@
 //! A command carries resolved values, so that applying it needs nothing else. `wire.rs` encodes it.
 
 use bytes::Bytes;
-
-use crate::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::access::AccessChange;
 use super::level::{ACCESS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL};

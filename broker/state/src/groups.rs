@@ -47,20 +47,19 @@ mod subscription;
 mod tests;
 mod wire;
 
-use group::Group;
-use group_scan::GroupScan;
+use caudal_broker_base::refusal::GroupRefusal;
 
 pub use classic::CONSUMER;
 pub use command::{GroupCommand, GroupRound, GroupsError, MemberUpdate};
 pub use describe::Membership;
+use group::Group;
+use group_scan::GroupScan;
 pub use request::{
     Assignment, Assignor, Beat, ClassicPhase, ClassicRequest, ClassicView, Commit, CommittedOffset,
     ConsumerMetadata, Conversion, ConvertedMember, GroupDescription, GroupKind, GroupReply, GroupRequest,
     GroupState, GroupSummary, Joining, MemberDescription, MemberView, NewOffset, Subscription,
 };
 pub use subscription::{Resolution, ResolvedTopic, TopicShape};
-
-use crate::refusal::GroupRefusal;
 
 /// All groups of one coordinator partition.
 #[derive(Debug, Clone, Default)]

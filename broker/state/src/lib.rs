@@ -23,11 +23,14 @@
 //!   ([`Catalog::level_in_use`]). What applying a command does is part of its level, limits included;
 //! * snapshots have a level too, and a field that is missing in an old one has a fixed meaning.
 
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
 mod access;
 mod catalog;
 mod command;
 mod groups;
 mod level;
+pub mod limits;
 mod member;
 mod placement;
 mod producers;

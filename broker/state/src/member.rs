@@ -1,8 +1,7 @@
 //! The catalog's entry of a broker.
 
+use caudal_broker_base::ids::{NodeId, ReplicaId};
 use uuid::Uuid;
-
-use crate::ids::{NodeId, ReplicaId};
 
 /// A registered broker.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Places the replicas of new partitions on brokers.
 
-use crate::ids::NodeId;
+use caudal_broker_base::ids::NodeId;
 
 /// The rack of a broker. A broker without a rack name counts as a rack of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

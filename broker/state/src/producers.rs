@@ -13,14 +13,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_broker_base::refusal::Refusal;
+pub use caudal_broker_log::ProducerFrame;
 
-use crate::ids::{Index, Offset, Term};
 use crate::limits::{
     PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT, PRODUCERS_PER_PARTITION_MAX,
 };
-use crate::refusal::Refusal;
-
-pub use crate::log::ProducerFrame;
 
 mod sequence;
 mod snapshot;

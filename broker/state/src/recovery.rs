@@ -1,7 +1,7 @@
 //! Partitions that lost their majority: the state of their replicas, and what a recovery would lose.
 
-use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
-use crate::log::Voters;
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::Voters;
 
 /// A replica that took over the log of one whose Raft group could not go on. It has a new id: so no vote for the old replica
 /// counts for it, and replicas that knew the old one ignore it.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{NodeId, ReplicaId, TopicId};
-use crate::refusal::Refusal;
+use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
+use caudal_broker_base::refusal::Refusal;
 
 use super::access::{AccessChange, AccessChanged};
 use super::command::{Command, NewPartitions};

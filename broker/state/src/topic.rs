@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::recovery::SuccessorReplica;
 use super::topic_config::{ConfigSource, ConfigValue, Effect, KEYS, TopicConfig, Values};

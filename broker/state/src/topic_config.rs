@@ -6,13 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::nearest::nearest;
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::batch::Codec;
 
-use crate::limits::{BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
-use crate::nearest::nearest;
-use crate::refusal::Refusal;
-
 use super::topic_defaults::TopicDefaults;
+use crate::limits::{BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 
 mod keys;
 #[cfg(test)]

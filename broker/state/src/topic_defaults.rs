@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::refusal::Refusal;
+use caudal_broker_base::refusal::Refusal;
 
 use super::topic_config::{ConfigSource, ConfigValue, Effect, MEMORY_SYNC, TopicConfig, Values, check, key};
 

@@ -1,8 +1,7 @@
 //! Encodes ids and configuration values for commands and snapshots. Field numbers are never used again.
 
+use caudal_broker_base::ids::{NodeId, TopicId};
 use uuid::Uuid;
-
-use crate::ids::{NodeId, TopicId};
 
 use super::topic_config::{ConfigSource, ConfigValue, Values};
 

@@ -97,12 +97,28 @@ fn filter(wanted: Option<&str>, level: LogLevel) -> Result<EnvFilter, Failure> {
             if let Some(word) = wanted.split(',').map(str::trim).find(|word| is_no_level(word)) {
                 return Err(refused(format!("{word:?} is no level")));
             }
-            EnvFilter::try_new(wanted).map_err(|error| refused(error.to_string()))
+            EnvFilter::try_new(by_crate(wanted)).map_err(|error| refused(error.to_string()))
         }
         // Libraries below the broker log only warnings and errors.
         None => EnvFilter::try_new(format!("warn,caudal_broker={level},caudal_cli={level}"))
             .map_err(|error| Failure::refused(format!("log.level={level}: {error}"))),
     }
+}
+
+/// Translates the documented names of the broker's parts into those of their crates, which are the targets of log lines.
+fn by_crate(directives: &str) -> String {
+    let translate = |directive: &str| {
+        let Some(path) = directive.strip_prefix("caudal_broker::") else { return directive.to_owned() };
+        match path.split([':', '=', '[']).next().unwrap_or_default() {
+            "log" | "state" | "node" | "runtime" | "api" | "grpc" | "kafka" | "http" => {
+                format!("caudal_broker_{path}")
+            }
+            "consensus" => format!("caudal_broker_node::{path}"),
+            "config" => format!("caudal_broker_runtime::{path}"),
+            _ => directive.to_owned(),
+        }
+    };
+    directives.split(',').map(str::trim).map(translate).collect::<Vec<_>>().join(",")
 }
 
 /// Whether a word is neither a level nor the name of a module.
@@ -114,6 +130,25 @@ fn is_no_level(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_documented_paths_select_the_lines_of_their_crates() {
+        use tracing::{Level, enabled};
+
+        let paths = "caudal_broker::runtime::peers=debug, caudal_broker::consensus=debug,caudal_broker::server=debug,warn";
+        let subscriber =
+            tracing_subscriber::fmt().with_env_filter(filter(Some(paths), LogLevel::Info).unwrap());
+        tracing::subscriber::with_default(subscriber.finish(), || {
+            assert!(enabled!(target: "caudal_broker_runtime::peers::link", Level::DEBUG));
+            assert!(enabled!(target: "caudal_broker_node::consensus::replica", Level::DEBUG));
+            assert!(enabled!(target: "caudal_broker::server::begin", Level::DEBUG));
+            assert!(!enabled!(target: "caudal_broker_runtime::shard", Level::INFO));
+        });
+        let subscriber = tracing_subscriber::fmt().with_env_filter(filter(None, LogLevel::Info).unwrap());
+        tracing::subscriber::with_default(subscriber.finish(), || {
+            assert!(enabled!(target: "caudal_broker_kafka::connection", Level::INFO));
+        });
+    }
 
     #[test]
     fn the_variable_goes_before_the_configuration() {

@@ -3,17 +3,19 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::Right;
+use caudal_broker_node::Now;
+use caudal_broker_runtime::tls::Mode;
+use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::{Caller, Identity, Security, locked};
-use crate::api::RequestContext;
+use super::Security;
+use super::caller::{Caller, Identity};
+use crate::RequestContext;
 use crate::limits::{AUDIT_FOLD_MS, AUDIT_FOLDED_MAX, AUDIT_TEXT_CHARS_MAX, AUDIT_WAITING_MAX};
-use crate::node::Now;
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::Right;
-use crate::runtime::tls::Mode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -69,7 +71,7 @@ impl Events {
 
 impl Audit {
     fn add(&self, event: Event, now: Now) {
-        let events = &mut *locked(&self.0);
+        let events = &mut *self.0.lock();
         if event.event != Kind::Changed {
             let own = events.by_address.get(&event.address).copied().unwrap_or(0);
             let has_room = events.folded.len() < AUDIT_FOLDED_MAX && own < AUDIT_FOLDED_MAX / 10;
@@ -85,7 +87,7 @@ impl Audit {
 
     /// Takes the events that wait, with the repeats of those that have been folded for long enough, or of `all`.
     pub(super) fn take(&self, now: Now, all: bool) -> VecDeque<Counted> {
-        let events = &mut *locked(&self.0);
+        let events = &mut *self.0.lock();
         let mut taken = std::mem::take(&mut events.waiting);
         let mut add = |event, count| {
             taken.extend((count > 0).then_some(Counted { time_ms: now.wall_ms, event, count }))
@@ -112,7 +114,7 @@ impl RequestContext {
     ///
     /// # Errors
     /// Those of the work.
-    pub async fn audited<T, C, F>(&self, work: impl FnOnce(RequestContext) -> F) -> Result<T, Refusal>
+    pub(crate) async fn audited<T, C, F>(&self, work: impl FnOnce(RequestContext) -> F) -> Result<T, Refusal>
     where
         T: Send + 'static,
         C: IntoIterator<Item = String>,
@@ -160,8 +162,7 @@ impl Security {
 
     fn record(&self, event: Kind, caller: &Caller, user: String, what: &str) {
         let what = what.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
-        let event =
-            Event { event, user, address: Some(caller.host()), listener: caller.listener.word(), what };
+        let event = Event { event, user, address: Some(caller.host()), listener: caller.listener, what };
         self.audit.add(event, self.clock.now());
     }
 }
@@ -188,7 +189,7 @@ mod tests {
         [Kind::Refused; 5].into_iter().chain([Kind::Changed; 2]).for_each(|kind| add(&audit, kind, 1, 0));
         assert_eq!(taken(&audit, 1), [(Kind::Refused, 1), (Kind::Changed, 1), (Kind::Changed, 1)]);
         assert_eq!(taken(&audit, AUDIT_FOLD_MS), [(Kind::Refused, 4)]);
-        assert!(locked(&audit.0).by_address.is_empty());
+        assert!(audit.0.lock().by_address.is_empty());
     }
 
     #[test]

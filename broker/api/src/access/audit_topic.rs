@@ -4,19 +4,22 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::Acks;
+use caudal_broker_runtime::lifecycle::Phase;
+use caudal_broker_state::AUDIT_TOPIC;
 use caudal_proto::batch::{Builder, Codec};
 use caudal_proto::v1;
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use super::audit::Counted;
-use crate::api::forward::{self, Failed, ForwardHeaders, answered};
-use crate::api::{RequestContext, batches, locate, topics};
+use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
+use crate::errors::Failed;
 use crate::limits::{ACCESS_TICK_MS, AUDIT_BATCH_BYTES, AUDIT_FOLD_MS, FORWARD_MS};
-use crate::node::Acks;
-use crate::refusal::Refusal;
-use crate::runtime::lifecycle::Phase;
-use crate::state::AUDIT_TOPIC;
+use crate::records::batches;
+use crate::topics::locate;
 
 /// 90 days and 1 GiB, synced, whatever the broker's defaults are.
 const CONFIGS: [(&str, &str); 4] = [
@@ -91,21 +94,20 @@ fn batch(context: &RequestContext, events: &VecDeque<Counted>) -> Result<(Bytes,
 
 /// Returns what the topic's leader, or that of the control partition, has refused.
 async fn produce(context: &RequestContext, batch: Bytes) -> Result<Option<v1::PartitionError>, Failed> {
-    let headers = ForwardHeaders::new(&context.caller);
     if context.views.topic_by_name(AUDIT_TOPIC).is_none()
-        && let Some(error) = create(context, headers.clone()).await?
+        && let Some(error) = create(context).await?
     {
         return Ok(Some(error));
     }
-    let id = locate::partition(&*locate::topic_by_name(context, AUDIT_TOPIC)?, Some(0))?;
-    let Some(leader) = context.leader_elsewhere(id, &headers)? else {
+    let id = locate::partition(&*context.topic_by_name(AUDIT_TOPIC)?, Some(0))?;
+    let Some(leader) = context.leader_elsewhere(id)? else {
         let batch = batches::admitted(context, &*locate::view(&context.views, id)?, batch).await?;
         context.shards.produce(id, batch, Acks::All).await?.outcome().await?;
         return Ok(None);
     };
     let data = Some(v1::produce_item::Data::Batch(batch));
     let items = vec![v1::ProduceItem { topic: Some(locate::named(AUDIT_TOPIC)), partition: Some(0), data }];
-    let request = headers.on(v1::ProduceRequest { items, ..Default::default() });
+    let request = context.forward(v1::ProduceRequest { items, ..Default::default() });
     match answered(forward::produce(leader).produce(request)).await?.results.pop().and_then(|one| one.result)
     {
         Some(v1::produce_result::Result::Receipt(_)) => Ok(None),
@@ -114,12 +116,9 @@ async fn produce(context: &RequestContext, batch: Bytes) -> Result<Option<v1::Pa
     }
 }
 
-async fn create(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-) -> Result<Option<v1::PartitionError>, Failed> {
+async fn create(context: &RequestContext) -> Result<Option<v1::PartitionError>, Failed> {
     let configs = CONFIGS.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let topics = vec![v1::NewTopic { name: AUDIT_TOPIC.to_owned(), configs, ..Default::default() }];
     let request = v1::CreateTopicsRequest { topics, if_not_exists: true, validate_only: false };
-    Ok(topics::create(context, headers, request).await?.results.pop().and_then(|result| result.error))
+    Ok(context.create_topics(request).await?.results.pop().and_then(|result| result.error))
 }

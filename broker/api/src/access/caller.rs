@@ -4,45 +4,29 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::UserId;
+use caudal_broker_runtime::tls::Proof;
+use caudal_broker_state::{Access, SubjectKind, User};
 use tokio::time::timeout;
 
+use super::Security;
+use super::needs::Needs;
 use super::quotas::Usage;
-use super::{Needs, Security};
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::UserId;
-use crate::runtime::tls::Proof;
-use crate::state::{Access, SubjectKind, User};
 
 /// The client of a request, and what that request needs.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub(crate) struct Caller {
     /// Where it connected from.
     pub address: IpAddr,
-    pub listener: Listener,
+    pub listener: &'static str,
     pub encrypted: bool,
     pub identity: Identity,
     pub needs: Needs,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Listener {
-    Grpc,
-    Kafka,
-    Http,
-}
-
-impl Listener {
-    pub fn word(self) -> &'static str {
-        match self {
-            Listener::Grpc => "grpc",
-            Listener::Kafka => "kafka",
-            Listener::Http => "http",
-        }
-    }
-}
-
 #[derive(Debug, Clone)]
-pub enum Identity {
+pub(crate) enum Identity {
     Anonymous,
     /// This broker or another one, acting for itself.
     Broker,
@@ -53,7 +37,7 @@ pub enum Identity {
 
 /// A user that a client has proven.
 #[derive(Debug)]
-pub struct Login {
+pub(crate) struct Login {
     pub user: UserId,
     pub(super) by: ProvenBy,
     pub(super) usage: Arc<Usage>,
@@ -75,44 +59,44 @@ pub(super) enum ProvenBy {
 
 impl Caller {
     /// Stands in a context before it has a request: it has no right.
-    pub const NOBODY: Caller = Caller {
+    pub(crate) const NOBODY: Caller = Caller {
         address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-        listener: Listener::Grpc,
+        listener: "grpc",
         encrypted: false,
         identity: Identity::Anonymous,
         needs: Needs::Nothing,
     };
 
     /// A client before its login.
-    pub fn connected(address: IpAddr, listener: Listener, proof: &Proof) -> Caller {
+    pub(crate) fn connected(address: IpAddr, listener: &'static str, proof: &Proof) -> Caller {
         Caller { address, listener, encrypted: *proof != Proof::Plaintext, ..Caller::NOBODY }
     }
 
-    pub fn login(&self) -> Option<&Arc<Login>> {
+    pub(crate) fn login(&self) -> Option<&Arc<Login>> {
         match &self.identity {
             Identity::User(login) => Some(login),
             Identity::Anonymous | Identity::Broker | Identity::Operator => None,
         }
     }
 
-    pub fn is_anonymous(&self) -> bool {
+    pub(crate) fn is_anonymous(&self) -> bool {
         matches!(self.identity, Identity::Anonymous)
     }
 
     /// Its address as rules name it: a socket for IPv6 shows clients of IPv4 in another form.
-    pub fn host(&self) -> IpAddr {
+    pub(crate) fn host(&self) -> IpAddr {
         self.address.to_canonical()
     }
 
     /// The caller as a header of a forwarded request; see [`Security::forwarded`].
-    pub fn header(&self) -> String {
+    pub(crate) fn header(&self) -> String {
         let identity = match &self.identity {
             Identity::Anonymous => "anonymous".to_owned(),
             Identity::Broker => "broker".to_owned(),
             Identity::Operator => "operator".to_owned(),
             Identity::User(login) => login.user.0.to_string(),
         };
-        format!("{identity} {} {}", self.address, self.listener.word())
+        format!("{identity} {} {}", self.address, self.listener)
     }
 }
 
@@ -140,7 +124,11 @@ impl Security {
     }
 
     /// The caller that another broker names in a forwarded request. Only the peer port may believe that.
-    pub fn forwarded(&self, header: &str) -> Option<Caller> {
+    pub(crate) fn forwarded(
+        &self,
+        header: &str,
+        listeners: impl Iterator<Item = &'static str>,
+    ) -> Option<Caller> {
         let mut words = header.split(' ');
         let identity = match words.next()? {
             "anonymous" => Identity::Anonymous,
@@ -149,7 +137,9 @@ impl Security {
             id => self.identity(UserId(id.parse().ok()?), ProvenBy::ClusterKey),
         };
         let address = words.next()?.parse().ok()?;
-        let listener = if words.next()? == Listener::Kafka.word() { Listener::Kafka } else { Listener::Grpc };
+        let name = words.next()?;
+        // The other broker may have a listener that this one lacks.
+        let listener = listeners.into_iter().find(|known| *known == name).unwrap_or("grpc");
         Some(Caller { identity, ..Caller::connected(address, listener, &Proof::Broker) })
     }
 
@@ -164,7 +154,7 @@ impl Security {
     }
 
     /// How long a login lasts yet, if a time is set. Errors: it has ended.
-    pub fn time_left(&self, login: &Login) -> Result<Option<Duration>, Refusal> {
+    pub(crate) fn time_left(&self, login: &Login) -> Result<Option<Duration>, Refusal> {
         let catalog = self.views.catalog();
         self.user(catalog.access(), login)?;
         let left_ms = |until_ms: i64| until_ms.saturating_sub(self.clock.now().wall_ms).max(1).unsigned_abs();
@@ -172,7 +162,7 @@ impl Security {
     }
 
     /// Waits until a login ends, and says why.
-    pub async fn ended(&self, login: &Login) -> Refusal {
+    pub(crate) async fn ended(&self, login: &Login) -> Refusal {
         let mut changed = self.changed.subscribe();
         loop {
             match self.time_left(login) {
@@ -183,7 +173,7 @@ impl Security {
     }
 
     /// The caller's name for people; empty for nobody.
-    pub fn name(&self, identity: &Identity) -> String {
+    pub(crate) fn name(&self, identity: &Identity) -> String {
         match identity {
             Identity::Anonymous => String::new(),
             Identity::Broker => "(broker)".to_owned(),

@@ -1,12 +1,17 @@
 //! Checks rights. Only this file can make an [`Allowed`], and every call that changes something on a shard takes one.
 
-use super::{Caller, Identity, Needs, Security};
-use crate::api::{RequestContext, locate};
-use crate::ids::TopicId;
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::{Operation, ResourceType, Right};
-use crate::runtime::tls::Mode;
-use crate::state::{AUDIT_TOPIC, Access, User};
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::{Operation, ResourceType, Right};
+use caudal_broker_runtime::tls::Mode;
+use caudal_broker_state::{AUDIT_TOPIC, Access, User};
+
+use super::Security;
+use super::caller::{Caller, Identity};
+use super::needs::Needs;
+use crate::RequestContext;
+use crate::cluster::forward::ForwardHeaders;
+use crate::errors::shown;
 
 /// Shows that a right was checked.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +34,7 @@ impl Security {
     ///
     /// # Errors
     /// It lacks one of them.
-    pub fn admit(&self, caller: &Caller) -> Result<(), Refusal> {
+    pub(crate) fn admit(&self, caller: &Caller) -> Result<(), Refusal> {
         if self.mode == Mode::Open || caller.needs == Needs::Nothing {
             return Ok(());
         }
@@ -41,7 +46,7 @@ impl Security {
     ///
     /// # Errors
     /// The whole call is refused.
-    pub fn admit_call(&self, caller: &Caller) -> Result<(), Refusal> {
+    pub(crate) fn admit_call(&self, caller: &Caller) -> Result<(), Refusal> {
         match caller.needs {
             Needs::Cluster(operation) | Needs::Access(operation) => {
                 self.check(caller, Right::cluster(operation)).map(drop)
@@ -54,7 +59,7 @@ impl Security {
     ///
     /// # Errors
     /// The caller does not have it.
-    pub fn check(&self, caller: &Caller, right: Right<'_>) -> Result<Allowed, Refusal> {
+    pub(crate) fn check(&self, caller: &Caller, right: Right<'_>) -> Result<Allowed, Refusal> {
         if self.mode == Mode::Open {
             return Ok(Allowed(()));
         }
@@ -62,7 +67,7 @@ impl Security {
     }
 
     /// Whether a check would pass. It leaves no trace: for what lists show.
-    pub fn may(&self, caller: &Caller, right: Right<'_>) -> bool {
+    pub(crate) fn may(&self, caller: &Caller, right: Right<'_>) -> bool {
         !self.is_enforced(caller, right) || matches!(self.verdict_on(caller, right), Verdict::Allowed)
     }
 
@@ -118,7 +123,7 @@ impl Security {
                 user: self.name(&caller.identity),
                 operation: right.operation,
                 resource: right.resource,
-                name: locate::shown(right.name),
+                name: shown(right.name),
             },
         };
         Err(self.refused(caller, refusal))
@@ -152,7 +157,7 @@ impl RequestContext {
         self.check(self.caller.needs.on(ResourceType::Cluster, ""))
     }
 
-    pub fn on_producer(&self) -> Result<Allowed, Refusal> {
+    pub(crate) fn on_producer(&self) -> Result<Allowed, Refusal> {
         let (security, caller) = (&self.security, &self.caller);
         // While nothing is enforced, the producer's first batch shows which rule it lacks.
         if security.mode != Mode::Required {
@@ -178,13 +183,13 @@ impl RequestContext {
     }
 
     /// As [`RequestContext::shows_topic`]. An id that this broker does not know tells nothing.
-    pub fn shows_topic_id(&self, id: TopicId) -> bool {
+    pub(crate) fn shows_topic_id(&self, id: TopicId) -> bool {
         self.security.mode == Mode::Open
             || self.views.topic_by_id(id).is_none_or(|topic| self.shows_topic(&topic.name))
     }
 
     /// Whether a list shows a group. As in Kafka, the right to describe the cluster shows all.
-    pub fn shows_group(&self, name: &str) -> bool {
+    pub(crate) fn shows_group(&self, name: &str) -> bool {
         self.may(self.caller.needs.on(ResourceType::Group, name))
             || self.may(Right::cluster(Operation::Describe))
     }
@@ -195,7 +200,8 @@ impl RequestContext {
     }
 
     /// The context for what the broker does by itself.
-    pub fn as_broker(&self) -> RequestContext {
-        RequestContext { caller: Caller { identity: Identity::Broker, ..Caller::NOBODY }, ..self.clone() }
+    pub(crate) fn as_broker(&self) -> RequestContext {
+        let caller = Caller { identity: Identity::Broker, ..Caller::NOBODY };
+        RequestContext { caller, forwarding: ForwardHeaders::default(), ..self.clone() }
     }
 }

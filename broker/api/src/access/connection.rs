@@ -1,28 +1,39 @@
-//! Finds the caller of a request. It belongs to the request and not to the connection, which a proxy may share among clients.
+//! A client's connection, and the authentication of protocols that send credentials with each request. There the caller belongs
+//! to the request and not to the connection, which a proxy may share among clients.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::UserId;
+use caudal_broker_runtime::connections::{Closer, Connection};
+use caudal_broker_runtime::stalls::Outstanding;
+use caudal_broker_runtime::tls::{Mode, Proof};
+use caudal_broker_state::Quota;
 use caudal_proto::secret::is_same;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::time::sleep;
+use tonic::codegen::http::HeaderMap;
 use tonic::codegen::http::header::AUTHORIZATION;
-use tonic::codegen::http::request::Parts;
 
-use crate::api::access::{Caller, CountedConnection, Identity, Listener, Login, Needs, Security, table};
-use crate::api::forward::CALLER;
-use crate::api::locate;
-use crate::refusal::Refusal;
-use crate::rights::{Operation, UserId};
-use crate::runtime::clock::Clock;
-use crate::runtime::connections::Closer;
-use crate::runtime::tls::{Mode, Proof};
+use super::Security;
+use super::caller::{Caller, Identity, Login};
+use super::needs::Needs;
+use super::quotas::CountedConnection;
+use crate::RequestContext;
+use crate::budget::slots::Origin;
+use crate::cluster::forward::{CALLER, ForwardHeaders};
+use crate::errors::invalid;
 
-/// What the requests of one connection have proven.
-pub struct Logins {
-    anonymous: Caller,
+/// What the broker knows about one connection.
+pub struct ClientConnection {
+    pub(super) anonymous: Caller,
     pub(super) proof: Proof,
-    closer: Arc<Closer>,
+    pub(crate) closer: Arc<Closer>,
+    pub(crate) outstanding: Arc<Outstanding>,
+    pub(crate) origin: Arc<Origin>,
     proven: Mutex<Proven>,
 }
 
@@ -33,35 +44,99 @@ struct Proven {
     counted: BTreeMap<UserId, CountedConnection>,
 }
 
-impl Logins {
-    pub fn new(address: std::net::IpAddr, proof: Proof, closer: Arc<Closer>) -> Logins {
-        Logins {
-            anonymous: Caller::connected(address, Listener::Grpc, &proof),
-            proof,
-            closer,
-            proven: Mutex::default(),
+impl RequestContext {
+    /// Registers a new connection of a listener. If clients must authenticate, it is closed unless it does so in time.
+    pub fn accept(&self, listener: &'static str, connection: &Connection) -> ClientConnection {
+        let client = ClientConnection::new(listener, connection);
+        if !matches!(client.proof, Proof::Broker | Proof::Operator) {
+            self.security.unproven.add(&client.closer, self.clock.now().mono_ms);
         }
+        client
+    }
+
+    /// The handle for one request over HTTP. Takes its slot, authenticates it by its headers or by the client's certificate, and
+    /// waits for the user's quota of requests.
+    ///
+    /// # Errors
+    /// The client has too many requests, or lacks TLS, valid credentials, or its permission on the cluster.
+    pub async fn begin_request(
+        &self,
+        client: &ClientConnection,
+        needs: Needs,
+        headers: &HeaderMap,
+    ) -> Result<RequestContext, Refusal> {
+        let slot = Some(Arc::new(self.take_slot(client)?));
+        let caller = client.admit(self, needs, headers).await?;
+        if let Some(delay) = self.security.charge(&caller, Quota::Requests, 1) {
+            sleep(delay).await;
+        }
+        Ok(RequestContext { caller, slot, forwarding: ForwardHeaders::of(headers), ..self.clone() })
+    }
+
+    /// For a stream, which must end with its caller's login; `None` if the caller is no user.
+    pub fn stream_login(&self) -> Option<StreamLogin> {
+        self.caller.login().map(|login| StreamLogin::new(&self.security, login))
+    }
+}
+
+impl ClientConnection {
+    /// A connection that is not registered, because the broker is still starting.
+    pub fn new(listener: &'static str, connection: &Connection) -> ClientConnection {
+        let caller = Caller::connected(connection.peer().ip(), listener, &connection.proof());
+        ClientConnection::of(caller, connection.proof(), connection.closer(), connection.outstanding())
+    }
+
+    /// A plaintext connection without a socket, for the unit tests of listeners.
+    pub fn detached() -> ClientConnection {
+        ClientConnection::of(Caller::NOBODY, Proof::Plaintext, Arc::default(), Arc::new(Outstanding::new(1)))
+    }
+
+    fn of(
+        anonymous: Caller,
+        proof: Proof,
+        closer: Arc<Closer>,
+        outstanding: Arc<Outstanding>,
+    ) -> ClientConnection {
+        let origin = Arc::new(Origin::new(anonymous.address, Arc::clone(&closer)));
+        ClientConnection { anonymous, proof, closer, outstanding, origin, proven: Mutex::default() }
+    }
+
+    /// Whether its certificate shows that it has the cluster key.
+    pub(crate) fn is_operator(&self) -> bool {
+        self.proof == Proof::Operator
+    }
+
+    /// Counts the connection against the quota of this caller's user, and of no other.
+    pub(super) fn count_only(&self, security: &Security, caller: &Caller) -> Result<(), Refusal> {
+        let counted = &mut self.proven().counted;
+        counted.clear();
+        counted.extend(caller.login().map(|login| login.user).zip(security.count_connection(caller)?));
+        Ok(())
     }
 
     /// The caller of a request that may go on to its service.
     ///
     /// # Errors
     /// It lacks TLS, a login, or its right on the cluster.
-    pub async fn admit(&self, security: &Security, clock: Clock, head: &Parts) -> Result<Caller, Refusal> {
-        // A method that is not in the table is for those who could give themselves any right.
-        let needs = table::of_grpc(head.uri.path()).unwrap_or(Needs::Cluster(Operation::Alter));
+    async fn admit(
+        &self,
+        context: &RequestContext,
+        needs: Needs,
+        headers: &HeaderMap,
+    ) -> Result<Caller, Refusal> {
+        let (security, clock) = (&*context.security, context.clock);
         let mut caller = Caller { needs, ..self.anonymous.clone() };
         if security.mode == Mode::Open || needs == Needs::Nothing {
             return Ok(caller);
         }
-        match head.headers.get(CALLER).filter(|_| self.proof == Proof::Broker) {
+        match headers.get(CALLER).filter(|_| self.proof == Proof::Broker) {
             Some(named) => {
-                let named = named.to_str().ok().and_then(|named| security.forwarded(named));
-                caller =
-                    Caller { needs, ..named.ok_or_else(|| locate::invalid(CALLER, "it names no caller"))? };
+                let listeners = context.about.endpoints.keys().copied();
+                let named = named.to_str().ok().and_then(|named| security.forwarded(named, listeners));
+                caller = Caller { needs, ..named.ok_or_else(|| invalid(CALLER, "it names no caller"))? };
             }
             None => {
-                let header = head.headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
+                let header = headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
                 caller.identity = match self.remembered(security, header, clock.now().mono_ms) {
                     Some(identity) => identity,
                     // Boxed, or every request would carry the memory of a login.
@@ -99,7 +174,7 @@ impl Logins {
     }
 
     fn proven(&self) -> MutexGuard<'_, Proven> {
-        self.proven.lock().unwrap_or_else(PoisonError::into_inner)
+        self.proven.lock()
     }
 }
 
@@ -112,7 +187,7 @@ pub struct StreamLogin {
 }
 
 impl StreamLogin {
-    pub fn new(security: &Arc<Security>, login: &Arc<Login>) -> StreamLogin {
+    fn new(security: &Arc<Security>, login: &Arc<Login>) -> StreamLogin {
         let both = || (Arc::clone(security), Arc::clone(login));
         let (security, login) = both();
         let ending = Box::pin(async move { security.ended(&login).await });

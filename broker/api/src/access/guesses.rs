@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 
-use super::locked;
+use caudal_broker_base::refusal::Refusal;
+use parking_lot::Mutex;
+
 use crate::limits::{GUESS_PAUSE_FIRST_MS, GUESS_PAUSE_MS_MAX, GUESS_WAIT_MS_MAX, GUESSERS_MAX};
-use crate::refusal::Refusal;
 
 type Guesser = (IpAddr, String);
 
@@ -23,7 +23,7 @@ struct Pause {
 impl Guesses {
     /// How long an attempt waits. Attempts take turns, so many connections guess no faster than one.
     pub(super) fn turn(&self, guesser: &Guesser, now_ms: u64) -> Result<u64, Refusal> {
-        let mut all = locked(&self.0);
+        let mut all = self.0.lock();
         let Some(pause) = all.get_mut(guesser) else { return Ok(0) };
         let wait_ms = pause.next_ms.saturating_sub(now_ms);
         if wait_ms > GUESS_WAIT_MS_MAX {
@@ -36,7 +36,7 @@ impl Guesses {
     }
 
     pub(super) fn failed(&self, guesser: Guesser, now_ms: u64) {
-        let mut all = locked(&self.0);
+        let mut all = self.0.lock();
         if all.len() >= GUESSERS_MAX {
             // Those with the longest pauses stay: one guess each for many names ends none of them.
             let mut sorted = Vec::from_iter(std::mem::take(&mut *all));
@@ -49,7 +49,7 @@ impl Guesses {
     }
 
     pub(super) fn succeeded(&self, guesser: &Guesser) {
-        locked(&self.0).remove(guesser);
+        self.0.lock().remove(guesser);
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
             guesses.failed(eve.clone(), now_ms);
         }
         (0..2 * GUESSERS_MAX).for_each(|name| guesses.failed(guesser(1, &name.to_string()), now_ms));
-        assert!(locked(&guesses.0).len() <= GUESSERS_MAX);
+        assert!(guesses.0.lock().len() <= GUESSERS_MAX);
         let at_once = [(); 2].map(|()| guesses.turn(&eve, now_ms + 1900).ok());
         assert_eq!(at_once, [Some(100), None]);
         assert_eq!(

@@ -8,19 +8,19 @@ use std::time::Duration;
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::UserId;
+use caudal_broker_runtime::tls::{Mode, Proof};
+use caudal_broker_state::{Credential, SubjectKind};
 use caudal_proto::scram::{Challenge, ClientFirst, ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
 use tokio::time::sleep;
 
-use super::caller::ProvenBy;
+use super::caller::{Caller, Identity, ProvenBy};
 use super::tokens::Claims;
-use super::{Caller, Identity, Security, random};
-use crate::api::locate;
+use super::{Security, random};
+use crate::errors::{check_count, shown};
 use crate::limits::{SALT_BYTES, SCRAM_MESSAGE_BYTES_MAX, TOKEN_MS};
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::UserId;
-use crate::runtime::tls::{Mode, Proof};
-use crate::state::{Credential, SubjectKind};
 
 /// A SCRAM login between its two steps.
 pub struct Scram {
@@ -32,7 +32,7 @@ pub struct Scram {
 /// Each `by_` method fails if the client proves no user, and records the outcome in the audit trail.
 impl Security {
     /// The identity that a connection has from its handshake. A certificate that no user claims proves nobody.
-    pub fn of_certificate(&self, caller: &Caller, proof: &Proof) -> Identity {
+    pub(crate) fn of_certificate(&self, caller: &Caller, proof: &Proof) -> Identity {
         let identity = match proof {
             Proof::Plaintext | Proof::Encrypted => return Identity::Anonymous,
             Proof::Broker => return Identity::Broker,
@@ -55,7 +55,7 @@ impl Security {
     }
 
     /// Errors: this connection cannot carry a login.
-    pub fn check_can_log_in(&self, caller: &Caller) -> Result<(), Refusal> {
+    pub(crate) fn check_can_log_in(&self, caller: &Caller) -> Result<(), Refusal> {
         match self.mode {
             Mode::Open => Err(AccessRefusal::SecurityDisabled.into()),
             _ if !caller.encrypted => Err(self.refused(caller, AccessRefusal::TlsRequired)),
@@ -64,7 +64,7 @@ impl Security {
     }
 
     /// For the header `authorization`. Also returns until when the same header proves the same, by the monotonic clock.
-    pub async fn by_header(&self, caller: &Caller, header: &[u8]) -> Result<(Identity, u64), Refusal> {
+    pub(crate) async fn by_header(&self, caller: &Caller, header: &[u8]) -> Result<(Identity, u64), Refusal> {
         self.check_can_log_in(caller)?;
         let (scheme, value) =
             str::from_utf8(header).ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
@@ -89,13 +89,13 @@ impl Security {
         }
     }
 
-    pub async fn by_password(
+    pub(crate) async fn by_password(
         &self,
         caller: &Caller,
         name: &str,
         password: Secret,
     ) -> Result<Identity, Refusal> {
-        let newest = |user: &Arc<crate::state::User>| {
+        let newest = |user: &Arc<caudal_broker_state::User>| {
             // Kafka's tools set one mechanism at a time: the password is the one that was set last.
             let all = user.credentials.iter();
             all.max_by_key(|(_, of)| of.passwords.first().map(|password| password.generation))
@@ -115,16 +115,16 @@ impl Security {
     ///
     /// # Errors
     /// It is malformed.
-    pub fn begin_scram(
+    pub(crate) fn begin_scram(
         &self,
         caller: &Caller,
         mechanism: Mechanism,
         first: &[u8],
     ) -> Result<(Scram, Vec<u8>), Refusal> {
-        locate::check_count("bytes of a login", first.len(), SCRAM_MESSAGE_BYTES_MAX)?;
+        check_count("bytes of a login", first.len(), SCRAM_MESSAGE_BYTES_MAX)?;
         let first = ClientFirst::parse(first)
             .map_err(|_| self.failed(caller, "", "that is no first message of SCRAM"))?;
-        let name = locate::shown(first.user());
+        let name = shown(first.user());
         let (_, Credential { salt, iterations, .. }) = self.credential(&name, mechanism);
         let (challenge, answer) =
             first.challenge(mechanism, &salt, iterations, &STANDARD.encode(random::<24>()));
@@ -132,7 +132,7 @@ impl Security {
     }
 
     /// Also returns the broker's last message.
-    pub async fn by_scram(
+    pub(crate) async fn by_scram(
         &self,
         caller: &Caller,
         scram: Scram,
@@ -144,11 +144,11 @@ impl Security {
         Ok(proven)
     }
 
-    pub fn takes_oidc(&self) -> bool {
+    pub(crate) fn takes_oidc(&self) -> bool {
         self.provider.is_some()
     }
 
-    pub fn by_oidc(&self, caller: &Caller, token: &str) -> Result<Identity, Refusal> {
+    pub(crate) fn by_oidc(&self, caller: &Caller, token: &str) -> Result<Identity, Refusal> {
         let provider =
             self.provider.as_ref().ok_or("this broker has no oidc.keys, and takes no tokens of a provider");
         let verified = provider.and_then(|provider| provider.verify(token, self.clock.now().wall_ms));
@@ -161,7 +161,7 @@ impl Security {
     }
 
     /// A token for [`TOKEN_MS`]; `None` unless the login was made with a password.
-    pub fn token(&self, identity: &Identity) -> Option<String> {
+    pub(crate) fn token(&self, identity: &Identity) -> Option<String> {
         let Identity::User(login) = identity else { return None };
         let ProvenBy::Password { generation } = login.by else { return None };
         Some(self.tokens.issue(Claims {
@@ -172,7 +172,7 @@ impl Security {
     }
 
     /// Derives keys beside the shards' threads.
-    pub(in crate::api) async fn derive(
+    pub(crate) async fn derive(
         &self,
         caller: &Caller,
         mechanism: Mechanism,
@@ -223,7 +223,7 @@ impl Security {
         mechanism: Mechanism,
         proves: impl Fn(&Keys) -> Option<T>,
     ) -> Result<(Identity, T), Refusal> {
-        let guesser = (caller.host(), locate::shown(name));
+        let guesser = (caller.host(), shown(name));
         let pause_ms = self.guesses.turn(&guesser, self.clock.now().mono_ms)?;
         if pause_ms > 0 {
             sleep(Duration::from_millis(pause_ms)).await;

@@ -1,7 +1,7 @@
 //! Who a caller is, and what it may do: logins, rights, quotas and the audit trail, for every listener.
 //!
-//! A listener proves its [`Caller`] (`login.rs`), and looks up what the request [`Needs`] (`table.rs`). Finding a topic or
-//! asking a coordinator checks that right (`check.rs`). Users and rules come from this broker's own copy of the catalog.
+//! A listener binds a [`RequestContext`] to a [`ClientConnection`], and says what each request [`Needs`]. Finding a topic or
+//! calling a coordinator checks that permission (`check.rs`). Users and ACLs come from this broker's own copy of the catalog.
 //!
 //! # Invariants
 //! * Nothing is remembered of a decision: each batch and each request is checked against the newest catalog.
@@ -9,39 +9,47 @@
 
 mod audit;
 mod audit_topic;
-mod caller;
-mod check;
+pub(crate) mod caller;
+pub(crate) mod check;
+mod connection;
 mod guesses;
 mod login;
-mod oidc;
+mod needs;
+pub(crate) mod oidc;
 mod quotas;
-pub mod table;
+mod rules;
+mod session;
 mod tokens;
 mod tolerated;
 mod unproven;
+mod users;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+pub use caudal_broker_base::rights::{Operation, ResourceType, Right};
+use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::lifecycle::Phase;
+use caudal_broker_runtime::tls::Mode;
+use caudal_broker_runtime::views::Views;
+pub use caudal_broker_state::{Access, EVERY, NewCredential, Quota, Rule, User};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-pub use self::caller::{Caller, Identity, Listener, Login};
 pub use self::check::Allowed;
+pub use self::connection::{ClientConnection, StreamLogin};
 pub use self::login::Scram;
-pub use self::oidc::{KeySet, Provider};
-pub use self::quotas::CountedConnection;
-pub use self::table::Needs;
-use super::RequestContext;
-use super::permits::Permits;
+pub use self::needs::Needs;
+use self::oidc::Provider;
+pub use self::rules::{host as parse_host, message as rule_message, parse as parse_rule};
+pub use self::session::Authenticated;
+pub use self::users::{credential as scram_credential, mechanism as scram_mechanism};
+use crate::RequestContext;
+use crate::budget::permits::Permits;
 use crate::limits::{ACCESS_TICK_MS, DERIVATIONS_AT_ONCE};
-use crate::runtime::clock::Clock;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::tls::Mode;
-use crate::runtime::views::Views;
 
 /// One for the broker.
-pub struct Security {
+pub(crate) struct Security {
     pub mode: Mode,
     /// Connections that have proven no user yet.
     pub unproven: unproven::Unproven,
@@ -60,7 +68,7 @@ pub struct Security {
 
 impl Security {
     /// `connections` is how many one listener may have on all shards.
-    pub fn new(
+    pub(crate) fn new(
         mode: Mode,
         views: Arc<Views>,
         clock: Clock,
@@ -128,12 +136,8 @@ async fn warn_of_users(views: &Views) {
 }
 
 /// Bytes that nobody can guess.
-pub(super) fn random<const N: usize>() -> [u8; N] {
+fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).expect("invariant: the system gave random bytes when the broker started");
     bytes
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

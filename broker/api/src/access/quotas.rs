@@ -1,15 +1,19 @@
 //! What each user has used of this broker. A user above a rate waits; only connections are refused.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::{Caller, Security, locked};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::UserId;
+use caudal_broker_state::{Access, Quota};
+use parking_lot::Mutex;
+
+use super::Security;
+use super::caller::Caller;
 use crate::limits::QUOTA_BURST_MS;
-use crate::refusal::Refusal;
-use crate::rights::UserId;
-use crate::state::{Access, Quota};
 
 #[derive(Default)]
 pub(super) struct Usages(Mutex<BTreeMap<UserId, Arc<Usage>>>);
@@ -32,7 +36,7 @@ struct Bucket {
 
 /// Counts against a user's quota until it is dropped.
 #[derive(Debug)]
-pub struct CountedConnection(Arc<Usage>);
+pub(crate) struct CountedConnection(Arc<Usage>);
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {
@@ -42,11 +46,11 @@ impl Drop for CountedConnection {
 
 impl Usages {
     pub(super) fn of(&self, user: UserId) -> Arc<Usage> {
-        Arc::clone(locked(&self.0).entry(user).or_default())
+        Arc::clone(self.0.lock().entry(user).or_default())
     }
 
     pub(super) fn forget_deleted(&self, access: &Access) {
-        locked(&self.0).retain(|user, usage| Arc::strong_count(usage) > 1 || access.user(*user).is_some());
+        self.0.lock().retain(|user, usage| Arc::strong_count(usage) > 1 || access.user(*user).is_some());
     }
 }
 
@@ -69,14 +73,14 @@ impl Bucket {
 
 impl Security {
     /// Counts what a caller has used. Returns how long it must wait before it uses more.
-    pub fn charge(&self, caller: &Caller, quota: Quota, amount: u64) -> Option<Duration> {
+    pub(crate) fn charge(&self, caller: &Caller, quota: Quota, amount: u64) -> Option<Duration> {
         let login = caller.login()?;
         let per_second = self.quota(login.user, quota)?;
         login.usage.buckets.get(quota as usize)?.take(amount, per_second, self.clock.micros() * 1000)
     }
 
     /// How long a caller must wait before it uses more.
-    pub fn delay(&self, caller: &Caller, quota: Quota) -> Option<Duration> {
+    pub(crate) fn delay(&self, caller: &Caller, quota: Quota) -> Option<Duration> {
         self.charge(caller, quota, 0)
     }
 
@@ -84,7 +88,7 @@ impl Security {
     ///
     /// # Errors
     /// The user has as many as its quota allows.
-    pub fn count_connection(&self, caller: &Caller) -> Result<Option<CountedConnection>, Refusal> {
+    pub(crate) fn count_connection(&self, caller: &Caller) -> Result<Option<CountedConnection>, Refusal> {
         let Some(login) = caller.login() else { return Ok(None) };
         let before = login.usage.connections.fetch_add(1, Relaxed);
         let counted = CountedConnection(Arc::clone(&login.usage));

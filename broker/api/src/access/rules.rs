@@ -2,59 +2,62 @@
 
 use std::net::IpAddr;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, ResourceType, Right};
+use caudal_broker_state::{AccessChange, Decision, EVERY, Rule};
 use caudal_proto::v1;
 
-use super::forward::{self, Failed, ForwardHeaders, answered};
-use super::{RequestContext, locate, users};
-use crate::refusal::Refusal;
-use crate::rights::{Operation, ResourceType, Right};
-use crate::state::{AccessChange, Decision, EVERY, Rule};
+use super::users;
+use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
+use crate::errors::{Failed, invalid, shown};
 
-/// Removes and adds rules, all or none.
-///
-/// # Errors
-/// A rule is not valid, there are too many, or no broker decides at the moment.
-pub async fn alter(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::AlterRulesRequest,
-) -> Result<v1::AlterRulesResponse, Failed> {
-    let allowed = users::check_change(context)?;
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::access(leader).alter_rules(headers.on(request))).await;
+impl RequestContext {
+    /// Removes and adds rules, all or none.
+    ///
+    /// # Errors
+    /// A rule is not valid, there are too many, or no broker decides at the moment.
+    pub async fn alter_rules(
+        &self,
+        request: v1::AlterRulesRequest,
+    ) -> Result<v1::AlterRulesResponse, Failed> {
+        let allowed = users::check_change(self)?;
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::access(leader).alter_rules(self.forward(request))).await;
+        }
+        let all = |rules: &[v1::AccessRule]| rules.iter().map(parse).collect::<Result<_, _>>();
+        let change = AccessChange::AlterRules { remove: all(&request.remove)?, add: all(&request.add)? };
+        let changed = users::decide(self, allowed, change).await?;
+        Ok(v1::AlterRulesResponse { removed: changed.rules_removed, added: changed.rules_added })
     }
-    let all = |rules: &[v1::AccessRule]| rules.iter().map(parse).collect::<Result<_, _>>();
-    let change = AccessChange::AlterRules { remove: all(&request.remove)?, add: all(&request.add)? };
-    let changed = users::decide(context, allowed, change).await?;
-    Ok(v1::AlterRulesResponse { removed: changed.rules_removed, added: changed.rules_added })
-}
 
-/// The rules that hold for a user, or all.
-///
-/// # Errors
-/// There is no such user.
-pub fn list(context: &RequestContext, user: &str) -> Result<v1::ListRulesResponse, Refusal> {
-    let access = users::access(context)?;
-    let rules = access.rules();
-    let rules = match user {
-        "" => rules.all().map(message).collect(),
-        EVERY => rules.of(EVERY).map(message).collect(),
-        user => rules.of(&access.named(user)?.name).chain(rules.of(EVERY)).map(message).collect(),
-    };
-    Ok(v1::ListRulesResponse { rules })
-}
+    /// The rules that hold for a user, or all.
+    ///
+    /// # Errors
+    /// There is no such user.
+    pub fn list_rules(&self, user: &str) -> Result<v1::ListRulesResponse, Refusal> {
+        let access = self.users_and_acls()?;
+        let rules = access.rules();
+        let rules = match user {
+            "" => rules.all().map(message).collect(),
+            EVERY => rules.of(EVERY).map(message).collect(),
+            user => rules.of(&access.named(user)?.name).chain(rules.of(EVERY)).map(message).collect(),
+        };
+        Ok(v1::ListRulesResponse { rules })
+    }
 
-/// # Errors
-/// There is no such user, or the question is not valid.
-pub fn explain(
-    context: &RequestContext,
-    asked: &v1::ExplainAccessRequest,
-) -> Result<v1::ExplainAccessResponse, Refusal> {
-    let access = users::access(context)?;
-    let right = right(asked.operation, asked.resource_type, &asked.name)?;
-    let decision = access.decide(access.named(&asked.user)?, host(&asked.host)?, right);
-    let rule = if let Decision::Rule(rule) = decision { Some(message(rule)) } else { None };
-    Ok(v1::ExplainAccessResponse { allowed: decision.allows(), admin: decision == Decision::Admin, rule })
+    /// # Errors
+    /// There is no such user, or the question is not valid.
+    pub fn explain_access(
+        &self,
+        asked: &v1::ExplainAccessRequest,
+    ) -> Result<v1::ExplainAccessResponse, Refusal> {
+        let access = self.users_and_acls()?;
+        let right = right(asked.operation, asked.resource_type, &asked.name)?;
+        let decision = access.decide(access.named(&asked.user)?, host(&asked.host)?, right);
+        let rule = if let Decision::Rule(rule) = decision { Some(message(rule)) } else { None };
+        Ok(v1::ExplainAccessResponse { allowed: decision.allows(), admin: decision == Decision::Admin, rule })
+    }
 }
 
 /// # Errors
@@ -84,17 +87,13 @@ pub fn host(text: &str) -> Result<Option<IpAddr>, Refusal> {
     if ["", EVERY].contains(&text) {
         return Ok(None);
     }
-    let why = |_| {
-        locate::invalid(
-            "host",
-            format!("{:?} is no IP address; rules take no names or ranges", locate::shown(text)),
-        )
-    };
+    let why =
+        |_| invalid("host", format!("{:?} is no IP address; rules take no names or ranges", shown(text)));
     Ok(Some(text.parse::<IpAddr>().map_err(why)?.to_canonical()))
 }
 
 fn right(operation: i32, resource: i32, name: &str) -> Result<Right<'_>, Refusal> {
-    let unknown = |field, number| locate::invalid(field, format!("{number} is none that rules can name"));
+    let unknown = |field, number| invalid(field, format!("{number} is none that rules can name"));
     Ok(Right {
         operation: Operation::of_number(operation).ok_or_else(|| unknown("operation", operation))?,
         resource: ResourceType::of_number(resource).ok_or_else(|| unknown("resource_type", resource))?,

@@ -4,9 +4,9 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Buf;
+use caudal_broker_base::rights::UserId;
 
 use super::random;
-use crate::rights::UserId;
 
 pub(super) struct Tokens(hmac::Key);
 

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Mutex;
 
+use caudal_broker_base::rights::Right;
+use caudal_broker_state::Rule;
 use caudal_proto::v1;
+use parking_lot::Mutex;
 
-use super::{Caller, Listener, Security, locked};
-use crate::api::{locate, rules};
+use super::caller::Caller;
+use super::{Security, rules};
+use crate::errors::shown;
 use crate::limits::{TOLERATED_MAX, TOLERATED_MS};
-use crate::rights::Right;
-use crate::state::Rule;
 
 /// Each with the time of its last request.
 #[derive(Default)]
@@ -19,7 +20,7 @@ pub(super) struct Tolerated(Mutex<BTreeMap<Client, u64>>);
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Client {
     address: IpAddr,
-    listener: Listener,
+    listener: &'static str,
     plaintext: bool,
     /// `None` if it has no user.
     missing: Option<Rule>,
@@ -28,12 +29,11 @@ struct Client {
 impl Security {
     /// Notes a caller that has no user, or one without this right.
     pub(super) fn tolerate(&self, caller: &Caller, right: Right<'_>) {
-        let lacked = |_| {
-            Rule::allowing(&self.name(&caller.identity), Right { name: &locate::shown(right.name), ..right })
-        };
+        let lacked =
+            |_| Rule::allowing(&self.name(&caller.identity), Right { name: &shown(right.name), ..right });
         let (address, listener, plaintext) = (caller.host(), caller.listener, !caller.encrypted);
         let client = Client { address, listener, plaintext, missing: caller.login().map(lacked) };
-        let (now_ms, mut all) = (self.clock.now().mono_ms, locked(&self.tolerated.0));
+        let (now_ms, mut all) = (self.clock.now().mono_ms, self.tolerated.0.lock());
         if let Some(seen_ms) = all.get_mut(&client) {
             *seen_ms = now_ms;
             return;
@@ -46,27 +46,27 @@ impl Security {
                 Some(rule) => format!("the rule: {rule}"),
                 None => (if plaintext { "TLS and a user" } else { "a user" }).to_owned(),
             };
-            tracing::info!(%address, listener = listener.word(), "security.require=true would refuse a client: it lacks {lacks}");
+            tracing::info!(%address, listener, "security.require=true would refuse a client: it lacks {lacks}");
         }
         all.insert(client, now_ms);
     }
 
     /// The most recent first; without those whose user has got its right since.
-    pub fn tolerated(&self) -> Vec<v1::ToleratedClient> {
+    pub(crate) fn tolerated(&self) -> Vec<v1::ToleratedClient> {
         let (now_ms, catalog) = (self.clock.now().mono_ms, self.views.catalog());
         let access = catalog.access();
         let lacks = |rule: &Rule, host| {
             let right = Right { operation: rule.operation, resource: rule.resource, name: &rule.name };
             access.named(&rule.user).is_ok_and(|user| !access.decide(user, Some(host), right).allows())
         };
-        let mut all = locked(&self.tolerated.0);
+        let mut all = self.tolerated.0.lock();
         all.retain(|client, seen_ms| {
             now_ms < *seen_ms + TOLERATED_MS
                 && client.missing.as_ref().is_none_or(|rule| lacks(rule, client.address))
         });
         let listed = all.iter().map(|(client, seen_ms)| v1::ToleratedClient {
             address: client.address.to_string(),
-            listener: client.listener.word().to_owned(),
+            listener: client.listener.to_owned(),
             plaintext: client.plaintext,
             user: client.missing.as_ref().map_or(String::new(), |rule| rule.user.to_string()),
             missing: client.missing.as_ref().map(rules::message),

@@ -2,13 +2,14 @@
 //! strangers who hold connections keep no user out.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
-use super::locked;
+use caudal_broker_runtime::connections::Closer;
+use parking_lot::Mutex;
+
 use crate::limits::LOGIN_MS;
-use crate::runtime::connections::Closer;
 
-pub struct Unproven {
+pub(crate) struct Unproven {
     /// `None` if clients need no user.
     max: Option<usize>,
     waiting: Mutex<Waiting>,
@@ -51,9 +52,9 @@ impl Unproven {
         Unproven { max, waiting: Mutex::default() }
     }
 
-    pub fn add(&self, connection: &Arc<Closer>, now_ms: u64) {
+    pub(crate) fn add(&self, connection: &Arc<Closer>, now_ms: u64) {
         let Some(max) = self.max else { return };
-        let mut waiting = locked(&self.waiting);
+        let mut waiting = self.waiting.lock();
         if waiting.unproven.len() >= max {
             waiting.forget_ended();
         }
@@ -62,12 +63,12 @@ impl Unproven {
         waiting.recent.push_back((now_ms, Arc::downgrade(connection)));
     }
 
-    pub fn proven(&self, connection: &Arc<Closer>) {
-        locked(&self.waiting).unproven.remove(&Arc::as_ptr(connection).addr());
+    pub(crate) fn proven(&self, connection: &Arc<Closer>) {
+        self.waiting.lock().unproven.remove(&Arc::as_ptr(connection).addr());
     }
 
     pub(super) fn close_overdue(&self, now_ms: u64) {
-        locked(&self.waiting).close_while(|since_ms, _| since_ms + LOGIN_MS <= now_ms);
+        self.waiting.lock().close_while(|since_ms, _| since_ms + LOGIN_MS <= now_ms);
     }
 }
 

@@ -4,34 +4,118 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
+use caudal_broker_base::rights::UserId;
+use caudal_broker_runtime::tls::Mode;
+use caudal_broker_state::{
+    ACCESS_LEVEL, Access, AccessChange, AccessChanged, NewCredential, Quota, Reply, Request, SaltKey,
+    SubjectKind, User, UserChange,
+};
 use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
 use caudal_proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::access::{Allowed, random};
-use super::forward::{self, Failed, ForwardHeaders, answered};
-use super::{RequestContext, control, locate, mismatched_reply};
-use crate::ids::NodeId;
+use super::check::Allowed;
+use super::random;
+use crate::RequestContext;
+use crate::cluster::control;
+use crate::cluster::forward::{self, answered};
+use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{ACCESS_APPLIED_WAIT_MS, PASSWORD_BYTES_MAX, SALT_BYTES};
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::UserId;
-use crate::runtime::tls::Mode;
-use crate::state::{
-    ACCESS_LEVEL, Access, AccessChange, AccessChanged, NewCredential, Quota, Reply, Request, SaltKey,
-    SubjectKind, User, UserChange,
-};
 
 /// The pause before a broker is asked again whether it has applied a change.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
-/// All users and rules.
-///
-/// # Errors
-/// The broker has no key, or the caller lacks the right that its request needs.
-pub fn access(context: &RequestContext) -> Result<Arc<Access>, Refusal> {
-    check(context).map(|_| Arc::clone(context.views.catalog().access()))
+impl RequestContext {
+    /// All users and rules.
+    ///
+    /// # Errors
+    /// The broker has no key, or the caller lacks the right that its request needs.
+    pub fn users_and_acls(&self) -> Result<Arc<Access>, Refusal> {
+        check(self).map(|_| Arc::clone(self.views.catalog().access()))
+    }
+
+    /// # Errors
+    /// As [`RequestContext::users_and_acls`].
+    pub fn list_users(&self) -> Result<v1::ListUsersResponse, Refusal> {
+        Ok(v1::ListUsersResponse {
+            users: self.users_and_acls()?.users().map(|user| description(self, user)).collect(),
+        })
+    }
+
+    /// # Errors
+    /// The name is taken, a value is not valid, or no broker decides at the moment.
+    pub async fn create_user(
+        &self,
+        mut request: v1::CreateUserRequest,
+    ) -> Result<v1::CreateUserResponse, Failed> {
+        let allowed = check_change(self)?;
+        derive(self, &request.name, request.change.get_or_insert_default()).await?;
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::access(leader).create_user(self.forward(request))).await;
+        }
+        // 53 bits: programs that read JSON keep no more of a number.
+        let (id, salt_key) = (UserId(u64::from_be_bytes(random()) >> 11), SaltKey(random()));
+        let change = AccessChange::CreateUser {
+            name: request.name,
+            id,
+            salt_key,
+            change: parse(self, request.change)?,
+        };
+        let user = decide(self, allowed, change).await?.user;
+        Ok(v1::CreateUserResponse { user: user.map(|user| description(self, &user)) })
+    }
+
+    /// # Errors
+    /// There is no such user, a value is not valid, or no broker decides at the moment.
+    pub async fn alter_user(
+        &self,
+        mut request: v1::AlterUserRequest,
+    ) -> Result<v1::AlterUserResponse, Failed> {
+        let allowed = check_change(self)?;
+        derive(self, &request.name, request.change.get_or_insert_default()).await?;
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::access(leader).alter_user(self.forward(request))).await;
+        }
+        let change = AccessChange::AlterUser { name: request.name, change: parse(self, request.change)? };
+        let user = decide(self, allowed, change).await?.user;
+        Ok(v1::AlterUserResponse { user: user.map(|user| description(self, &user)) })
+    }
+
+    /// # Errors
+    /// There is no such user, or no broker decides at the moment.
+    pub async fn delete_user(
+        &self,
+        request: v1::DeleteUserRequest,
+    ) -> Result<v1::DeleteUserResponse, Failed> {
+        let allowed = check_change(self)?;
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::access(leader).delete_user(self.forward(request))).await;
+        }
+        decide(self, allowed, AccessChange::DeleteUser { name: request.name }).await?;
+        Ok(v1::DeleteUserResponse {})
+    }
+
+    /// The security settings of this broker, and the clients that it would reject if it required authentication.
+    pub fn describe_security(&self) -> v1::DescribeSecurityResponse {
+        let (tls, catalog) = (self.about.directory.tls(), self.views.catalog());
+        v1::DescribeSecurityResponse {
+            node_id: self.node(),
+            authorities: tls.authorities(),
+            required: self.security.mode == Mode::Required,
+            plaintext_peers: u32::try_from(tls.plaintext_peers()).unwrap_or(u32::MAX),
+            tolerated: self.security.tolerated(),
+            caller: self.security.name(&self.caller.identity),
+            revision: catalog.revision(),
+            kafka_addresses: catalog
+                .members()
+                .filter_map(|member| self.kafka_address(member.id, 0))
+                .collect(),
+        }
+    }
 }
 
 fn check(context: &RequestContext) -> Result<Allowed, Refusal> {
@@ -41,66 +125,10 @@ fn check(context: &RequestContext) -> Result<Allowed, Refusal> {
     }
 }
 
-/// As [`access`] for a change, which every broker must understand.
+/// As [`RequestContext::users_and_acls`] for a change, which every broker must understand.
 pub(super) fn check_change(context: &RequestContext) -> Result<Allowed, Refusal> {
     let allowed = check(context)?;
     context.views.catalog().check_level(ACCESS_LEVEL).map(|()| allowed)
-}
-
-/// # Errors
-/// The name is taken, a value is not valid, or no broker decides at the moment.
-pub async fn create(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    mut request: v1::CreateUserRequest,
-) -> Result<v1::CreateUserResponse, Failed> {
-    let allowed = check_change(context)?;
-    derive(context, &request.name, request.change.get_or_insert_default()).await?;
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::access(leader).create_user(headers.on(request))).await;
-    }
-    // 53 bits: programs that read JSON keep no more of a number.
-    let (id, salt_key) = (UserId(u64::from_be_bytes(random()) >> 11), SaltKey(random()));
-    let change = AccessChange::CreateUser {
-        name: request.name,
-        id,
-        salt_key,
-        change: parse(context, request.change)?,
-    };
-    let user = decide(context, allowed, change).await?.user;
-    Ok(v1::CreateUserResponse { user: user.map(|user| description(context, &user)) })
-}
-
-/// # Errors
-/// There is no such user, a value is not valid, or no broker decides at the moment.
-pub async fn alter(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    mut request: v1::AlterUserRequest,
-) -> Result<v1::AlterUserResponse, Failed> {
-    let allowed = check_change(context)?;
-    derive(context, &request.name, request.change.get_or_insert_default()).await?;
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::access(leader).alter_user(headers.on(request))).await;
-    }
-    let change = AccessChange::AlterUser { name: request.name, change: parse(context, request.change)? };
-    let user = decide(context, allowed, change).await?.user;
-    Ok(v1::AlterUserResponse { user: user.map(|user| description(context, &user)) })
-}
-
-/// # Errors
-/// There is no such user, or no broker decides at the moment.
-pub async fn delete(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::DeleteUserRequest,
-) -> Result<v1::DeleteUserResponse, Failed> {
-    let allowed = check_change(context)?;
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::access(leader).delete_user(headers.on(request))).await;
-    }
-    decide(context, allowed, AccessChange::DeleteUser { name: request.name }).await?;
-    Ok(v1::DeleteUserResponse {})
 }
 
 /// Commits a change, and waits for the brokers that are up: what a client does next meets it on each of them.
@@ -140,7 +168,7 @@ async fn revision_at(context: &RequestContext, node: NodeId) -> Option<u64> {
 async fn derive(context: &RequestContext, name: &str, change: &mut v1::UserChange) -> Result<(), Refusal> {
     let Some(password) = change.password.take() else { return Ok(()) };
     if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) || !change.credentials.is_empty() {
-        return Err(locate::invalid(
+        return Err(invalid(
             "password",
             format!("it has 1 to {PASSWORD_BYTES_MAX} bytes, and no `credentials` beside it"),
         ));
@@ -185,7 +213,7 @@ pub fn credential(
 /// # Errors
 /// There is no mechanism of this name.
 pub fn mechanism(name: &str) -> Result<Mechanism, Refusal> {
-    Mechanism::named(name).ok_or_else(|| locate::invalid("mechanism", "it is SCRAM-SHA-256 or SCRAM-SHA-512"))
+    Mechanism::named(name).ok_or_else(|| invalid("mechanism", "it is SCRAM-SHA-256 or SCRAM-SHA-512"))
 }
 
 fn parse(context: &RequestContext, change: Option<v1::UserChange>) -> Result<UserChange, Refusal> {
@@ -218,7 +246,7 @@ fn parse(context: &RequestContext, change: Option<v1::UserChange>) -> Result<Use
 }
 
 /// Everything of a user but its salts and keys.
-pub fn description(context: &RequestContext, user: &User) -> v1::UserDescription {
+pub(super) fn description(context: &RequestContext, user: &User) -> v1::UserDescription {
     let [produce_bytes_per_second, fetch_bytes_per_second, requests_per_second, connections] =
         Quota::CASES.map(|quota| user.quotas.get(&quota).copied().unwrap_or(0));
     let old_until_ms = user.passwords().filter_map(|password| password.until_ms).max();

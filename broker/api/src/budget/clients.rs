@@ -2,26 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use caudal_broker_runtime::stalls::Outstanding;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::limits;
-use crate::runtime::stalls::Outstanding;
 
 /// Clients that are remembered before those that have disconnected are removed.
 const CLIENTS_KEPT: usize = 1024;
 
 /// One value for each client. It lives as long as a request of that client keeps it.
 #[derive(Debug)]
-pub struct ByClient<T>(Mutex<BTreeMap<IpAddr, Weak<T>>>);
+pub(crate) struct ByClient<T>(Mutex<BTreeMap<IpAddr, Weak<T>>>);
 
 /// The memory that each client uses, over all shards and listeners.
-pub type Clients = ByClient<Memory>;
+pub(crate) type Clients = ByClient<Memory>;
 
 /// What one client has in memory.
 #[derive(Debug)]
-pub struct Memory {
+pub(crate) struct Memory {
     /// Bytes of incompletely received messages.
     pub partial: Arc<Outstanding>,
     /// Bytes of answers that it has not read.
@@ -49,8 +50,8 @@ impl<T> Default for ByClient<T> {
 
 impl<T> ByClient<T> {
     /// The value of a client: all callers share one as long as any of them keeps it, then a `new` one is made.
-    pub fn of(&self, client: IpAddr, new: impl FnOnce() -> T) -> Arc<T> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn of(&self, client: IpAddr, new: impl FnOnce() -> T) -> Arc<T> {
+        let mut known = self.0.lock();
         if let Some(own) = known.get(&client).and_then(Weak::upgrade) {
             return own;
         }

@@ -4,23 +4,23 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::readers::Readers;
 use caudal_proto::batch;
 
 use super::permits::Permits;
 use crate::limits::{INFLATE_BYTES_MAX, INFLATING_AT_ONCE};
-use crate::refusal::Refusal;
-use crate::runtime::readers::Readers;
 
 /// Inflates; cheap to clone.
 #[derive(Clone)]
-pub struct Inflating {
+pub(crate) struct Inflating {
     readers: Readers,
     permits: Arc<Permits>,
 }
 
 impl Inflating {
     /// On the threads of `readers`.
-    pub fn new(readers: Readers) -> Inflating {
+    pub(crate) fn new(readers: Readers) -> Inflating {
         Inflating { readers, permits: Arc::new(Permits::new(1, INFLATING_AT_ONCE)) }
     }
 
@@ -28,7 +28,7 @@ impl Inflating {
     ///
     /// # Errors
     /// The work panicked.
-    pub async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         client: IpAddr,
         work: impl FnOnce() -> T + Send + 'static,
@@ -47,7 +47,7 @@ impl Inflating {
     ///
     /// # Errors
     /// The codec cannot read the records, or they inflate to more than [`INFLATE_BYTES_MAX`].
-    pub async fn check(&self, client: IpAddr, batch: &Bytes) -> Result<(), Refusal> {
+    pub(crate) async fn check(&self, client: IpAddr, batch: &Bytes) -> Result<(), Refusal> {
         if batch::inflates_within(batch, INFLATE_BYTES_MAX)? {
             return Ok(());
         }

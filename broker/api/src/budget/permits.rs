@@ -9,7 +9,7 @@ use super::clients::ByClient;
 
 /// The clients that hold or await permits. A client is an address.
 #[derive(Debug)]
-pub struct Permits {
+pub(crate) struct Permits {
     of_one: usize,
     all: Arc<Semaphore>,
     clients: ByClient<Semaphore>,
@@ -17,19 +17,19 @@ pub struct Permits {
 
 /// Allows the work until it is dropped.
 #[derive(Debug)]
-pub struct Permit {
+pub(crate) struct Permit {
     _all: OwnedSemaphorePermit,
     _own: OwnedSemaphorePermit,
 }
 
 impl Permits {
     /// Allows `of_one` pieces of work at a time for one client, and `of_all` for all.
-    pub fn new(of_one: usize, of_all: usize) -> Permits {
+    pub(crate) fn new(of_one: usize, of_all: usize) -> Permits {
         Permits { of_one, all: Arc::new(Semaphore::new(of_all)), clients: ByClient::default() }
     }
 
     /// Waits for a permit. The client's own limit comes first, so that other clients wait only for a few of its requests.
-    pub async fn take(&self, client: IpAddr) -> Permit {
+    pub(crate) async fn take(&self, client: IpAddr) -> Permit {
         let own = acquired(self.clients.of(client, || Semaphore::new(self.of_one))).await;
         Permit { _all: acquired(Arc::clone(&self.all)).await, _own: own }
     }

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use caudal_broker_runtime::meters::ShardMeter;
+
 use crate::limits;
-use crate::runtime::meters::ShardMeter;
 
 /// The time between two checks whether other producers have left room: their answers do not wake this one.
 pub const LOOK: Duration = Duration::from_millis(100);
 
 /// The unanswered batches of one producer.
 #[derive(Debug)]
-pub struct SentAhead {
+pub(crate) struct SentAhead {
     meter: Arc<ShardMeter>,
     bytes: u64,
     /// The size of its last batch.
@@ -22,26 +23,26 @@ pub struct SentAhead {
 
 impl SentAhead {
     /// Adds a producer to those of a shard's connections.
-    pub fn new(meter: Arc<ShardMeter>) -> SentAhead {
+    pub(crate) fn new(meter: Arc<ShardMeter>) -> SentAhead {
         meter.senders.fetch_add(1, Ordering::Relaxed);
         SentAhead { meter, bytes: 0, last: 0 }
     }
 
     /// Counts a batch that is under way.
-    pub fn add(&mut self, bytes: u64) {
+    pub(crate) fn add(&mut self, bytes: u64) {
         self.bytes += bytes;
         self.last = bytes;
         self.meter.sent_ahead_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Counts a batch as answered.
-    pub fn remove(&mut self, bytes: u64) {
+    pub(crate) fn remove(&mut self, bytes: u64) {
         self.bytes -= bytes;
         self.meter.sent_ahead_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// Whether it may send more.
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         let all = self.meter.sent_ahead_bytes.load(Ordering::Relaxed);
         has_room((self.bytes, self.last), all, self.meter.senders.load(Ordering::Relaxed))
     }

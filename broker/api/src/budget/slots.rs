@@ -8,24 +8,25 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::Poll;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::connections::Closer;
+use caudal_broker_runtime::meters::ShardMeter;
+use caudal_broker_runtime::stalls::Outstanding;
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::clients::{Clients, Memory};
 use crate::limits;
-use crate::refusal::Refusal;
-use crate::runtime::connections::Closer;
-use crate::runtime::meters::ShardMeter;
-use crate::runtime::stalls::Outstanding;
 
 /// A connection with fewer unused requests than this is never closed for others: a client may open some in advance.
 const UNUSED_MIN: usize = 64;
 
 /// A connection, as the slots see it.
 #[derive(Debug)]
-pub struct Origin {
+pub(crate) struct Origin {
     address: IpAddr,
     closer: Arc<Closer>,
     share: OnceLock<Arc<Share>>,
@@ -37,7 +38,7 @@ pub struct Origin {
 
 impl Origin {
     /// A connection from an address, and what closes it.
-    pub fn new(address: IpAddr, closer: Arc<Closer>) -> Origin {
+    pub(crate) fn new(address: IpAddr, closer: Arc<Closer>) -> Origin {
         let (share, closing) = (OnceLock::new(), AtomicBool::new(false));
         Origin { address, closer, share, open: AtomicUsize::new(0), unused: AtomicUsize::new(0), closing }
     }
@@ -74,7 +75,7 @@ struct ClientShares {
 
 /// The slots of one shard.
 #[derive(Debug)]
-pub struct RequestSlots {
+pub(crate) struct RequestSlots {
     meter: Arc<ShardMeter>,
     clients: Arc<Clients>,
     /// As in each share.
@@ -96,7 +97,7 @@ pub struct RequestSlot {
 
 impl RequestSlots {
     /// `meter` is the shard's; `clients` are shared by all shards.
-    pub fn new(meter: Arc<ShardMeter>, clients: Arc<Clients>) -> RequestSlots {
+    pub(crate) fn new(meter: Arc<ShardMeter>, clients: Arc<Clients>) -> RequestSlots {
         RequestSlots { meter, clients, ending: AtomicUsize::new(0), known: Mutex::default() }
     }
 
@@ -104,7 +105,7 @@ impl RequestSlots {
     ///
     /// # Errors
     /// `Throttled`: the client has used up its share, or all slots are taken and no connection can be closed for it.
-    pub fn take(self: &Arc<Self>, origin: &Arc<Origin>) -> Result<RequestSlot, Refusal> {
+    pub(crate) fn take(self: &Arc<Self>, origin: &Arc<Origin>) -> Result<RequestSlot, Refusal> {
         let share = Arc::clone(origin.share.get_or_init(|| self.share_of(origin)));
         if origin.closing.load(Ordering::Relaxed) {
             return Err(Refusal::Throttled { limit: "the number of requests that nobody uses" });
@@ -130,7 +131,7 @@ impl RequestSlots {
 
     /// The share of a connection's client; called with the first request of a connection.
     fn share_of(&self, origin: &Arc<Origin>) -> Arc<Share> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let ClientShares { shares, origins } = &mut *known;
         if origins.len() == origins.capacity() {
             // Connections that have ended are removed before the list grows.
@@ -147,7 +148,7 @@ impl RequestSlots {
 
     /// Closes the connection with the most unused requests, of one client or of all. Returns whether there is one.
     fn close_unused(&self, of: Option<&Arc<Share>>) -> bool {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         let theirs = |origin: &Arc<Origin>| {
             of.is_none_or(|of| origin.share.get().is_some_and(|share| Arc::ptr_eq(share, of)))
         };

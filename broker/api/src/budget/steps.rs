@@ -6,10 +6,10 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use caudal_broker_base::refusal::Refusal;
 use tokio::runtime::Handle;
 
 use super::inflating::Inflating;
-use crate::refusal::Refusal;
 
 /// Whether the next step of a request is slow. The code that notices it returns `Pending`, and marks it here.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl Next {
 ///
 /// # Errors
 /// A slow step panicked.
-pub async fn carry_out<F>(
+pub(crate) async fn carry_out<F>(
     mut request: F,
     next: &Next,
     client: IpAddr,
@@ -70,11 +70,11 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
+    use caudal_broker_runtime::clock::Clock;
+    use caudal_broker_runtime::readers::Readers;
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::runtime::clock::Clock;
-    use crate::runtime::readers::Readers;
 
     #[tokio::test]
     async fn a_long_step_is_taken_elsewhere_and_the_others_here() {

@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use caudal_broker_runtime::clock::Clock;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
-use super::RequestContext;
 use super::clients::ByClient;
+use crate::RequestContext;
 use crate::limits::{REST_MICROS, REST_ROUNDS, STEP_ITEMS, TURN_MICROS};
-use crate::runtime::clock::Clock;
 
 /// The long requests of one shard; cheap to clone.
 #[derive(Clone)]

@@ -5,27 +5,29 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::peers::dial;
+use caudal_broker_runtime::tls::{Mode, Stream, Tls};
+use caudal_broker_state::Member;
 use caudal_proto::authority::AuthorityHash;
+use caudal_proto::name::GroupName;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::RequestContext;
-use super::forward::ForwardHeaders;
-use crate::ids::{NodeId, PartitionId};
+use crate::RequestContext;
+use crate::groups::coordinator;
 use crate::limits::{FORWARD_CONNECT_MS, FORWARD_MS};
-use crate::refusal::Refusal;
-use crate::runtime::peers::dial;
-use crate::runtime::tls::{Mode, Stream, Tls};
-use crate::state::Member;
 
 /// One connection to each other broker.
 #[derive(Debug)]
-pub struct Channels {
+pub(crate) struct Channels {
     tls: Arc<Tls>,
     known: Mutex<BTreeMap<NodeId, Known>>,
 }
@@ -40,7 +42,7 @@ struct Known {
 
 impl Channels {
     /// Begins without connections.
-    pub fn new(tls: Arc<Tls>) -> Channels {
+    pub(crate) fn new(tls: Arc<Tls>) -> Channels {
         Channels { tls, known: Mutex::default() }
     }
 
@@ -48,12 +50,12 @@ impl Channels {
     ///
     /// # Errors
     /// Its address is not known.
-    pub fn to(&self, member: &Member) -> Result<Channel, Refusal> {
+    pub(crate) fn to(&self, member: &Member) -> Result<Channel, Refusal> {
         let (address, signer) = (&member.address, self.tls.signer());
         if address.is_empty() {
             return Err(Refusal::LeaderNotReady);
         }
-        let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.known.lock();
         if let Some(known) =
             all.get(&member.id).filter(|known| known.member == *member && known.signer == signer)
         {
@@ -96,7 +98,7 @@ impl RequestContext {
     ///
     /// # Errors
     /// Its address is not known.
-    pub fn channel(&self, node: NodeId) -> Result<Channel, Refusal> {
+    pub(crate) fn channel(&self, node: NodeId) -> Result<Channel, Refusal> {
         self.channels.to(self.views.catalog().member(node).ok_or(Refusal::LeaderNotReady)?)
     }
 
@@ -104,25 +106,29 @@ impl RequestContext {
     ///
     /// # Errors
     /// No broker leads it at the moment, or the request was forwarded already.
-    pub fn decider_elsewhere(&self, headers: &ForwardHeaders) -> Result<Option<Channel>, Refusal> {
+    pub(crate) fn decider_elsewhere(&self) -> Result<Option<Channel>, Refusal> {
         if self.views.leads_control() {
             return Ok(None);
         }
-        self.leader_elsewhere(PartitionId::CONTROL, headers)
+        self.leader_elsewhere(PartitionId::CONTROL)
+    }
+
+    /// The connection to the coordinator of a group; `None` if this broker coordinates it.
+    ///
+    /// # Errors
+    /// As [`RequestContext::leader_elsewhere`].
+    pub(crate) fn coordinator_elsewhere(&self, group: &GroupName) -> Result<Option<Channel>, Refusal> {
+        self.leader_elsewhere(coordinator::home(&self.views, group)?)
     }
 
     /// The connection to a partition's leader; `None` if this broker leads it.
     ///
     /// # Errors
     /// `LeaderNotReady`: no broker leads it, or the request was forwarded already.
-    pub fn leader_elsewhere(
-        &self,
-        id: PartitionId,
-        headers: &ForwardHeaders,
-    ) -> Result<Option<Channel>, Refusal> {
+    pub(crate) fn leader_elsewhere(&self, id: PartitionId) -> Result<Option<Channel>, Refusal> {
         match self.views.leader(id).0 {
             Some(leader) if Some(leader) == self.views.node() => Ok(None),
-            Some(leader) if !headers.forwarded => self.channel(leader).map(Some),
+            Some(leader) if !self.forwarding.forwarded => self.channel(leader).map(Some),
             _ => Err(Refusal::LeaderNotReady),
         }
     }

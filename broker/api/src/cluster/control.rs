@@ -3,20 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{AccessChange, Reply, Request, UserChange};
 use tokio::time::timeout;
 
-use super::RequestContext;
-use super::access::Allowed;
+use crate::RequestContext;
+use crate::access::check::Allowed;
 use crate::limits::LEVEL_WAIT_MS;
-use crate::refusal::Refusal;
-use crate::state::{AccessChange, Reply, Request, UserChange};
 
 /// If the request needs a newer command level than the cluster uses, the cluster begins to use that level, and the request is
 /// sent again.
 ///
 /// # Errors
 /// The request is refused as a whole.
-pub async fn decide(context: &RequestContext, allowed: Allowed, asked: Request) -> Result<Reply, Refusal> {
+pub(crate) async fn decide(
+    context: &RequestContext,
+    allowed: Allowed,
+    asked: Request,
+) -> Result<Reply, Refusal> {
     let deciding = context.audited(|context| async move {
         let reply = at_its_level(&context, allowed, &asked).await?;
         Ok((changes(&asked, &reply), reply))

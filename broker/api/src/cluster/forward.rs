@@ -4,7 +4,7 @@
 
 use std::error::Error;
 
-use caudal_proto::v1::PartitionError;
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
@@ -12,70 +12,63 @@ use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
+use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{ConnectError, Request, Response, Status, TimeoutExpired};
 
-use super::access::Caller;
-use super::reasons::{error_of, partition_error};
+use crate::RequestContext;
+use crate::errors::Failed;
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
-use crate::refusal::Refusal;
 
 /// Marks a forwarded request: it is not forwarded again.
 const FORWARDED: &str = "caudal-forwarded";
 
 /// Names the caller of a forwarded request. A request of another broker without it is that broker's own.
-pub const CALLER: &str = "caudal-caller";
+pub(crate) const CALLER: &str = "caudal-caller";
 
 /// How long the caller waits, in gRPC's header.
 const TIMEOUT: &str = "grpc-timeout";
 
-/// The headers that matter when a request is forwarded.
-#[derive(Debug, Clone)]
-pub struct ForwardHeaders {
-    /// The other broker checks its rights; `None` if this broker asks for itself.
-    caller: Option<Caller>,
+/// The headers of a request that matter when it is forwarded.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ForwardHeaders {
     /// Another broker has forwarded it.
-    pub(super) forwarded: bool,
+    pub(crate) forwarded: bool,
     /// How long its caller waits.
     timeout: Option<MetadataValue<Ascii>>,
 }
 
 impl ForwardHeaders {
-    /// For a request that has not come by gRPC.
-    pub fn new(caller: &Caller) -> ForwardHeaders {
-        ForwardHeaders { caller: Some(caller.clone()), forwarded: false, timeout: None }
-    }
-
-    /// For a question that this broker has while it serves the request.
-    pub fn without_caller(self) -> ForwardHeaders {
-        ForwardHeaders { caller: None, ..self }
-    }
-
-    /// From the headers of a request.
-    pub fn of<T>(request: &Request<T>) -> ForwardHeaders {
-        let metadata = request.metadata();
-        ForwardHeaders {
-            caller: Some(request.extensions().get().cloned().unwrap_or(Caller::NOBODY)),
-            forwarded: metadata.contains_key(FORWARDED),
-            timeout: metadata.get(TIMEOUT).cloned(),
-        }
+    pub(crate) fn of(headers: &HeaderMap) -> ForwardHeaders {
+        let timeout = headers.get(TIMEOUT).and_then(|value| MetadataValue::try_from(value.as_bytes()).ok());
+        ForwardHeaders { forwarded: headers.contains_key(FORWARDED), timeout }
     }
 
     /// The request to forward: it is marked, and times out when its caller's does.
-    pub fn on<T>(self, message: T) -> Request<T> {
+    fn on<T>(&self, message: T) -> Request<T> {
         let mut sent = Request::new(message);
         sent.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
-        if let Some(caller) = self.caller {
-            sent.metadata_mut().insert(
-                CALLER,
-                caller.header().parse().expect("invariant: words, a number and an address are ASCII"),
-            );
-        }
-        if let Some(timeout) = self.timeout {
-            sent.metadata_mut().insert(TIMEOUT, timeout);
+        if let Some(timeout) = &self.timeout {
+            sent.metadata_mut().insert(TIMEOUT, timeout.clone());
         }
         sent
+    }
+}
+
+impl RequestContext {
+    /// A request for another broker, which checks the permissions of this one's caller.
+    pub(crate) fn forward<T>(&self, message: T) -> Request<T> {
+        let mut sent = self.forwarding.on(message);
+        let caller =
+            self.caller.header().parse().expect("invariant: words, a number and an address are ASCII");
+        sent.metadata_mut().insert(CALLER, caller);
+        sent
+    }
+
+    /// A request that this broker makes for itself while it serves its caller.
+    pub(crate) fn forward_as_broker<T>(&self, message: T) -> Request<T> {
+        self.forwarding.on(message)
     }
 }
 
@@ -83,7 +76,7 @@ macro_rules! services {
     ($($name:ident $client:ident;)*) => {
         $(
             /// The service at another broker, whose answers may be as large as this broker's.
-            pub fn $name(channel: Channel) -> $client<Channel> {
+            pub(crate) fn $name(channel: Channel) -> $client<Channel> {
                 $client::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
             }
         )*
@@ -100,37 +93,14 @@ services! {
     topics TopicServiceClient;
 }
 
-/// Why a request that another broker may have to decide was not carried out.
-#[derive(Debug)]
-pub enum Failed {
-    /// This broker refuses it, or got no answer.
-    Here(Refusal),
-    /// The other broker refuses it.
-    There(Box<Status>),
-}
-
-impl From<Refusal> for Failed {
-    fn from(refusal: Refusal) -> Failed {
-        Failed::Here(refusal)
-    }
-}
-
-impl Failed {
-    /// The same as the refusal of one item of a request.
-    pub fn error(&self) -> PartitionError {
-        match self {
-            Failed::Here(refusal) => partition_error(refusal),
-            Failed::There(status) => error_of(status),
-        }
-    }
-}
-
 /// The answer to a forwarded request. If the other broker was not reached, nothing was done and the caller may ask again. If
 /// the connection broke later, the outcome is not known.
 ///
 /// # Errors
 /// What the other broker refuses; `LeaderNotReady`, `TimedOut` or `UnknownOutcome` if there is no answer.
-pub async fn answered<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Failed> {
+pub(crate) async fn answered<T>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, Failed> {
     match call.await {
         Ok(answer) => Ok(answer.into_inner()),
         Err(status) => Err(lost(&status).map_or_else(|| Failed::There(Box::new(status)), Failed::Here)),
@@ -157,26 +127,30 @@ fn lost(error: &Status) -> Option<Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use crate::errors::reasons::DOMAIN;
     use std::time::Duration;
 
     use caudal_proto::v1;
     use tonic::Code;
     use tonic_types::{ErrorDetails, StatusExt};
 
-    use super::super::reasons::DOMAIN;
     use super::*;
+
+    fn headers<T>(request: &Request<T>) -> ForwardHeaders {
+        ForwardHeaders::of(&request.metadata().clone().into_headers())
+    }
 
     #[test]
     fn a_request_is_sent_on_marked_and_with_its_deadline() {
         let mut request = Request::new(());
         request.set_timeout(Duration::from_secs(7));
         let timeout = request.metadata().get(TIMEOUT).cloned();
-        assert!(!ForwardHeaders::of(&request).forwarded);
-        let sent = ForwardHeaders::of(&request).on(());
+        assert!(!headers(&request).forwarded);
+        let sent = headers(&request).on(());
         assert!(timeout.is_some());
         assert_eq!(sent.metadata().get(TIMEOUT).cloned(), timeout);
-        assert!(ForwardHeaders::of(&sent).forwarded);
-        assert!(ForwardHeaders::new(&Caller::NOBODY).on(()).metadata().get(TIMEOUT).is_none());
+        assert!(headers(&sent).forwarded);
+        assert!(ForwardHeaders::default().on(()).metadata().get(TIMEOUT).is_none());
     }
 
     async fn reason(address: &str, timeout: Duration) -> String {
@@ -184,8 +158,7 @@ mod tests {
         let mut request = Request::new(v1::CreateTopicsRequest::default());
         request.set_timeout(timeout);
         let answer =
-            answered(topics(channel).create_topics(ForwardHeaders::of(&request).on(request.into_inner())))
-                .await;
+            answered(topics(channel).create_topics(headers(&request).on(request.into_inner()))).await;
         answer.unwrap_err().error().reason().as_str_name().to_owned()
     }
 

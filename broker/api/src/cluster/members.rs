@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_runtime::tls::Tls;
+use caudal_broker_runtime::views::Views;
 use caudal_proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
-use crate::api::channels::Channels;
-use crate::api::forward;
-use crate::ids::NodeId;
+use super::channels::Channels;
+use super::forward;
 use crate::limits::{FORWARD_CONNECT_MS, MEMBERS_TOLD_MS};
-use crate::runtime::tls::Tls;
-use crate::runtime::views::Views;
 
 /// The members that this broker does not know, with the addresses of their peer listeners. The first broker that knows any
 /// decides.

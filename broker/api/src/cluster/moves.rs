@@ -1,75 +1,97 @@
 //! Moves replicas and leaderships to other brokers. The leader of the control partition decides, or the partition's own leader,
 //! whichever broker gets the request.
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Reply, Request as ControlRequest};
 use caudal_proto::v1;
 
-use super::forward::{self, Failed, ForwardHeaders, answered};
-use super::{RequestContext, control, locate, mismatched_reply};
-use crate::ids::NodeId;
-use crate::refusal::Refusal;
-use crate::state::{Reply, Request as ControlRequest};
+use super::control;
+use super::forward::{self, answered};
+use crate::RequestContext;
+use crate::errors::{Failed, mismatched_reply};
+use crate::topics::locate;
 
 /// Sends a request to the control partition that has no other answer than done or refused.
 ///
 /// # Errors
 /// What it refuses.
-pub async fn decide(context: &RequestContext, request: ControlRequest) -> Result<(), Refusal> {
+async fn decide(context: &RequestContext, request: ControlRequest) -> Result<(), Refusal> {
     match control::decide(context, context.on_cluster()?, request).await? {
         Reply::Done(done) => done,
         _ => Err(mismatched_reply()),
     }
 }
 
-/// Begins to move a partition's replicas to other brokers.
-///
-/// # Errors
-/// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
-pub async fn begin(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::MovePartitionRequest,
-) -> Result<(), Failed> {
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::cluster(leader).move_partition(headers.on(request))).await.map(|_| ());
+impl RequestContext {
+    /// Begins to move a partition's replicas to other brokers.
+    ///
+    /// # Errors
+    /// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
+    pub async fn move_partition(&self, request: v1::MovePartitionRequest) -> Result<(), Failed> {
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::cluster(leader).move_partition(self.forward(request)))
+                .await
+                .map(|_| ());
+        }
+        let v1::MovePartitionRequest { topic, partition, to, validate_only } = request;
+        let to = to.into_iter().map(NodeId).collect();
+        Ok(decide(self, ControlRequest::MovePartition { topic, partition, to, validate_only }).await?)
     }
-    let v1::MovePartitionRequest { topic, partition, to, validate_only } = request;
-    let to = to.into_iter().map(NodeId).collect();
-    Ok(decide(context, ControlRequest::MovePartition { topic, partition, to, validate_only }).await?)
-}
 
-/// Cancels the move of a partition's replicas: they return to where they were.
-///
-/// # Errors
-/// No move is under way, or no broker decides at the moment.
-pub async fn cancel(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::CancelMoveRequest,
-) -> Result<(), Failed> {
-    if let Some(leader) = context.decider_elsewhere(&headers)? {
-        return answered(forward::cluster(leader).cancel_move(headers.on(request))).await.map(|_| ());
+    /// Cancels the move of a partition's replicas: they return to where they were.
+    ///
+    /// # Errors
+    /// No move is under way, or no broker decides at the moment.
+    pub async fn cancel_move(&self, request: v1::CancelMoveRequest) -> Result<(), Failed> {
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::cluster(leader).cancel_move(self.forward(request))).await.map(|_| ());
+        }
+        let v1::CancelMoveRequest { topic, partition } = request;
+        Ok(decide(self, ControlRequest::CancelMove { topic, partition }).await?)
     }
-    let v1::CancelMoveRequest { topic, partition } = request;
-    Ok(decide(context, ControlRequest::CancelMove { topic, partition }).await?)
-}
 
-/// Begins to hand a partition's leadership to another of its replicas.
-///
-/// # Errors
-/// The partition does not exist, that broker cannot lead it, or no broker leads it at the moment.
-pub async fn transfer(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::TransferLeaderRequest,
-) -> Result<(), Failed> {
-    let topic = locate::movable(context, &request.topic)?;
-    let id = locate::partition(&topic, Some(request.partition))?;
-    if let Some(leader) = context.leader_elsewhere(id, &headers)? {
-        return answered(forward::cluster(leader).transfer_leader(headers.on(request))).await.map(|_| ());
+    /// Begins to hand a partition's leadership to another of its replicas.
+    ///
+    /// # Errors
+    /// The partition does not exist, that broker cannot lead it, or no broker leads it at the moment.
+    pub async fn transfer_leader(&self, request: v1::TransferLeaderRequest) -> Result<(), Failed> {
+        let topic = locate::movable(self, &request.topic)?;
+        let id = locate::partition(&topic, Some(request.partition))?;
+        if let Some(leader) = self.leader_elsewhere(id)? {
+            return answered(forward::cluster(leader).transfer_leader(self.forward(request)))
+                .await
+                .map(|_| ());
+        }
+        let (allowed, to) = (self.on_cluster()?, NodeId(request.node_id));
+        let change = [format!("handed the leadership of {}:{} to node {to}", topic.name, id.partition)];
+        Ok(self
+            .audited(
+                |context| async move { Ok((change, context.shards.with(allowed).transfer(id, to).await?)) },
+            )
+            .await?)
     }
-    let (allowed, to) = (context.on_cluster()?, NodeId(request.node_id));
-    let change = [format!("handed the leadership of {}:{} to node {to}", topic.name, id.partition)];
-    Ok(context
-        .audited(|context| async move { Ok((change, context.shards.with(allowed).transfer(id, to).await?)) })
-        .await?)
+
+    /// Moves all leaderships away from a broker, or allows them again.
+    ///
+    /// # Errors
+    /// There is no such broker, or there is no controller at the moment.
+    pub async fn drain_node(&self, request: v1::DrainNodeRequest) -> Result<(), Failed> {
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::cluster(leader).drain_node(self.forward(request))).await.map(drop);
+        }
+        Ok(decide(self, ControlRequest::Drain { node: NodeId(request.node_id), on: request.drain }).await?)
+    }
+
+    /// Begins to move all replicas away from a broker, and then removes it from the cluster.
+    ///
+    /// # Errors
+    /// The broker cannot be removed, or there is no controller at the moment.
+    pub async fn remove_node(&self, request: v1::RemoveNodeRequest) -> Result<(), Failed> {
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::cluster(leader).remove_node(self.forward(request))).await.map(drop);
+        }
+        let v1::RemoveNodeRequest { node_id, validate_only } = request;
+        Ok(decide(self, ControlRequest::RemoveNode { node: NodeId(node_id), validate_only }).await?)
+    }
 }

@@ -2,17 +2,34 @@
 
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::{Code, Request};
 
-use crate::api::{RequestContext, forward};
-use crate::ids::NodeId;
+use super::forward;
+use crate::RequestContext;
 use crate::limits::{GROUP_PLACES_WAIT_MS, PROBLEMS_TOLD_MAX};
 
+impl RequestContext {
+    /// The problems of this broker, and unless `own` is set, those of the others.
+    ///
+    /// # Errors
+    /// The caller lacks the permission on the cluster.
+    pub async fn list_problems(&self, own: bool) -> Result<v1::ListProblemsResponse, Refusal> {
+        self.on_cluster()?;
+        let mut problems = here(self);
+        if !own {
+            problems.extend(elsewhere(self).await);
+        }
+        Ok(v1::ListProblemsResponse { problems })
+    }
+}
+
 /// The problems of this broker.
-pub(super) fn here(context: &RequestContext) -> Vec<v1::Problem> {
+fn here(context: &RequestContext) -> Vec<v1::Problem> {
     let tell = |kind: &str, subject, text| v1::Problem {
         node_id: context.node(),
         kind: kind.to_owned(),
@@ -29,7 +46,7 @@ pub(super) fn here(context: &RequestContext) -> Vec<v1::Problem> {
 }
 
 /// The problems of all other brokers that are up.
-pub(super) async fn elsewhere(context: &RequestContext) -> Vec<v1::Problem> {
+async fn elsewhere(context: &RequestContext) -> Vec<v1::Problem> {
     let mut asking = JoinSet::new();
     for node in context.views.catalog().members().map(|member| member.id) {
         if Some(node) != context.views.node() && context.views.is_up(node) {

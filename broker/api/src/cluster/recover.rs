@@ -3,43 +3,48 @@
 
 use std::time::Duration;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Condition, Recovery, Reply, Survivor};
 use caudal_proto::v1;
 use tokio::time::timeout;
 
-use super::describe;
-use crate::api::forward::{self, ForwardHeaders};
-use crate::api::{RequestContext, locate, mismatched_reply};
+use super::forward::{self, answered};
+use crate::RequestContext;
+use crate::errors::{Failed, mismatched_reply};
 use crate::limits::GROUP_PLACES_WAIT_MS;
-use crate::refusal::Refusal;
-use crate::state::{Condition, Recovery, Reply, Survivor};
+use crate::topics::locate;
 
-/// Recovers the partition, or says what would be lost.
-///
-/// # Errors
-/// The loss is not accepted, a majority is intact, or the command fails.
-pub(super) async fn recover(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    request: v1::RecoverPartitionRequest,
-) -> Result<v1::RecoverPartitionResponse, Refusal> {
-    let v1::RecoverPartitionRequest { topic, partition, accept_loss, validate_only } = request;
-    if !accept_loss && !validate_only {
-        let why = "acknowledged records may be lost by this: say that you accept it";
-        return Err(Refusal::InvalidArgument { field: "accept_loss".into(), why: why.into() });
-    }
-    check_leaderless(context, &topic, partition)?;
-    let (allowed, name) = (context.on_cluster()?, topic.clone());
-    let recovering = context.audited(|context| async move {
-        let change =
-            (!validate_only).then(|| format!("recovered {name}:{partition}, accepting the loss of records"));
-        match context.shards.with(allowed).recover(name, partition, validate_only).await? {
-            Reply::Recovered(recovered) => Ok((change, recovered?)),
-            _ => Err(mismatched_reply()),
+impl RequestContext {
+    /// Recovers the partition, or says what would be lost.
+    ///
+    /// # Errors
+    /// The loss is not accepted, a majority is intact, or the command fails.
+    pub async fn recover_partition(
+        &self,
+        request: v1::RecoverPartitionRequest,
+    ) -> Result<v1::RecoverPartitionResponse, Failed> {
+        if let Some(leader) = self.decider_elsewhere()? {
+            return answered(forward::cluster(leader).recover_partition(self.forward(request))).await;
         }
-    });
-    let recovery = recovering.await?;
-    let damaged = damaged(context, headers, topic, partition, &recovery).await;
-    Ok(v1::RecoverPartitionResponse { damaged, ..answer(recovery) })
+        let v1::RecoverPartitionRequest { topic, partition, accept_loss, validate_only } = request;
+        if !accept_loss && !validate_only {
+            let why = "acknowledged records may be lost by this: say that you accept it";
+            return Err(Refusal::InvalidArgument { field: "accept_loss".into(), why: why.into() }.into());
+        }
+        check_leaderless(self, &topic, partition)?;
+        let (allowed, name) = (self.on_cluster()?, topic.clone());
+        let recovering = self.audited(|context| async move {
+            let change = (!validate_only)
+                .then(|| format!("recovered {name}:{partition}, accepting the loss of records"));
+            match context.shards.with(allowed).recover(name, partition, validate_only).await? {
+                Reply::Recovered(recovered) => Ok((change, recovered?)),
+                _ => Err(mismatched_reply()),
+            }
+        });
+        let recovery = recovering.await?;
+        let damaged = damaged(self, topic, partition, &recovery).await;
+        Ok(v1::RecoverPartitionResponse { damaged, ..answer(recovery) })
+    }
 }
 
 /// Refuses to recover a partition that this broker leads.
@@ -56,7 +61,6 @@ fn check_leaderless(context: &RequestContext, topic: &str, partition: i32) -> Re
 /// Which of the remaining records are damaged, as the broker that has them reports.
 async fn damaged(
     context: &RequestContext,
-    headers: ForwardHeaders,
     topic: String,
     partition: i32,
     recovery: &Recovery,
@@ -66,10 +70,10 @@ async fn damaged(
     }
     let names = vec![topic];
     let described = if Some(recovery.node) == context.views.node() {
-        describe::describe(context, headers, &names).await.ok()?
+        context.describe_topics(&names).await.ok()?
     } else {
         let mut other = forward::topics(context.channel(recovery.node).ok()?);
-        let asking = other.describe_topics(headers.without_caller().on(v1::DescribeTopicsRequest { names }));
+        let asking = other.describe_topics(context.forward_as_broker(v1::DescribeTopicsRequest { names }));
         timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), asking).await.ok()?.ok()?.into_inner()
     };
     let partitions = described.topics.into_iter().next()?.partitions;

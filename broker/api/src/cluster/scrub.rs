@@ -2,18 +2,38 @@
 
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_runtime::scrub::Progress;
 use caudal_proto::v1;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::{Code, Request};
 
-use crate::api::{RequestContext, forward};
-use crate::ids::NodeId;
+use super::forward;
+use crate::RequestContext;
 use crate::limits::GROUP_PLACES_WAIT_MS;
-use crate::runtime::scrub::Progress;
+
+impl RequestContext {
+    /// The progress of the scrub, after starting a round if the request says so.
+    ///
+    /// # Errors
+    /// The caller lacks the permission on the cluster.
+    pub async fn scrub(&self, request: v1::ScrubRequest) -> Result<v1::ScrubResponse, Refusal> {
+        let v1::ScrubRequest { begin, own } = request;
+        self.check(Right::cluster(if begin { Operation::Alter } else { Operation::Describe }))?;
+        let mut nodes = vec![here(self, begin)];
+        if !own {
+            nodes.extend(elsewhere(self, begin).await);
+            nodes.sort_by_key(|node| node.node_id);
+        }
+        Ok(v1::ScrubResponse { nodes })
+    }
+}
 
 /// The scrub of this broker; `begin` starts a new round.
-pub(super) fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
+fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
     if begin {
         context.views.scrub.ask();
     }
@@ -32,7 +52,7 @@ pub(super) fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
 }
 
 /// The scrub of all other brokers.
-pub(super) async fn elsewhere(context: &RequestContext, begin: bool) -> Vec<v1::NodeScrub> {
+async fn elsewhere(context: &RequestContext, begin: bool) -> Vec<v1::NodeScrub> {
     let others = context.views.catalog().members().map(|member| member.id).collect::<Vec<_>>();
     let mut asking = JoinSet::new();
     for node in others.into_iter().filter(|node| Some(*node) != context.views.node()) {

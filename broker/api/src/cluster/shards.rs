@@ -3,31 +3,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_base::ids::{PartitionId, ShardId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::Acks;
+use caudal_broker_runtime::handle::{Handle, Pending};
+use caudal_broker_runtime::tickets::Sent;
+use caudal_broker_state::{GroupReply, GroupRequest};
 use tokio::sync::mpsc;
 
-use super::access::Allowed;
-use super::batches::Admitted;
-use crate::ids::{PartitionId, ShardId};
-use crate::node::Acks;
-use crate::refusal::Refusal;
-use crate::runtime::handle::{Handle, Pending};
-use crate::runtime::tickets::Sent;
-use crate::state::{GroupReply, GroupRequest};
+use crate::access::check::Allowed;
+use crate::records::batches::Admitted;
 
 #[derive(Debug, Clone)]
-pub struct Shards(Handle);
+pub(crate) struct Shards(Handle);
 
 impl Shards {
-    pub fn new(handle: Handle) -> Shards {
+    pub(crate) fn new(handle: Handle) -> Shards {
         Shards(handle)
     }
 
     /// For a request whose right was checked.
-    pub fn with(&self, _: Allowed) -> &Handle {
+    pub(crate) fn with(&self, _: Allowed) -> &Handle {
         &self.0
     }
 
-    pub async fn produce(
+    pub(crate) async fn produce(
         &self,
         partition: PartitionId,
         admitted: Admitted,
@@ -36,35 +36,35 @@ impl Shards {
         self.with(admitted.allowed).produce(partition, admitted.batch, acks).await
     }
 
-    pub async fn submit(
+    pub(crate) async fn submit(
         &self,
         partition: PartitionId,
         admitted: Admitted,
         acks: Acks,
         to: &mpsc::Sender<Sent>,
-        number: (u64, u32),
+        number: u64,
     ) -> Result<(), Refusal> {
         self.with(admitted.allowed).submit(partition, admitted.batch, acks, to, number).await
     }
 
-    /// Every group of a partition: [`super::coordinator::list`] leaves out those that its caller may not see.
-    pub(super) async fn list_groups(&self, home: PartitionId) -> Result<GroupReply, Refusal> {
+    /// Every group of a partition: `coordinator::list` leaves out those that its caller may not see.
+    pub(crate) async fn list_groups(&self, home: PartitionId) -> Result<GroupReply, Refusal> {
         self.0.group(home, GroupRequest::List).await
     }
 
-    pub fn count(&self) -> u32 {
+    pub(crate) fn count(&self) -> u32 {
         self.0.shards()
     }
 
-    pub fn shard_of(&self, partition: PartitionId) -> ShardId {
+    pub(crate) fn shard_of(&self, partition: PartitionId) -> ShardId {
         self.0.shard_of(partition)
     }
 
-    pub async fn not_led(&self, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Refusal> {
+    pub(crate) async fn not_led(&self, partitions: BTreeSet<PartitionId>) -> BTreeMap<PartitionId, Refusal> {
         self.0.not_led(partitions).await
     }
 
-    pub fn damaged(&self, partition: PartitionId) {
+    pub(crate) fn damaged(&self, partition: PartitionId) {
         self.0.damaged(partition);
     }
 }

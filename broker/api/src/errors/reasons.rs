@@ -4,12 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal};
 use caudal_proto::batch;
 use caudal_proto::v1::{PartitionError, Reason};
 use tonic::Status;
 use tonic_types::StatusExt;
-
-use crate::refusal::{AccessRefusal, GroupRefusal, Refusal};
 
 /// The domain of every `ErrorInfo`.
 pub const DOMAIN: &str = "caudal";
@@ -292,7 +291,7 @@ pub fn partition_error(refusal: &Refusal) -> PartitionError {
 }
 
 /// The refusal of a whole call by another broker, as that of one partition.
-pub fn error_of(status: &Status) -> PartitionError {
+pub(crate) fn error_of(status: &Status) -> PartitionError {
     let info = status.get_details_error_info();
     let retry = status.get_details_retry_info().and_then(|retry| retry.retry_delay);
     let reason = info.as_ref().and_then(|info| Reason::from_str_name(&info.reason));

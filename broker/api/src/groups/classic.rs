@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_state::{CONSUMER, GroupDescription, GroupKind, GroupReply, GroupRequest};
 use caudal_kafka::messages::consumer_protocol::{self, Subscription};
 use caudal_proto::name::GroupName;
 
-use super::{RequestContext, mismatched_reply};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{CONSUMER, GroupDescription, GroupKind, GroupReply, GroupRequest};
+use crate::RequestContext;
+use crate::errors::mismatched_reply;
 
 /// How many members a refusal names.
 const MEMBERS_NAMED: usize = 3;
@@ -50,14 +51,16 @@ impl Read {
     }
 }
 
-/// The topics that the members of a classic group read. For other groups the coordinator itself knows them.
-///
-/// # Errors
-/// The group is not known, or another broker coordinates it.
-pub async fn read_by(context: &RequestContext, group: &GroupName) -> Result<Read, Refusal> {
-    let _turn = context.describing.take(context.caller.address).await;
-    match context.coordinate(group, GroupRequest::Describe(group.clone())).await? {
-        GroupReply::Group(told) => Ok(Read::of(group.clone(), *told)),
-        _ => Err(mismatched_reply()),
+impl RequestContext {
+    /// The topics that the members of a classic group read. For other groups the coordinator itself knows them.
+    ///
+    /// # Errors
+    /// The group is not known, or another broker coordinates it.
+    pub async fn topics_read_by(&self, group: &GroupName) -> Result<Read, Refusal> {
+        let _turn = self.describing.take(self.caller.address).await;
+        match self.coordinate(group, GroupRequest::Describe(group.clone())).await? {
+            GroupReply::Group(told) => Ok(Read::of(group.clone(), *told)),
+            _ => Err(mismatched_reply()),
+        }
     }
 }

@@ -5,41 +5,46 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_kafka::messages::consumer_protocol::{self, Assignment, Topic};
-use caudal_proto::name::GroupName;
-
-use super::{RequestContext, mismatched_reply, subscribing};
-use crate::ids::PartitionId;
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_state::{
     Beat, CONSUMER, Catalog, ConsumerMetadata, Conversion, ConvertedMember, GroupDescription, GroupKind,
     GroupReply, GroupRequest, MemberDescription, MemberView, Subscription,
 };
+use caudal_kafka::messages::consumer_protocol::{self, Assignment, Topic};
+use caudal_proto::name::GroupName;
+
+use super::subscribing;
+use crate::RequestContext;
+use crate::errors::mismatched_reply;
 
 /// How often a joining member is tried again while other members change the group.
 const LOOKS_MAX: usize = 10;
 
-/// Carries out a heartbeat. If the member joins a group of the classic protocol, the group changes to the new one first.
-///
-/// # Errors
-/// What the coordinator refuses; or the members share out something other than partitions.
-pub async fn beat(context: &RequestContext, mut beat: Beat) -> Result<MemberView, Refusal> {
-    if let Some(subscription) = &mut beat.subscription {
-        subscribing::authorize(context, subscription)?;
-    }
-    let group = beat.group.clone();
-    let joins = (beat.epoch == 0).then(|| beat.clone());
-    let mut told = context.coordinate(&group, GroupRequest::Beat(beat)).await;
-    for _ in 0..LOOKS_MAX {
-        let (Some(joins), Err(Refusal::Group(GroupRefusal::Inconsistent { .. }))) = (&joins, &told) else {
-            break;
-        };
-        convert(context, &group).await?;
-        told = context.coordinate(&group, GroupRequest::Beat(joins.clone())).await;
-    }
-    match told? {
-        GroupReply::Member(view) => Ok(view),
-        _ => Err(mismatched_reply()),
+impl RequestContext {
+    /// Carries out a heartbeat. If the member joins a group of the classic protocol, the group changes to the new one first.
+    ///
+    /// # Errors
+    /// What the coordinator refuses; or the members share out something other than partitions.
+    pub async fn heartbeat(&self, mut beat: Beat) -> Result<MemberView, Refusal> {
+        if let Some(subscription) = &mut beat.subscription {
+            subscribing::authorize(self, subscription)?;
+        }
+        let group = beat.group.clone();
+        let joins = (beat.epoch == 0).then(|| beat.clone());
+        let mut told = self.coordinate(&group, GroupRequest::Beat(beat)).await;
+        for _ in 0..LOOKS_MAX {
+            let (Some(joins), Err(Refusal::Group(GroupRefusal::Inconsistent { .. }))) = (&joins, &told)
+            else {
+                break;
+            };
+            convert(self, &group).await?;
+            told = self.coordinate(&group, GroupRequest::Beat(joins.clone())).await;
+        }
+        match told? {
+            GroupReply::Member(view) => Ok(view),
+            _ => Err(mismatched_reply()),
+        }
     }
 }
 
@@ -164,8 +169,11 @@ fn partitions(catalog: &Catalog, topics: &[Topic]) -> Vec<PartitionId> {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_state::{
+        Command, FIRST_LEVEL, GroupState, GroupSummary, NewMember, TopicSpec, TopicValues,
+    };
+
     use super::*;
-    use crate::state::{Command, FIRST_LEVEL, GroupState, GroupSummary, NewMember, TopicSpec, TopicValues};
 
     fn group(protocol_type: &str, metadata: Bytes, assignment: Bytes) -> GroupDescription {
         let summary = GroupSummary {
@@ -212,8 +220,8 @@ mod tests {
     #[test]
     fn what_a_member_is_yet_to_let_go_is_still_its_own() {
         let mut catalog = Catalog::default();
-        let id = crate::ids::TopicId(uuid::Uuid::from_u128(7));
-        let partitions = vec![vec![crate::ids::NodeId(1)]; 2];
+        let id = caudal_broker_base::ids::TopicId(uuid::Uuid::from_u128(7));
+        let partitions = vec![vec![caudal_broker_base::ids::NodeId(1)]; 2];
         let spec = TopicSpec { id, name: "t".into(), partitions, values: TopicValues::default() };
         let (uuid, address) = (uuid::Uuid::from_u128(1), String::new());
         let peer_address = address.clone();

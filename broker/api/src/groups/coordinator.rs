@@ -1,15 +1,15 @@
 //! Finds the coordinator of a group: the broker that leads the partition which holds the group.
 
-use std::sync::Arc;
-
+use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_runtime::views::Views;
+use caudal_broker_state::{GroupDescription, GroupReply, GroupRequest, GroupSummary};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
 
-use super::{RequestContext, conversion, locate, mismatched_reply};
-use crate::ids::{PartitionId, TopicId};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::runtime::views::Views;
-use crate::state::{GroupDescription, GroupReply, GroupRequest, GroupSummary};
+use super::conversion;
+use crate::RequestContext;
+use crate::errors::{mismatched_reply, shown};
+use crate::topics::locate;
 
 /// Checks a group's name.
 ///
@@ -17,13 +17,13 @@ use crate::state::{GroupDescription, GroupReply, GroupRequest, GroupSummary};
 /// The name is not valid.
 pub fn group(name: &str) -> Result<GroupName, Refusal> {
     GroupName::new(name).map_err(|error| {
-        let group = locate::shown(name);
+        let group = shown(name);
         GroupRefusal::InvalidName { group, why: error.to_string() }.into()
     })
 }
 
 /// All partitions that hold groups; none until the cluster has created them.
-pub fn partitions(views: &Views) -> Vec<PartitionId> {
+pub(crate) fn partitions(views: &Views) -> Vec<PartitionId> {
     let topic = views.topic_by_id(TopicId::GROUPS);
     topic.iter().flat_map(|topic| topic.placements()).map(|(id, _)| id).collect()
 }
@@ -32,7 +32,7 @@ pub fn partitions(views: &Views) -> Vec<PartitionId> {
 ///
 /// # Errors
 /// `LeaderNotReady`: this broker does not know these partitions yet.
-pub fn home(views: &Views, group: &GroupName) -> Result<PartitionId, Refusal> {
+pub(crate) fn home(views: &Views, group: &GroupName) -> Result<PartitionId, Refusal> {
     let topic = views.topic_by_id(TopicId::GROUPS).ok_or(Refusal::LeaderNotReady)?;
     let count = u32::try_from(topic.partition_count()).unwrap_or(0).max(1);
     let number = crc32fast::hash(group.as_str().as_bytes()) % count;
@@ -44,7 +44,11 @@ impl RequestContext {
     ///
     /// # Errors
     /// A missing right, or what the coordinator refuses. If another broker coordinates the group, the refusal names it.
-    pub async fn coordinate(&self, group: &GroupName, request: GroupRequest) -> Result<GroupReply, Refusal> {
+    pub(crate) async fn coordinate(
+        &self,
+        group: &GroupName,
+        request: GroupRequest,
+    ) -> Result<GroupReply, Refusal> {
         let (allowed, home) = (self.on_group(group.as_str())?, home(&self.views, group)?);
         let reads_offsets = matches!(request, GroupRequest::Offsets { .. });
         let reply = match change(&request) {
@@ -79,7 +83,7 @@ fn change(request: &GroupRequest) -> Option<&'static str> {
 ///
 /// # Errors
 /// This broker does not lead it, or not yet.
-pub async fn list(context: &RequestContext, home: PartitionId) -> Result<Vec<GroupSummary>, Refusal> {
+pub(crate) async fn list(context: &RequestContext, home: PartitionId) -> Result<Vec<GroupSummary>, Refusal> {
     let listed =
         context.shards.list_groups(home).await.map_err(|refusal| locate::addressed(&context.views, refusal));
     let GroupReply::Groups(mut groups) = listed? else { return Err(mismatched_reply()) };
@@ -91,7 +95,10 @@ pub async fn list(context: &RequestContext, home: PartitionId) -> Result<Vec<Gro
 ///
 /// # Errors
 /// No group has this name, or another broker coordinates it.
-pub async fn describe(context: &RequestContext, group: &GroupName) -> Result<GroupDescription, Refusal> {
+pub(crate) async fn describe(
+    context: &RequestContext,
+    group: &GroupName,
+) -> Result<GroupDescription, Refusal> {
     let GroupReply::Group(mut group) =
         context.coordinate(group, GroupRequest::Describe(group.clone())).await?
     else {
@@ -113,18 +120,40 @@ pub async fn describe(context: &RequestContext, group: &GroupName) -> Result<Gro
     Ok(*group)
 }
 
-/// The coordinator of a group and its address.
-///
-/// # Errors
-/// The name is invalid, or no broker coordinates the group at the moment.
-pub fn find(context: &RequestContext, group: &str) -> Result<v1::FindCoordinatorResponse, Refusal> {
-    context.on_group(group)?;
-    let home = home(&context.views, &self::group(group)?)?;
-    let leader = context.views.leader(home).0.ok_or(Refusal::LeaderNotReady)?;
-    let catalog: Arc<_> = context.views.catalog();
-    let address = catalog.member(leader).map(|member| member.address.clone());
-    match address.filter(|address| !address.is_empty()) {
-        Some(address) => Ok(v1::FindCoordinatorResponse { node_id: leader.0, address }),
-        None => Err(Refusal::LeaderNotReady),
+impl RequestContext {
+    /// The broker that coordinates a group; `None` during an election.
+    ///
+    /// # Errors
+    /// The caller lacks the permission, or the name is invalid.
+    pub fn coordinator(&self, name: &str) -> Result<Option<NodeId>, Refusal> {
+        self.on_group(name)?;
+        Ok(self.views.leader(home(&self.views, &group(name)?)?).0)
+    }
+
+    /// The groups that this broker coordinates and the caller may see, and why some of them may be missing.
+    pub async fn local_groups(&self) -> (Vec<GroupSummary>, Option<Refusal>) {
+        let (mut groups, mut error) = (Vec::new(), None);
+        for home in partitions(&self.views) {
+            if self.views.leader(home).0 != self.views.node() {
+                continue;
+            }
+            match list(self, home).await {
+                Ok(some) => groups.extend(some),
+                // Another broker coordinates these, and lists them.
+                Err(Refusal::Group(GroupRefusal::NotCoordinator { .. })) => {}
+                Err(refusal) => error = Some(refusal),
+            }
+        }
+        (groups, error)
+    }
+
+    /// A group as its coordinator knows it, without its lag and without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// No group has this name, or another broker coordinates it.
+    pub async fn group_description(&self, group: &GroupName) -> Result<GroupDescription, Refusal> {
+        // A large group takes milliseconds: the shard serves others in between.
+        let _turn = self.describing.take(self.caller.address).await;
+        describe(self, group).await
     }
 }

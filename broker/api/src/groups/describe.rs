@@ -3,17 +3,36 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{CommittedOffset, GroupDescription};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 
 use super::lag::Lag;
-use super::told;
-use crate::api::cluster_offsets::{self, FoundOffset};
-use crate::api::{RequestContext, coordinator};
-use crate::ids::PartitionId;
-use crate::refusal::Refusal;
-use crate::state::{CommittedOffset, GroupDescription};
+use super::{coordinator, responses};
+use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
+use crate::errors::Failed;
+use crate::records::cluster_offsets::{self, FoundOffset};
+
+impl RequestContext {
+    /// The members of a group, their partitions, and the lag of each partition.
+    ///
+    /// # Errors
+    /// No group has this name, or it has no coordinator at the moment.
+    pub async fn describe_group(
+        &self,
+        request: v1::DescribeGroupRequest,
+    ) -> Result<v1::DescribeGroupResponse, Failed> {
+        let group = coordinator::group(&request.group_id)?;
+        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
+            return answered(forward::groups(coordinator).describe_group(self.forward(request))).await;
+        }
+        Ok(describe(self, &group).await?)
+    }
+}
 
 /// Describes a group that this broker coordinates.
 ///
@@ -31,7 +50,7 @@ pub(super) async fn describe(
     let held = holders(&group);
     let now_ms = context.clock.now().wall_ms;
     let partitions = read.iter().zip(found).map(|((id, committed), found)| {
-        let (topic_id, topic) = told::topic(&context.views, id.topic);
+        let (topic_id, topic) = responses::topic(&context.views, id.topic);
         let told = v1::PartitionLag {
             topic_id,
             topic,
@@ -46,9 +65,9 @@ pub(super) async fn describe(
     });
     Ok(v1::DescribeGroupResponse {
         partitions: partitions.collect(),
-        group: Some(told::summary(&group.summary, context.node())),
+        group: Some(responses::summary(&group.summary, context.node())),
         group_epoch: group.epoch,
-        members: group.members.iter().map(|member| told::member(&context.views, member)).collect(),
+        members: group.members.iter().map(|member| responses::member(&context.views, member)).collect(),
         assignor: group.assignor,
     })
 }
@@ -85,7 +104,7 @@ pub(super) fn oldest(committed: Option<&CommittedOffset>) -> At {
 
 /// The member that has each partition, even if it is releasing it.
 fn holders(group: &GroupDescription) -> BTreeMap<PartitionId, &Arc<str>> {
-    let has = |member: &crate::state::MemberDescription| {
+    let has = |member: &caudal_broker_state::MemberDescription| {
         member.assigned.iter().chain(&member.releasing).copied().collect::<Vec<_>>()
     };
     group.members.iter().flat_map(|one| has(one).into_iter().map(|id| (id, &one.member))).collect()

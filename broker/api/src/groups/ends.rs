@@ -5,22 +5,23 @@
 //! ends of their partitions cost few questions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::NewOffset;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
+use parking_lot::Mutex;
 
-use super::RequestContext;
-use super::cluster_offsets::{self, FoundOffset};
-use super::reasons::partition_error;
-use crate::ids::{NodeId, Offset, PartitionId};
+use crate::RequestContext;
+use crate::errors::reasons::partition_error;
 use crate::limits::GROUP_ENDS_KNOWN_MAX;
-use crate::refusal::Refusal;
-use crate::state::NewOffset;
+use crate::records::cluster_offsets::{self, FoundOffset};
 
 /// The ends that are known, for all shards.
 #[derive(Debug, Default)]
-pub struct Ends {
+pub(crate) struct Ends {
     known: Mutex<BTreeMap<PartitionId, Offset>>,
     leaders: Mutex<BTreeMap<Option<NodeId>, Arc<Leader>>>,
 }
@@ -40,12 +41,8 @@ struct Question {
     about: BTreeSet<PartitionId>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The offsets that cannot be committed, and why: they are outside their logs, or the leader does not answer.
-pub async fn check(
+pub(crate) async fn check(
     context: &RequestContext,
     offsets: &[NewOffset],
 ) -> BTreeMap<PartitionId, v1::PartitionError> {
@@ -85,7 +82,7 @@ fn beyond(offset: Offset, (log_start, high_watermark): (Offset, Offset)) -> v1::
 /// The newest end that this broker knows. It never falls, because committed records stay.
 fn known(context: &RequestContext, id: PartitionId) -> Offset {
     let replica = context.views.partition(id).map(|view| view.high_watermark());
-    let asked = locked(&context.ends.known).get(&id).copied();
+    let asked = context.ends.known.lock().get(&id).copied();
     replica.max(asked).unwrap_or(Offset(0))
 }
 
@@ -95,9 +92,9 @@ async fn ask(
     leader: Option<NodeId>,
     partitions: BTreeSet<PartitionId>,
 ) -> BTreeMap<PartitionId, FoundOffset> {
-    let one = Arc::clone(locked(&context.ends.leaders).entry(leader).or_default());
+    let one = Arc::clone(context.ends.leaders.lock().entry(leader).or_default());
     let number = {
-        let mut next = locked(&one.next);
+        let mut next = one.next.lock();
         next.about.extend(partitions.iter().copied());
         next.number
     };
@@ -113,7 +110,7 @@ async fn ask(
         }
     }
     let (number, about) = {
-        let mut next = locked(&one.next);
+        let mut next = one.next.lock();
         next.number += 1;
         // A request that ended before the question was sent may have left some.
         let mut about = std::mem::take(&mut next.about);
@@ -130,7 +127,7 @@ async fn ask(
 }
 
 fn remember(ends: &Ends, found: &BTreeMap<PartitionId, FoundOffset>) {
-    let mut known = locked(&ends.known);
+    let mut known = ends.known.lock();
     if known.len() + found.len() > GROUP_ENDS_KNOWN_MAX {
         known.clear();
     }

@@ -7,17 +7,19 @@ mod words;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::meters::groups::GroupLook;
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 use tokio::time::sleep;
 
 use self::causes::GroupHistory;
-use super::describe;
-use crate::api::RequestContext;
-use crate::ids::PartitionId;
+use super::{coordinator, describe};
+use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
+use crate::errors::Failed;
 use crate::limits::{GROUP_COMPARED_MS, GROUP_LOOK_AGAIN_MS};
-use crate::refusal::Refusal;
-use crate::runtime::meters::groups::GroupLook;
 
 /// A group some time ago.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +36,23 @@ struct Mark {
     high_watermark: i64,
     /// For how long nothing was committed, in ms, if nothing has been committed since either.
     stood_ms: i64,
+}
+
+impl RequestContext {
+    /// Says why a group is behind, or that it is not.
+    ///
+    /// # Errors
+    /// No group has this name, or it has no coordinator at the moment.
+    pub async fn explain_group(
+        &self,
+        request: v1::ExplainGroupRequest,
+    ) -> Result<v1::ExplainGroupResponse, Failed> {
+        let group = coordinator::group(&request.group_id)?;
+        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
+            return answered(forward::groups(coordinator).explain_group(self.forward(request))).await;
+        }
+        Ok(explain(self, &group).await?)
+    }
 }
 
 /// Explains a group that this broker coordinates. If it was not observed before, this takes two descriptions and a pause.

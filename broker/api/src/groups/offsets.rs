@@ -1,53 +1,86 @@
 //! `FetchOffsets` and `DeleteOffsets`: read and delete committed offsets.
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{CommittedOffset, GroupReply, GroupRequest};
+use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 
-use super::{asked, told};
-use crate::api::{RequestContext, classic, coordinator, locate, mismatched_reply};
-use crate::ids::PartitionId;
-use crate::refusal::Refusal;
-use crate::state::{CommittedOffset, GroupReply, GroupRequest};
+use super::{coordinator, requests, responses};
+use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
+use crate::errors::{Failed, invalid, mismatched_reply};
 
-/// The offsets that a group has committed.
-///
-/// # Errors
-/// A partition does not exist, or another broker coordinates the group.
-pub(super) async fn fetch(
-    context: &RequestContext,
-    asked: &v1::FetchOffsetsRequest,
-) -> Result<v1::FetchOffsetsResponse, Refusal> {
-    let group = coordinator::group(&asked.group_id)?;
-    let partitions = asked::partitions(context, &asked.topics)?;
-    let offsets = ask(context, GroupRequest::Offsets { group: group.clone(), partitions }, &group).await?;
-    Ok(v1::FetchOffsetsResponse { offsets: told::committed(&context.views, &offsets) })
-}
-
-/// Deletes the committed offsets of some partitions. Returns those that were deleted, or would be.
-///
-/// # Errors
-/// No topic is named, a partition does not exist, the group is not known, or members still read the topic.
-pub(super) async fn delete(
-    context: &RequestContext,
-    asked: &v1::DeleteOffsetsRequest,
-) -> Result<v1::DeleteOffsetsResponse, Refusal> {
-    let group = coordinator::group(&asked.group_id)?;
-    if asked.topics.is_empty() {
-        return Err(locate::invalid("topics", "name those whose offsets shall go"));
+impl RequestContext {
+    /// The offsets that a group has committed.
+    ///
+    /// # Errors
+    /// A partition does not exist, or another broker coordinates the group.
+    pub async fn fetch_offsets(
+        &self,
+        asked: &v1::FetchOffsetsRequest,
+    ) -> Result<v1::FetchOffsetsResponse, Refusal> {
+        let group = coordinator::group(&asked.group_id)?;
+        let partitions = requests::partitions(self, &asked.topics)?;
+        let offsets = self.committed_offsets(&group, partitions).await?;
+        Ok(v1::FetchOffsetsResponse { offsets: responses::committed(&self.views, &offsets) })
     }
-    let partitions = asked::partitions(context, &asked.topics)?;
-    let read = classic::read_by(context, &group).await?;
-    let topics = partitions.iter().filter_map(|id| context.views.topic_by_id(id.topic));
-    topics.into_iter().try_for_each(|topic| read.check(&topic.name))?;
-    let validate_only = asked.validate_only;
-    let request = GroupRequest::DeleteOffsets { group: group.clone(), partitions, validate_only };
-    let offsets = ask(context, request, &group).await?;
-    Ok(v1::DeleteOffsetsResponse { offsets: told::committed(&context.views, &offsets) })
+
+    /// Deletes the committed offsets of some partitions. Returns those that were deleted, or would be.
+    ///
+    /// # Errors
+    /// No topic is named, a partition does not exist, the group is not known, or members still read the topic.
+    pub async fn delete_offsets(
+        &self,
+        asked: v1::DeleteOffsetsRequest,
+    ) -> Result<v1::DeleteOffsetsResponse, Failed> {
+        let group = coordinator::group(&asked.group_id)?;
+        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
+            return answered(forward::groups(coordinator).delete_offsets(self.forward(asked))).await;
+        }
+
+        if asked.topics.is_empty() {
+            return Err(invalid("topics", "name those whose offsets shall go").into());
+        }
+        let partitions = requests::partitions(self, &asked.topics)?;
+        let read = self.topics_read_by(&group).await?;
+        let topics = partitions.iter().filter_map(|id| self.views.topic_by_id(id.topic));
+        topics.into_iter().try_for_each(|topic| read.check(&topic.name))?;
+        let offsets = self.delete_committed(&group, partitions, asked.validate_only).await?;
+        Ok(v1::DeleteOffsetsResponse { offsets: responses::committed(&self.views, &offsets) })
+    }
+
+    /// The committed offsets of these partitions, or of all if none is named, without the topics that the caller may not see.
+    ///
+    /// # Errors
+    /// The caller lacks the permission, or another broker coordinates the group.
+    pub async fn committed_offsets(
+        &self,
+        group: &GroupName,
+        partitions: Vec<PartitionId>,
+    ) -> Result<Vec<(PartitionId, CommittedOffset)>, Refusal> {
+        ask(self, GroupRequest::Offsets { group: group.clone(), partitions }, group).await
+    }
+
+    /// Deletes and returns committed offsets. Check [`RequestContext::topics_read_by`] first.
+    ///
+    /// # Errors
+    /// As [`RequestContext::committed_offsets`]; or a member of the new protocol reads one of the topics.
+    pub async fn delete_committed(
+        &self,
+        group: &GroupName,
+        partitions: Vec<PartitionId>,
+        validate_only: bool,
+    ) -> Result<Vec<(PartitionId, CommittedOffset)>, Refusal> {
+        ask(self, GroupRequest::DeleteOffsets { group: group.clone(), partitions, validate_only }, group)
+            .await
+    }
 }
 
 async fn ask(
     context: &RequestContext,
     request: GroupRequest,
-    group: &caudal_proto::name::GroupName,
+    group: &GroupName,
 ) -> Result<Vec<(PartitionId, CommittedOffset)>, Refusal> {
     match context.coordinate(group, request).await? {
         GroupReply::Offsets(offsets) => Ok(offsets),

@@ -3,37 +3,20 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_runtime::views::Views;
+use caudal_broker_state::{
+    CommittedOffset, GroupKind, GroupState, GroupSummary, MemberDescription, Subscription,
+};
 use caudal_proto::v1;
 
-use crate::api::locate;
-use crate::api::reasons::partition_error;
-use crate::ids::{PartitionId, TopicId};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::runtime::views::Views;
-use crate::state::{
-    CommittedOffset, GroupKind, GroupState, GroupSummary, MemberDescription, MemberView, Subscription,
-};
+use crate::errors::reasons::partition_error;
+use crate::topics::locate;
 
 /// A topic's id and name; the name is empty if this broker does not know the topic.
 pub(super) fn topic(views: &Views, id: TopicId) -> (Bytes, String) {
     (locate::topic_id(id), views.topic_by_id(id).map_or(String::new(), |topic| topic.name.to_string()))
-}
-
-/// The partitions that are assigned to a member, by topic.
-pub(super) fn assigned(views: &Views, view: &MemberView) -> Vec<v1::AssignedTopic> {
-    let mut topics: BTreeMap<TopicId, Vec<v1::AssignedPartition>> = BTreeMap::new();
-    for (id, committed) in &view.partitions {
-        topics.entry(id.topic).or_default().push(v1::AssignedPartition {
-            partition: id.partition,
-            committed_offset: committed.as_ref().map(|committed| committed.offset.0),
-            metadata: committed.as_ref().map_or(String::new(), |committed| committed.metadata.to_string()),
-        });
-    }
-    let named = topics.into_iter().map(|(id, partitions)| {
-        let (topic_id, topic) = topic(views, id);
-        v1::AssignedTopic { topic_id, topic, partitions }
-    });
-    named.collect()
 }
 
 /// Partitions by topic.

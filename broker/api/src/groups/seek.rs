@@ -3,80 +3,79 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{Offset, PartitionId, TopicId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::Operation;
+use caudal_broker_state::{GroupReply, GroupRequest, NewOffset};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::seek_group_request::To;
-use tonic::{Request, Status};
+use tonic::Request;
 
-use super::{asked, offsets, told};
-use crate::api::access::Needs;
-use crate::api::{RequestContext, cluster_offsets, coordinator, forward, locate, mismatched_reply};
-use crate::grpc::forward::answered;
-use crate::grpc::status::{status, status_of};
-use crate::ids::{Offset, PartitionId, TopicId};
+use super::{coordinator, requests, responses};
+use crate::RequestContext;
+use crate::access::Needs;
+use crate::cluster::forward::{self, answered};
+use crate::errors::{Failed, check_count, invalid, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
-use crate::refusal::Refusal;
-use crate::rights::Operation;
-use crate::state::{GroupReply, GroupRequest, NewOffset};
+use crate::records::cluster_offsets;
 
 /// Committed offsets, by partition.
 type Committed = BTreeMap<PartitionId, i64>;
 
-/// Plans the offsets, and commits them unless the request only validates.
-///
-/// # Errors
-/// The group has members, the request has no target, or a partition does not exist or has no leader that answers.
-pub(super) async fn seek(
-    context: &RequestContext,
-    asked: &v1::SeekGroupRequest,
-) -> Result<v1::SeekGroupResponse, Status> {
-    let refused = |refusal: Refusal| status(&refusal);
-    let group = coordinator::group(&asked.group_id).map_err(refused)?;
-    let to = asked.to.as_ref().ok_or_else(|| locate::invalid("to", "it is needed")).map_err(refused)?;
-    let before = committed(context, &group).await.map_err(refused)?;
-    let other = match to {
-        To::Group(other) => Some(of_other(context, other).await?),
-        _ => None,
-    };
-    let chosen = choose(context, asked, &before, other.as_ref()).map_err(refused)?;
-    let places = chosen.iter().map(|id| Ok((*id, place(to)?))).collect::<Result<Vec<_>, Refusal>>();
-    let places = places.map_err(refused)?;
-    let mut partitions = Vec::with_capacity(places.len());
-    for ((id, _), found) in places.iter().zip(cluster_offsets::find(context, &places).await) {
-        let (topic_id, topic) = told::topic(&context.views, id.topic);
-        let found = found.map_err(|error| status_of(&error, &format!("{topic}:{}", id.partition)))?;
-        let wanted =
-            wanted(to, before.get(id).copied(), other.as_ref().and_then(|other| other.get(id)), &found);
-        let after = wanted.clamp(found.log_start, found.high_watermark.max(found.log_start));
-        let before = before.get(id).copied();
-        partitions.push(v1::SoughtPartition { topic_id, topic, partition: id.partition, before, after });
+impl RequestContext {
+    /// Plans the offsets, and commits them unless the request only validates.
+    ///
+    /// # Errors
+    /// The group has members, the request has no target, or a partition does not exist or has no leader that answers.
+    pub async fn seek_group(&self, asked: v1::SeekGroupRequest) -> Result<v1::SeekGroupResponse, Failed> {
+        let group = coordinator::group(&asked.group_id)?;
+        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
+            return answered(forward::groups(coordinator).seek_group(self.forward(asked))).await;
+        }
+
+        let to = asked.to.as_ref().ok_or_else(|| invalid("to", "it is needed"))?;
+        let before = committed(self, &group).await?;
+        let other = match to {
+            To::Group(other) => Some(of_other(self, other).await?),
+            _ => None,
+        };
+        let chosen = choose(self, &asked, &before, other.as_ref())?;
+        let places = chosen.iter().map(|id| Ok((*id, place(to)?))).collect::<Result<Vec<_>, Refusal>>()?;
+        let mut partitions = Vec::with_capacity(places.len());
+        for ((id, _), found) in places.iter().zip(cluster_offsets::find(self, &places).await) {
+            let (topic_id, topic) = responses::topic(&self.views, id.topic);
+            let found = found
+                .map_err(|error| Failed::Partition(Box::new(error), format!("{topic}:{}", id.partition)))?;
+            let wanted =
+                wanted(to, before.get(id).copied(), other.as_ref().and_then(|other| other.get(id)), &found);
+            let after = wanted.clamp(found.log_start, found.high_watermark.max(found.log_start));
+            let before = before.get(id).copied();
+            partitions.push(v1::SoughtPartition { topic_id, topic, partition: id.partition, before, after });
+        }
+        commit(self, group, &chosen, &partitions, asked.validate_only).await?;
+        Ok(v1::SeekGroupResponse { partitions })
     }
-    commit(context, group, &chosen, &partitions, asked.validate_only).await.map_err(refused)?;
-    Ok(v1::SeekGroupResponse { partitions })
 }
 
 async fn committed(context: &RequestContext, group: &GroupName) -> Result<Committed, Refusal> {
-    let request = GroupRequest::Offsets { group: group.clone(), partitions: Vec::new() };
-    match context.coordinate(group, request).await? {
-        GroupReply::Offsets(offsets) => Ok(offsets.into_iter().map(|(id, one)| (id, one.offset.0)).collect()),
-        _ => Err(mismatched_reply()),
-    }
+    let offsets = context.committed_offsets(group, Vec::new()).await?;
+    Ok(offsets.into_iter().map(|(id, one)| (id, one.offset.0)).collect())
 }
 
 /// The committed offsets of another group, from its coordinator.
-async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Status> {
-    let refused = |refusal: Refusal| status(&refusal);
+async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Failed> {
     let context = &context.needing(Needs::Group(Operation::Describe, Operation::Read));
     context.on_group(other)?;
-    let name = coordinator::group(other).map_err(refused)?;
-    let home = coordinator::home(&context.views, &name).map_err(refused)?;
+    let name = coordinator::group(other)?;
+    let home = coordinator::home(&context.views, &name)?;
     let asked = v1::FetchOffsetsRequest { group_id: other.to_owned(), topics: Vec::new() };
     let told = match context.views.leader(home).0.filter(|leader| Some(*leader) != context.views.node()) {
-        None => offsets::fetch(context, &asked).await.map_err(refused)?,
+        None => context.fetch_offsets(&asked).await?,
         Some(node) => {
-            let mut there = forward::groups(context.channel(node).map_err(refused)?);
-            answered(there.fetch_offsets(Request::new(asked))).await?.into_inner()
+            let mut there = forward::groups(context.channel(node)?);
+            answered(there.fetch_offsets(Request::new(asked))).await?
         }
     };
     let known = told.offsets.iter().filter_map(|one| {
@@ -93,7 +92,7 @@ fn choose(
     before: &Committed,
     other: Option<&Committed>,
 ) -> Result<Vec<PartitionId>, Refusal> {
-    let named = asked::partitions(context, &asked.topics)?;
+    let named = requests::partitions(context, &asked.topics)?;
     let mut chosen: Vec<PartitionId> = match asked.topics.is_empty() {
         true => other.unwrap_or(before).keys().copied().collect(),
         false => named.into_iter().filter(|id| other.is_none_or(|other| other.contains_key(id))).collect(),
@@ -105,14 +104,14 @@ fn choose(
             Some(To::Group(other)) => format!("group {other:?} has committed nothing there"),
             _ => "the group has committed nothing: name the topics that are meant".to_owned(),
         };
-        return Err(locate::invalid("topics", why));
+        return Err(invalid("topics", why));
     }
-    locate::check_count("topics", chosen.len(), GROUP_OFFSETS_PER_REQUEST_MAX)?;
+    check_count("topics", chosen.len(), GROUP_OFFSETS_PER_REQUEST_MAX)?;
     let shifted = matches!(asked.to, Some(To::Shift(_)));
     match chosen.iter().find(|id| shifted && !before.contains_key(id)) {
         Some(id) => {
             let why = format!("the group has committed nothing of {id} that it could be shifted from");
-            Err(locate::invalid("shift", why))
+            Err(invalid("shift", why))
         }
         None => Ok(chosen),
     }
@@ -128,7 +127,7 @@ fn place(to: &To) -> Result<At, Refusal> {
                 Ok(v1::SeekAnchor::Start | v1::SeekAnchor::End)
             ) =>
         {
-            Err(locate::invalid("anchor", "SEEK_ANCHOR_START or SEEK_ANCHOR_END is needed"))
+            Err(invalid("anchor", "SEEK_ANCHOR_START or SEEK_ANCHOR_END is needed"))
         }
         _ => Ok(At::Anchor(v1::OffsetAnchor::End.into())),
     }

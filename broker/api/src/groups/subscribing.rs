@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 
-use super::{RequestContext, locate};
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_runtime::tls::Mode;
+use caudal_broker_state::{Assignor, Subscription};
+
+use crate::RequestContext;
+use crate::errors::shown;
 use crate::limits::GROUP_PATTERN_BYTES_MAX;
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::runtime::tls::Mode;
-use crate::state::{Assignor, Subscription};
 
 /// The pattern without `\Q…\E`. RE2 has this quoting and Java writes it around literal text, but [`regex`] lacks it.
 pub fn unquoted(pattern: &str) -> Cow<'_, str> {
@@ -43,7 +45,7 @@ pub fn assignor(name: &str) -> Result<Option<Assignor>, Refusal> {
         "sticky" => Ok(Some(Assignor::Sticky)),
         "uniform" => Ok(Some(Assignor::Uniform)),
         "range" => Ok(Some(Assignor::Range)),
-        _ => Err(GroupRefusal::UnknownAssignor { name: locate::shown(name) }.into()),
+        _ => Err(GroupRefusal::UnknownAssignor { name: shown(name) }.into()),
     }
 }
 
@@ -51,7 +53,7 @@ pub fn assignor(name: &str) -> Result<Option<Assignor>, Refusal> {
 ///
 /// # Errors
 /// The caller may not read a topic that is named.
-pub fn authorize(context: &RequestContext, subscription: &mut Subscription) -> Result<(), Refusal> {
+pub(super) fn authorize(context: &RequestContext, subscription: &mut Subscription) -> Result<(), Refusal> {
     if subscription.pattern.is_some() && context.security.mode == Mode::Required {
         subscription.reader = context.caller.login().map(|login| (login.user, context.caller.host()));
     }

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_runtime::meters::groups::{GroupLook, GroupsLook, PartitionLook};
+use caudal_broker_state::GroupSummary;
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::time::sleep;
 
-use super::describe;
 use super::lag::Lag;
-use crate::api::{RequestContext, cluster_offsets, coordinator};
-use crate::ids::PartitionId;
+use super::{coordinator, describe};
+use crate::RequestContext;
 use crate::limits::{GROUP_LOOK_MS, GROUP_LOOK_PARTITIONS_MAX, GROUPS_LOOKED_AT_MAX};
-use crate::runtime::meters::groups::{GroupLook, GroupsLook, PartitionLook};
-use crate::state::GroupSummary;
+use crate::records::cluster_offsets;
 
 /// Repeats the survey until the future is dropped.
-pub async fn run(context: RequestContext) {
+pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
         context.groups.keep(look(&context).await);

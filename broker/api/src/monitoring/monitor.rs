@@ -3,26 +3,27 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use crate::api::access::Security;
-use crate::runtime::clock::Clock;
-use crate::runtime::handle::Handle;
-use crate::runtime::lifecycle::{Lifecycle, Phase};
-use crate::runtime::mailbox::Mailbox;
-use crate::runtime::meters::Meters;
-use crate::runtime::peers::Transport;
-use crate::runtime::problems::ProblemKind;
-use crate::runtime::readers::Readers;
-use crate::runtime::tls::Tls;
-use crate::runtime::views::Views;
+use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::handle::Handle;
+use caudal_broker_runtime::lifecycle::{Lifecycle, Needed, Phase};
+use caudal_broker_runtime::mailbox::Mailbox;
+use caudal_broker_runtime::meters::Meters;
+use caudal_broker_runtime::peers::Transport;
+use caudal_broker_runtime::problems::ProblemKind;
+use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::tls::{Acceptor, Port, Tls};
+use caudal_broker_runtime::views::Views;
+
+use crate::RequestContext;
 
 /// A broker, as the HTTP pages see it.
-pub struct HttpState {
+pub struct Monitor {
     /// Its phase.
-    pub life: Arc<Lifecycle>,
+    pub(super) life: Arc<Lifecycle>,
     /// Its counters.
-    pub meters: Arc<Meters>,
-    pub clock: Clock,
-    pub tls: Arc<Tls>,
+    pub(super) meters: Arc<Meters>,
+    pub(super) clock: Clock,
+    pub(super) tls: Arc<Tls>,
     running: OnceLock<RunningBroker>,
 }
 
@@ -42,19 +43,30 @@ pub struct RunningBroker {
     pub mailboxes: Arc<[Mailbox]>,
     /// The reader pool.
     pub readers: Readers,
-    pub security: Arc<Security>,
+    /// A handle without a caller, to authenticate clients.
+    pub context: RequestContext,
 }
 
-impl std::fmt::Debug for HttpState {
+impl std::fmt::Debug for Monitor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("HttpState").field("life", &self.life).finish_non_exhaustive()
+        f.debug_struct("Monitor").field("life", &self.life).finish_non_exhaustive()
     }
 }
 
-impl HttpState {
+impl Monitor {
     /// A broker that has just started.
-    pub fn new(life: Arc<Lifecycle>, meters: Arc<Meters>, clock: Clock, tls: Arc<Tls>) -> HttpState {
-        HttpState { life, meters, clock, tls, running: OnceLock::new() }
+    pub fn new(life: Arc<Lifecycle>, meters: Arc<Meters>, clock: Clock, tls: Arc<Tls>) -> Monitor {
+        Monitor { life, meters, clock, tls, running: OnceLock::new() }
+    }
+
+    /// Does the TLS handshakes of the HTTP listener.
+    pub fn acceptor(&self) -> Acceptor {
+        Acceptor::new(&self.tls, Port::Http)
+    }
+
+    /// Stops the broker if the result is dropped by a panic.
+    pub fn needs(&self, thread: &str) -> Needed {
+        self.life.needs(thread)
     }
 
     /// Sets the parts of the broker when its threads run.
@@ -64,7 +76,7 @@ impl HttpState {
     }
 
     /// The parts of the broker; `None` until its threads run.
-    pub fn running(&self) -> Option<&RunningBroker> {
+    pub(super) fn running(&self) -> Option<&RunningBroker> {
         self.running.get()
     }
 
@@ -72,7 +84,7 @@ impl HttpState {
     ///
     /// # Errors
     /// Why it should not, as text.
-    pub fn readiness(&self) -> Result<(), String> {
+    pub(super) fn readiness(&self) -> Result<(), String> {
         match self.life.phase() {
             Phase::Starting => Err(self.life.waits_for()),
             Phase::Stopping => Err("the broker is stopping: what was taken is being answered".to_owned()),

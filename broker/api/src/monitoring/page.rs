@@ -6,6 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use caudal_broker_base::ids::ShardId;
+use caudal_broker_node::ShardStats;
+use caudal_broker_runtime::process::{self, DiskReading};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;
@@ -13,12 +16,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::families as f;
-use super::state::{HttpState, RunningBroker};
+use super::monitor::{Monitor, RunningBroker};
 use super::writer::Writer;
-use crate::ids::ShardId;
 use crate::limits::HTTP_WAIT_MS;
-use crate::node::ShardStats;
-use crate::runtime::process::{self, DiskReading};
 
 mod budgets;
 mod cluster;
@@ -38,7 +38,7 @@ pub enum Detail {
 
 /// What the page is written from.
 struct MetricsInput {
-    state: Arc<HttpState>,
+    state: Arc<Monitor>,
     detail: Detail,
     /// Of the shards that answered in time.
     stats: Vec<ShardStats>,
@@ -46,7 +46,7 @@ struct MetricsInput {
 }
 
 /// The page. Values that do not arrive in time are left out.
-pub async fn make(state: &Arc<HttpState>, detail: Detail) -> String {
+pub(super) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
     let wait = Duration::from_millis(HTTP_WAIT_MS);
     let (mut stats, mut disk) = (Vec::new(), None);
     if let Some(broker) = state.running() {

@@ -1,27 +1,26 @@
 //! Checks batches that clients send, as far as that needs no partition's state.
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::{Batch, Now};
+use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_state::{Quota, TopicConfig};
 use caudal_proto::batch::{self, Header};
 
-use super::RequestContext;
-use super::access::Allowed;
-use crate::limits;
-use crate::node::{Batch, Now};
-use crate::refusal::Refusal;
-use crate::runtime::partition_view::PartitionView;
-use crate::state::{Quota, TopicConfig};
+use crate::access::check::Allowed;
+use crate::{RequestContext, limits};
 
 /// A batch whose sender may write it.
-pub struct Admitted {
+pub(crate) struct Admitted {
     pub batch: Batch,
-    pub(super) allowed: Allowed,
+    pub(crate) allowed: Allowed,
 }
 
 /// Checks a batch as far as that needs no partition's state, and compresses it as its topic wants.
 ///
 /// # Errors
 /// A missing right, what `check_form` and `inflate_and_check` refuse, and a batch that readers could not inflate.
-pub async fn admitted(
+pub(crate) async fn admitted(
     context: &RequestContext,
     view: &PartitionView,
     bytes: Bytes,
@@ -72,7 +71,7 @@ fn inflate_and_check(batch: Batch, config: &TopicConfig, now: Now) -> Result<Bat
 ///
 /// # Errors
 /// The batch is too large.
-pub fn fits(view: &PartitionView, bytes: usize) -> Result<(), Refusal> {
+pub(crate) fn fits(view: &PartitionView, bytes: usize) -> Result<(), Refusal> {
     let limit = view.config().max_message_bytes;
     if bytes <= limit {
         return Ok(());
@@ -99,10 +98,10 @@ fn check_form(view: &PartitionView, bytes: Bytes, now: Now) -> Result<Batch, Ref
 mod tests {
     use std::sync::Arc;
 
+    use caudal_broker_base::ids::{PartitionId, ShardId, TopicId};
     use caudal_proto::batch::{Builder, Codec};
 
     use super::*;
-    use crate::ids::{PartitionId, ShardId, TopicId};
 
     const NOW: Now = Now::at(1_000_000, 0);
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::task::JoinSet;
@@ -10,14 +12,14 @@ use tokio::time::{sleep, timeout};
 use tonic::Request;
 
 use super::list_offsets::{self, Times};
-use super::reasons::{error_of, partition_error};
-use super::{RequestContext, forward, locate};
-use crate::ids::{NodeId, PartitionId};
+use crate::RequestContext;
+use crate::cluster::forward;
+use crate::errors::reasons::{error_of, partition_error};
 use crate::limits::{GROUP_PLACES_PER_CALL, GROUP_PLACES_WAIT_MS};
-use crate::refusal::Refusal;
+use crate::topics::locate;
 
 /// An offset that a leader found, or why it is not known.
-pub type FoundOffset = Result<v1::ListOffsetsResult, v1::PartitionError>;
+pub(crate) type FoundOffset = Result<v1::ListOffsetsResult, v1::PartitionError>;
 
 /// Offsets that are asked for, each with its position in the caller's list.
 type Asked = Vec<(usize, PartitionId, At)>;
@@ -27,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(150);
 
 /// Asks the leaders of partitions for offsets. The answers are in the order of `places`. A leader that does not answer in time
 /// causes errors for its partitions only.
-pub async fn find(context: &RequestContext, places: &[(PartitionId, At)]) -> Vec<FoundOffset> {
+pub(crate) async fn find(context: &RequestContext, places: &[(PartitionId, At)]) -> Vec<FoundOffset> {
     let mut asked: Asked = places.iter().enumerate().map(|(at, (id, place))| (at, *id, *place)).collect();
     let mut found: BTreeMap<usize, FoundOffset> = BTreeMap::new();
     for again in [false, true] {

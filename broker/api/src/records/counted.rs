@@ -1,20 +1,20 @@
 //! Counts the outcomes of producers' batches, and the records that consumers get, for every listener.
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::Receipt;
+use caudal_broker_runtime::meters::requests::{OK, OTHER};
+use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_state::Quota;
 use caudal_proto::batch::Header;
 use caudal_proto::v1::Reason;
 
-use super::RequestContext;
-use super::reasons::reason;
-use crate::node::Receipt;
-use crate::refusal::Refusal;
-use crate::runtime::meters::requests::{OK, OTHER};
-use crate::runtime::partition_view::PartitionView;
-use crate::state::Quota;
+use crate::RequestContext;
+use crate::errors::reasons::reason;
 
 /// The outcome of a batch.
 #[derive(Debug, Clone, Copy)]
-pub struct Ending {
+pub(crate) struct Ending {
     outcome: usize,
     /// Records that this request has written.
     records: u64,
@@ -22,7 +22,7 @@ pub struct Ending {
 
 impl Ending {
     /// From the answer to a batch.
-    pub fn of(outcome: &Result<Receipt, Refusal>) -> Ending {
+    pub(crate) fn of(outcome: &Result<Receipt, Refusal>) -> Ending {
         match outcome {
             Ok(receipt) if receipt.duplicate => Ending { outcome: OK, records: 0 },
             Ok(receipt) => {
@@ -34,19 +34,19 @@ impl Ending {
     }
 
     /// A batch that was refused, or whose outcome is not known.
-    pub fn refused(refusal: &Refusal) -> Ending {
+    pub(crate) fn refused(refusal: &Refusal) -> Ending {
         Ending { outcome: number(reason(refusal)), records: 0 }
     }
 
     /// A batch that is accepted without waiting for its outcome.
-    pub fn taken(records: u64) -> Ending {
+    pub(crate) fn taken(records: u64) -> Ending {
         Ending { outcome: OK, records }
     }
 }
 
 impl RequestContext {
     /// Counts a batch of `bytes`; `view` is its partition's, if there is one.
-    pub fn note_batch(&self, view: Option<&PartitionView>, bytes: u64, ending: Ending) {
+    pub(crate) fn note_batch(&self, view: Option<&PartitionView>, bytes: u64, ending: Ending) {
         self.meter.batches.count(ending.outcome);
         if let Some(view) = view.filter(|_| ending.records > 0) {
             view.traffic.produced(ending.records, bytes);
@@ -54,7 +54,7 @@ impl RequestContext {
     }
 
     /// Counts batches that a consumer gets.
-    pub fn note_fetched(&self, view: &PartitionView, batches: &[Bytes]) {
+    pub(crate) fn note_fetched(&self, view: &PartitionView, batches: &[Bytes]) {
         let records = batches.iter().filter_map(|batch| Header::parse(batch).ok());
         let records = records.map(|header| u64::try_from(header.count).unwrap_or(0)).sum();
         let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
@@ -70,8 +70,9 @@ pub fn number(reason: Reason) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_runtime::meters::requests::OUTCOMES;
+
     use super::*;
-    use crate::runtime::meters::requests::OUTCOMES;
 
     #[test]
     fn a_refused_batch_counts_by_its_reason() {

@@ -3,50 +3,76 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 
-use super::reasons::partition_error;
-use super::{RequestContext, locate, reading};
-use crate::ids::{Offset, PartitionId};
+use super::partition::PartitionHandle;
+use super::reading;
+use crate::RequestContext;
+use crate::errors::reasons::partition_error;
+use crate::errors::{check_count, invalid};
 use crate::limits::{self, TIMES_MS_MAX};
-use crate::refusal::Refusal;
-use crate::runtime::partition_view::PartitionView;
+use crate::topics::locate;
 
 /// No record was found.
 const NONE: i64 = -1;
 
-/// Answers every item, or says why it cannot.
-///
-/// # Errors
-/// Too many items.
-pub async fn answer(
-    context: &RequestContext,
-    request: v1::ListOffsetsRequest,
-) -> Result<v1::ListOffsetsResponse, Refusal> {
-    locate::check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
-    // The others may have elected a new leader without this one noticing: its end would be outdated.
-    let shared = request.items.iter().filter_map(|item| {
-        let view = locate::locate(context, item.topic.as_ref(), item.partition).ok()?;
-        (view.state().replicas.len() > 1 && check_ready(context, &view).is_ok()).then_some(view.id)
-    });
-    let not_led = context.shards.not_led(shared.collect()).await;
-    let mut results = Vec::with_capacity(request.items.len());
-    let mut times = Times::default();
-    for item in request.items {
-        results.push(match one(context, &item, &not_led, &mut times).await {
-            Ok(result) => result,
-            Err(refusal) => v1::ListOffsetsResult {
-                partition: item.partition.unwrap_or_default(),
-                offset: NONE,
-                timestamp_ms: NONE,
-                append_time_ms: NONE,
-                error: Some(partition_error(&refusal)),
-                ..v1::ListOffsetsResult::default()
-            },
+impl RequestContext {
+    /// Answers every item, or says why it cannot.
+    ///
+    /// # Errors
+    /// Too many items.
+    pub async fn list_offsets(
+        &self,
+        request: v1::ListOffsetsRequest,
+    ) -> Result<v1::ListOffsetsResponse, Refusal> {
+        check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
+        // The others may have elected a new leader without this one noticing: its end would be outdated.
+        let shared = request.items.iter().filter_map(|item| {
+            let view = locate::locate(self, item.topic.as_ref(), item.partition).ok()?;
+            (view.state().replicas.len() > 1 && check_ready(self, &view).is_ok()).then_some(view.id)
         });
+        let not_led = self.shards.not_led(shared.collect()).await;
+        let mut results = Vec::with_capacity(request.items.len());
+        let mut times = Times::default();
+        for item in request.items {
+            results.push(match one(self, &item, &not_led, &mut times).await {
+                Ok(result) => result,
+                Err(refusal) => v1::ListOffsetsResult {
+                    partition: item.partition.unwrap_or_default(),
+                    offset: NONE,
+                    timestamp_ms: NONE,
+                    append_time_ms: NONE,
+                    error: Some(partition_error(&refusal)),
+                    ..v1::ListOffsetsResult::default()
+                },
+            });
+        }
+        Ok(v1::ListOffsetsResponse { results })
     }
-    Ok(v1::ListOffsetsResponse { results })
+
+    /// The record that a time leads to: its offset and timestamp. `times` bounds the work of one request.
+    ///
+    /// # Errors
+    /// The caller lacks the permission, the log cannot be read, or the request has used up its time.
+    pub async fn offset_by_time(
+        &self,
+        partition: &PartitionHandle,
+        time: Time,
+        times: &mut Times,
+    ) -> Result<Option<(Offset, i64)>, Refusal> {
+        self.on_topic(partition.topic())?;
+        times.find(self, &partition.0, time).await
+    }
+
+    /// # Errors
+    /// This broker does not know the partition's exact offsets, or not yet.
+    pub fn check_leader(&self, partition: &PartitionHandle) -> Result<(), Refusal> {
+        check_ready(self, &partition.0)
+    }
 }
 
 async fn one(
@@ -59,7 +85,7 @@ async fn one(
     if let Some(refusal) = not_led.get(&view.id) {
         return Err(refusal.clone());
     }
-    let at = item.at.ok_or_else(|| locate::invalid("at", "an anchor, a timestamp or an offset is needed"))?;
+    let at = item.at.ok_or_else(|| invalid("at", "an anchor, a timestamp or an offset is needed"))?;
     find(context, &view, at, times).await
 }
 
@@ -67,7 +93,7 @@ async fn one(
 ///
 /// # Errors
 /// This broker does not know the exact offsets, or the log cannot be read.
-pub async fn find(
+pub(crate) async fn find(
     context: &RequestContext,
     view: &Arc<PartitionView>,
     at: At,
@@ -85,7 +111,7 @@ pub async fn find(
             Ok(v1::OffsetAnchor::Start) => log_start,
             Ok(v1::OffsetAnchor::End) => high_watermark,
             _ => {
-                return Err(locate::invalid("anchor", "OFFSET_ANCHOR_START or OFFSET_ANCHOR_END is needed"));
+                return Err(invalid("anchor", "OFFSET_ANCHOR_START or OFFSET_ANCHOR_END is needed"));
             }
         },
         At::TimestampMs(timestamp) => {
@@ -116,7 +142,7 @@ pub async fn find(
 ///
 /// # Errors
 /// It does not, or not yet.
-pub fn check_ready(context: &RequestContext, view: &PartitionView) -> Result<(), Refusal> {
+pub(crate) fn check_ready(context: &RequestContext, view: &PartitionView) -> Result<(), Refusal> {
     match reading::serves(&context.views, view, &view.state())? {
         true => Ok(()),
         false => Err(Refusal::LeaderNotReady),
@@ -145,7 +171,7 @@ impl Times {
     ///
     /// # Errors
     /// The log is not open, or cannot be read. `Throttled`: the request has used up its time.
-    pub async fn find(
+    pub(crate) async fn find(
         &mut self,
         context: &RequestContext,
         view: &Arc<PartitionView>,

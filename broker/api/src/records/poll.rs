@@ -5,23 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::Offset;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::lifecycle::Phase;
+use caudal_broker_runtime::partition_view::{PartitionView, Watch};
+use caudal_broker_runtime::watcher::Watcher;
+use caudal_broker_state::Quota;
 use tokio::time::{Sleep, sleep};
 
-use super::RequestContext;
+use super::partition::PartitionHandle;
 use super::read_ahead::{ReadAhead, Wanted};
 use super::reading::{self, Failure};
-use crate::ids::Offset;
-use crate::limits;
-use crate::refusal::Refusal;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::partition_view::{PartitionView, Watch};
-use crate::runtime::watcher::Watcher;
-use crate::state::Quota;
+use crate::{RequestContext, limits};
 
 /// One item of a request.
 pub struct Item {
     /// Its partition, or why that cannot be read.
-    pub view: Result<Arc<PartitionView>, Refusal>,
+    pub view: Result<PartitionHandle, Refusal>,
     /// The first offset to read.
     pub offset: Offset,
     /// The leader epoch that the client knows.
@@ -78,7 +78,8 @@ impl Poll<'_> {
     }
 
     /// As [`Poll::run`], for some of the partitions that a client reads. `others` watches the rest, which have no records yet.
-    /// Returns `true` if the wait ended because one of those has records now. The wait also ends with `over`.
+    /// Returns `true` if the wait ended because one of those has records now: the results are then not charged to the caller,
+    /// and the poll must be repeated. The wait also ends with `over`.
     pub async fn run_beside(&self, others: &Watcher, mut over: Pin<&mut Sleep>) -> (Vec<PollResult>, bool) {
         let delay = || self.context.security.delay(&self.context.caller, Quota::FetchBytes);
         if let Some(wait) = delay() {
@@ -109,12 +110,17 @@ impl Poll<'_> {
                 () = &mut stopping => break,
             }
         }
+        for (item, found) in self.items.iter().zip(&found) {
+            if let (Ok(partition), PollResult::Batches(batches)) = (&item.view, found) {
+                self.context.note_fetched(&partition.0, batches);
+            }
+        }
         (found, false)
     }
 
     fn watch(&self, watcher: &Arc<Watcher>, found: &[PollResult]) -> Vec<Watch> {
         let items = self.items.iter().zip(found);
-        let views = items.filter_map(|(item, found)| Some((item.view.as_ref().ok()?, found)));
+        let views = items.filter_map(|(item, found)| Some((&item.view.as_ref().ok()?.0, found)));
         let watch = |(view, found): (&Arc<PartitionView>, &PollResult)| match found {
             PollResult::Damage => view.watch_repair(self.context.shard, watcher, 0),
             _ => view.watch(self.context.shard, watcher, 0),
@@ -155,7 +161,7 @@ impl Poll<'_> {
         left: usize,
         next: &mut Vec<(Wanted, Offset)>,
     ) -> Result<PollResult, Refusal> {
-        let view = item.view.as_ref().map_err(Clone::clone)?;
+        let view = &item.view.as_ref().map_err(Clone::clone)?.0;
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch)? else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });

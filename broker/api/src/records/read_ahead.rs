@@ -2,20 +2,21 @@
 //! answer would otherwise wait for the disk and the checksums every time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_log::{ReadBatches, Reader};
+use caudal_broker_runtime::readers::Readers;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::ids::{Offset, PartitionId};
 use crate::limits::READ_AHEAD_KEPT_MS;
-use crate::log::{ReadBatches, Reader};
-use crate::runtime::readers::Readers;
 
 /// A read of one partition.
-pub struct Wanted {
+pub(super) struct Wanted {
     pub partition: PartitionId,
     pub reader: Arc<Reader>,
     pub from: Offset,
@@ -39,7 +40,7 @@ struct Begun {
 impl ReadAhead {
     /// Begins these reads, each up to its end at most, in place of all earlier ones. Only committed records that are not recent
     /// are read: they cannot change, and take no memory.
-    pub fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
+    pub(super) fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
         let begin = |(wanted, end): (Wanted, Offset)| {
             let Wanted { partition, reader, from, max_bytes } = wanted;
             let end = end.min(reader.committed());
@@ -56,13 +57,12 @@ impl ReadAhead {
             });
             Some((partition, Begun { reader: weak, from, max_bytes, ask, task }))
         };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-            reads.into_iter().filter_map(begin).collect();
+        *self.0.lock() = reads.into_iter().filter_map(begin).collect();
     }
 
     /// The batches of this read, if it was begun lately and has succeeded.
-    pub async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
-        let begun = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&wanted.partition)?;
+    pub(super) async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
+        let begun = self.0.lock().remove(&wanted.partition)?;
         let is_same = begun.reader.as_ptr() == Arc::as_ptr(&wanted.reader)
             && (begun.from, begun.max_bytes) == (wanted.from, wanted.max_bytes);
         if !is_same {

@@ -2,20 +2,24 @@
 
 use std::sync::Arc;
 
-use super::{RequestContext, locate};
-use crate::ids::{Offset, Term};
-use crate::log::{ReadError, Reader};
-use crate::refusal::Refusal;
-use crate::runtime::isolation::is_isolated;
-use crate::runtime::partition_view::{PartitionState, PartitionView};
-use crate::runtime::views::Views;
+use caudal_broker_base::ids::{Offset, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{ReadError, Reader};
+use caudal_broker_runtime::isolation::is_isolated;
+use caudal_broker_runtime::partition_view::{PartitionState, PartitionView};
+use caudal_broker_runtime::views::Views;
+
+use super::partition::PartitionHandle;
+use crate::RequestContext;
+use crate::topics::locate;
 
 /// The part of a partition that may be read.
 pub struct Readable {
     /// Reads it.
-    pub reader: Arc<Reader>,
+    pub(super) reader: Arc<Reader>,
+    pub(super) from: Offset,
     /// The first offset that may not be read.
-    pub end: Offset,
+    pub(super) end: Offset,
 }
 
 /// Whether this broker serves readers: as a leader that has committed in its term, or because its replica is closed and there is
@@ -23,7 +27,7 @@ pub struct Readable {
 ///
 /// # Errors
 /// The topic is deleted, or readers must ask another broker.
-pub fn serves(views: &Views, view: &PartitionView, state: &PartitionState) -> Result<bool, Refusal> {
+pub(crate) fn serves(views: &Views, view: &PartitionView, state: &PartitionState) -> Result<bool, Refusal> {
     if view.is_gone() && views.topic_by_id(view.id.topic).is_none() {
         return Err(Refusal::UnknownTopicId { id: view.id.topic.to_string() });
     }
@@ -46,7 +50,7 @@ pub fn serves(views: &Views, view: &PartitionView, state: &PartitionState) -> Re
 ///
 /// # Errors
 /// `PartitionClosed`.
-pub fn check_opened(view: &PartitionView, state: &PartitionState) -> Result<(), Refusal> {
+pub(crate) fn check_opened(view: &PartitionView, state: &PartitionState) -> Result<(), Refusal> {
     match state.closed.as_ref().filter(|_| view.reader().is_none()) {
         Some(why) => Err(Refusal::PartitionClosed { why: why.to_string() }),
         None => Ok(()),
@@ -58,7 +62,7 @@ pub fn check_opened(view: &PartitionView, state: &PartitionState) -> Result<(), 
 /// # Errors
 /// The caller may not read it any more, the offset is outside the log, another broker leads, the client has another leader
 /// epoch, or the log is not open.
-pub fn readable(
+pub(crate) fn readable(
     context: &RequestContext,
     view: &PartitionView,
     offset: Offset,
@@ -76,46 +80,48 @@ pub fn readable(
     if offset < log_start || offset > high_watermark {
         return Err(Refusal::OffsetOutOfRange { offset, log_start, high_watermark });
     }
-    Ok((offset < high_watermark).then_some(Readable { reader, end: high_watermark }))
+    Ok((offset < high_watermark).then_some(Readable { reader, from: offset, end: high_watermark }))
 }
 
-/// Where a leader epoch ended: the newest epoch up to `epoch`, and the first offset after it. `known` is the current epoch as
-/// the client knows it. `None` if `epoch` is newer than the current one.
-///
-/// # Errors
-/// Another broker leads, the client has another leader epoch, or the log cannot be read.
-pub async fn end_of_epoch(
-    context: &RequestContext,
-    view: &Arc<PartitionView>,
-    known: Option<i32>,
-    epoch: i32,
-) -> Result<Option<(i32, Offset)>, Refusal> {
-    let state = view.state();
-    let serves = serves(&context.views, view, &state)?;
-    locate::check_epoch(known, state.epoch)?;
-    if !serves {
-        return Err(Refusal::LeaderNotReady);
+impl RequestContext {
+    /// Where a leader epoch ended: the newest epoch up to `epoch`, and the first offset after it. `known` is the current epoch as
+    /// the client knows it. `None` if `epoch` is newer than the current one.
+    ///
+    /// # Errors
+    /// Another broker leads, the client has another leader epoch, or the log cannot be read.
+    pub async fn end_of_epoch(
+        &self,
+        PartitionHandle(view): &PartitionHandle,
+        known: Option<i32>,
+        epoch: i32,
+    ) -> Result<Option<(i32, Offset)>, Refusal> {
+        let state = view.state();
+        let serves = serves(&self.views, view, &state)?;
+        locate::check_epoch(known, state.epoch)?;
+        if !serves {
+            return Err(Refusal::LeaderNotReady);
+        }
+        let (current, end) = (locate::epoch(state.epoch), view.high_watermark());
+        let asked = match u64::try_from(epoch) {
+            Ok(asked) if epoch < current => Term(asked),
+            Ok(_) if epoch == current => return Ok(Some((epoch, end))),
+            _ => return Ok(None),
+        };
+        let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
+        let found = self.readers.run(move || reader.end_of_term(asked)).await;
+        let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
+        let found = found.map_err(|error| refusal(view, view.log_start(), error))?;
+        Ok(Some(match found {
+            // The log has no entry of such an old epoch any more.
+            Some(ended) if ended.term == Term(0) => (epoch, ended.next_offset.min(end)),
+            Some(ended) => (locate::epoch(ended.term), ended.next_offset.min(end)),
+            None => (epoch, end),
+        }))
     }
-    let (current, end) = (locate::epoch(state.epoch), view.high_watermark());
-    let asked = match u64::try_from(epoch) {
-        Ok(asked) if epoch < current => Term(asked),
-        Ok(_) if epoch == current => return Ok(Some((epoch, end))),
-        _ => return Ok(None),
-    };
-    let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-    let found = context.readers.run(move || reader.end_of_term(asked)).await;
-    let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
-    let found = found.map_err(|error| refusal(view, view.log_start(), error))?;
-    Ok(Some(match found {
-        // The log has no entry of such an old epoch any more.
-        Some(ended) if ended.term == Term(0) => (epoch, ended.next_offset.min(end)),
-        Some(ended) => (locate::epoch(ended.term), ended.next_offset.min(end)),
-        None => (epoch, end),
-    }))
 }
 
 /// Why a read failed.
-pub enum Failure {
+pub(crate) enum Failure {
     /// Records from this offset on are damaged, and another replica may have them. The shard knows, and wakes requests that
     /// wait for repairs of the partition.
     Repair(Offset),
@@ -124,7 +130,12 @@ pub enum Failure {
 }
 
 /// Sorts a failed read. Readers get an error for damaged records only if no replica that answers has them.
-pub fn failure(context: &RequestContext, view: &PartitionView, from: Offset, error: ReadError) -> Failure {
+pub(crate) fn failure(
+    context: &RequestContext,
+    view: &PartitionView,
+    from: Offset,
+    error: ReadError,
+) -> Failure {
     if let ReadError::Damaged { first, last } = error {
         let lost = view.reader().and_then(|reader| reader.lost_at(first));
         let Some(lost) = lost else {
@@ -137,7 +148,7 @@ pub fn failure(context: &RequestContext, view: &PartitionView, from: Offset, err
 }
 
 /// The refusal that a client gets for a failed read.
-pub fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal {
+pub(crate) fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal {
     match error {
         ReadError::Damaged { first, last } => Refusal::DataDamaged { first, last },
         ReadError::Withdrawn { .. } => Refusal::LeaderNotReady,
@@ -156,9 +167,10 @@ pub fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal 
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{NodeId, PartitionId, ShardId, TopicId};
+    use caudal_broker_state::{Catalog, Command, TopicSpec};
+
     use super::*;
-    use crate::ids::{NodeId, PartitionId, ShardId, TopicId};
-    use crate::state::{Catalog, Command, TopicSpec};
 
     const ID: PartitionId = PartitionId { topic: TopicId(uuid::Uuid::from_u128(9)), partition: 0 };
 

@@ -2,60 +2,56 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_state::{ConfigSource, PartitionPlacement, Topic};
 use caudal_proto::v1;
 
-use crate::api::forward::ForwardHeaders;
-use crate::api::reasons::partition_error;
-use crate::api::turns::Steps;
-use crate::api::{RequestContext, locate, missing};
-use crate::ids::PartitionId;
+use super::locate;
+use crate::RequestContext;
+use crate::budget::turns::Steps;
+use crate::errors::reasons::partition_error;
+use crate::errors::{check_count, invalid, shown};
 use crate::limits::{
     PARTITION_TOLD_BYTES, PARTITIONS_TOLD_MAX, PARTITIONS_TOLD_UNCOUNTED, TOPICS_PER_REQUEST_MAX,
 };
-use crate::refusal::Refusal;
-use crate::rights::{Operation, Right};
-use crate::state::{ConfigSource, PartitionPlacement, Topic};
 
-/// All topics by name; internal ones only if asked for.
-pub fn list(context: &RequestContext, internal: bool) -> v1::ListTopicsResponse {
-    let catalog = context.views.catalog();
-    let shown =
-        catalog.topics().filter(|topic| (internal || !topic.internal) && context.shows_topic(&topic.name));
-    let topics = shown.map(|topic| v1::TopicSummary {
-        name: topic.name.to_string(),
-        topic_id: locate::topic_id(topic.id),
-        partitions: topic.partition_count(),
-        replicas: topic.replica_count(),
-        internal: topic.internal,
-    });
-    v1::ListTopicsResponse { topics: topics.collect() }
-}
-
-/// Describes the topics with these names, in order. An unknown topic has an error instead.
-///
-/// # Errors
-/// There are too many topics or partitions, or a topic may exist although this broker does not know it.
-pub async fn describe(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    names: &[String],
-) -> Result<v1::DescribeTopicsResponse, Refusal> {
-    locate::check_count("names", names.len(), TOPICS_PER_REQUEST_MAX)?;
-    let found: Vec<_> = names.iter().map(|name| locate::any_topic(context, name)).collect();
-    room_for(context, "names", found.iter().flatten()).await?;
-    missing::confirm(context, headers, &found, |at| locate::named(&names[at])).await?;
-    let (mut topics, mut steps) = (Vec::with_capacity(names.len()), context.steps());
-    for (name, topic) in names.iter().zip(found) {
-        topics.push(match topic {
-            Ok(topic) => describe_topic(context, &topic, &mut steps).await,
-            Err(refusal) => v1::TopicDescription {
-                name: locate::shown(name),
-                error: Some(partition_error(&refusal)),
-                ..v1::TopicDescription::default()
-            },
+impl RequestContext {
+    /// All topics by name; internal ones only if asked for.
+    pub fn list_topics(&self, internal: bool) -> v1::ListTopicsResponse {
+        let topics = self.topics(internal).into_iter().map(|topic| v1::TopicSummary {
+            name: topic.name.to_string(),
+            topic_id: locate::topic_id(topic.id),
+            partitions: topic.partition_count(),
+            replicas: topic.replica_count(),
+            internal: topic.internal,
         });
+        v1::ListTopicsResponse { topics: topics.collect() }
     }
-    Ok(v1::DescribeTopicsResponse { topics })
+
+    /// Describes the topics with these names, in order. An unknown topic has an error instead.
+    ///
+    /// # Errors
+    /// There are too many topics or partitions, or a topic may exist although this broker does not know it.
+    pub async fn describe_topics(&self, names: &[String]) -> Result<v1::DescribeTopicsResponse, Refusal> {
+        check_count("names", names.len(), TOPICS_PER_REQUEST_MAX)?;
+        let found: Vec<_> = names.iter().map(|name| self.any_topic(name)).collect();
+        room_for(self, "names", found.iter().flatten()).await?;
+        self.confirm_missing(&found, |at| locate::named(&names[at])).await?;
+        let (mut topics, mut steps) = (Vec::with_capacity(names.len()), self.steps());
+        for (name, topic) in names.iter().zip(found) {
+            topics.push(match topic {
+                Ok(topic) => describe_topic(self, &topic, &mut steps).await,
+                Err(refusal) => v1::TopicDescription {
+                    name: shown(name),
+                    error: Some(partition_error(&refusal)),
+                    ..v1::TopicDescription::default()
+                },
+            });
+        }
+        Ok(v1::DescribeTopicsResponse { topics })
+    }
 }
 
 /// Waits until there is room for an answer that describes all partitions of these topics: until the client has read enough of its
@@ -63,7 +59,7 @@ pub async fn describe(
 ///
 /// # Errors
 /// There are more partitions than one answer may describe.
-pub async fn room_for<'a>(
+pub(super) async fn room_for<'a>(
     context: &RequestContext,
     field: &str,
     topics: impl Iterator<Item = &'a Arc<Topic>>,
@@ -73,7 +69,7 @@ pub async fn room_for<'a>(
         let why = format!(
             "they have {partitions} partitions, more than the {PARTITIONS_TOLD_MAX} of one answer: name fewer"
         );
-        return Err(locate::invalid(field, why));
+        return Err(invalid(field, why));
     }
     if let Some(slot) = context.slot.as_ref().filter(|_| partitions > PARTITIONS_TOLD_UNCOUNTED) {
         slot.builds(partitions * PARTITION_TOLD_BYTES).await;

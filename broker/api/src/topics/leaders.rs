@@ -3,17 +3,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_runtime::lifecycle::Phase;
+use caudal_broker_runtime::views::all_by_now;
 use tokio::time::timeout;
 
-use super::RequestContext;
-use crate::ids::{NodeId, PartitionId, TopicId};
-use crate::limits;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::views::all_by_now;
+use crate::{RequestContext, limits};
 
 /// Waits until every partition with a replica here has a leader, or is closed. `topics` are ids and numbers of partitions. The
 /// wait has a limit: the topics exist in any case, and requests to a late partition say what is wrong.
-pub async fn wait(context: &RequestContext, topics: &[(TopicId, i32)]) {
+pub(super) async fn wait(context: &RequestContext, topics: &[(TopicId, i32)]) {
     let mut changes = context.views.changes();
     // Each with the number of its partitions that had a leader already.
     let mut waiting: VecDeque<_> = topics.iter().map(|topic| (*topic, 0)).collect();

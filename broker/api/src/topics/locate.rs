@@ -5,32 +5,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{PartitionId, Term, TopicId};
+use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal};
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::views::Views;
+use caudal_broker_state::Topic;
 use caudal_proto::name::{NameError, TopicName};
 use caudal_proto::v1;
 
-use super::RequestContext;
-use crate::ids::{PartitionId, Term, TopicId};
-use crate::refusal::{AccessRefusal, GroupRefusal, Refusal};
-use crate::rights::{Operation, Right};
-use crate::runtime::partition_view::PartitionView;
-use crate::runtime::views::Views;
-use crate::state::Topic;
-
-/// Characters of a client's text that a message repeats.
-const NAME_CHARS_SHOWN: usize = 300;
-
-/// A request field that is missing or not valid.
-pub fn invalid(field: &str, why: impl Into<String>) -> Refusal {
-    Refusal::InvalidArgument { field: field.to_owned(), why: why.into() }
-}
-
-/// A name for a message: a very long one is cut.
-pub fn shown(name: &str) -> String {
-    name.chars().take(NAME_CHARS_SHOWN).collect()
-}
+use crate::RequestContext;
+use crate::errors::{invalid, shown};
+use crate::records::PartitionHandle;
 
 /// Checks the name of a topic that a client may use.
-pub fn topic_name(name: &str) -> Result<TopicName, Refusal> {
+pub(crate) fn topic_name(name: &str) -> Result<TopicName, Refusal> {
     TopicName::new(name).map_err(|error| {
         let name = shown(name);
         match error {
@@ -40,53 +29,94 @@ pub fn topic_name(name: &str) -> Result<TopicName, Refusal> {
     })
 }
 
-/// Finds a topic that a client may use, by name or by id.
-pub fn topic(context: &RequestContext, topic: Option<&v1::TopicRef>) -> Result<Arc<Topic>, Refusal> {
-    let reference = topic.and_then(|topic| topic.topic.as_ref());
-    match reference {
-        None => Err(invalid("topic", "a name or an id is needed")),
-        Some(v1::topic_ref::Topic::Name(name)) => topic_by_name(context, name),
-        Some(v1::topic_ref::Topic::Id(bytes)) => {
-            let id = TopicId::from_slice(bytes).ok_or_else(|| {
-                invalid("topic.id", format!("an id has 16 bytes, this one has {}", bytes.len()))
-            })?;
-            topic_by_id(context, id)
+impl RequestContext {
+    /// Finds a topic that a client may use, by name or by id.
+    pub fn topic(&self, topic: Option<&v1::TopicRef>) -> Result<Arc<Topic>, Refusal> {
+        let reference = topic.and_then(|topic| topic.topic.as_ref());
+        match reference {
+            None => Err(invalid("topic", "a name or an id is needed")),
+            Some(v1::topic_ref::Topic::Name(name)) => self.topic_by_name(name),
+            Some(v1::topic_ref::Topic::Id(bytes)) => {
+                let id = TopicId::from_slice(bytes).ok_or_else(|| {
+                    invalid("topic.id", format!("an id has 16 bytes, this one has {}", bytes.len()))
+                })?;
+                self.topic_by_id(id)
+            }
         }
     }
-}
 
-/// Finds a topic that a client may use by its name.
-pub fn topic_by_name(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Refusal> {
-    any_topic(context, name).and_then(usable)
-}
-
-/// Finds a topic by its name, an internal one too.
-pub fn any_topic(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Refusal> {
-    context.on_topic(name)?;
-    found(|| context.views.topic_by_name(name), || unknown_topic(&context.views, name))
-}
-
-/// Finds a topic that a client may use by its id.
-pub fn topic_by_id(context: &RequestContext, id: TopicId) -> Result<Arc<Topic>, Refusal> {
-    if id == TopicId::CONTROL {
-        return Err(Refusal::InternalTopic { name: "__control".to_owned() });
+    /// Finds a topic that a client may use by its name.
+    pub fn topic_by_name(&self, name: &str) -> Result<Arc<Topic>, Refusal> {
+        self.any_topic(name).and_then(usable)
     }
-    let unknown = || Refusal::UnknownTopicId { id: id.to_string() };
-    let topic = found(|| context.views.topic_by_id(id), || missing(&context.views, unknown()))?;
-    context.on_topic(&topic.name).map_err(|mut refusal| {
-        if let Refusal::Access(AccessRefusal::NotAllowed { name, .. }) = &mut refusal
-            && !context.may(Right::topic(Operation::Describe, &topic.name))
-        {
-            *name = id.to_string();
+
+    /// Finds a topic by its name, an internal one too.
+    pub fn any_topic(&self, name: &str) -> Result<Arc<Topic>, Refusal> {
+        self.on_topic(name)?;
+        found(|| self.views.topic_by_name(name), || unknown_topic(&self.views, name))
+    }
+
+    /// Finds a topic that a client may use by its id.
+    pub fn topic_by_id(&self, id: TopicId) -> Result<Arc<Topic>, Refusal> {
+        if id == TopicId::CONTROL {
+            return Err(Refusal::InternalTopic { name: "__control".to_owned() });
         }
-        refusal
-    })?;
-    usable(topic)
+        let unknown = || Refusal::UnknownTopicId { id: id.to_string() };
+        let topic = found(|| self.views.topic_by_id(id), || missing(&self.views, unknown()))?;
+        self.on_topic(&topic.name).map_err(|mut refusal| {
+            if let Refusal::Access(AccessRefusal::NotAllowed { name, .. }) = &mut refusal
+                && !self.may(Right::topic(Operation::Describe, &topic.name))
+            {
+                *name = id.to_string();
+            }
+            refusal
+        })?;
+        usable(topic)
+    }
+
+    /// The topics that the caller may see, by name; internal ones only if asked for.
+    pub fn topics(&self, internal: bool) -> Vec<Arc<Topic>> {
+        let catalog = self.views.catalog();
+        let shown =
+            catalog.topics().filter(|topic| (internal || !topic.internal) && self.shows_topic(&topic.name));
+        shown.cloned().collect()
+    }
+
+    /// The name for an id that the broker has returned; `None` if the topic is deleted, or this broker does not know it yet.
+    pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
+        self.views.topic_by_id(id).map(|topic| Arc::clone(&topic.name))
+    }
+
+    /// The id for a name, to say which partitions a group member has. Not to be shown to the caller.
+    pub fn topic_id(&self, name: &str) -> Option<TopicId> {
+        self.views.topic_by_name(name).map(|topic| topic.id)
+    }
+
+    pub fn is_deleted(&self, id: TopicId) -> bool {
+        self.views.catalog().is_deleted(id)
+    }
+
+    /// This broker's replica of a partition.
+    ///
+    /// # Errors
+    /// The partition does not exist, or has no open replica here.
+    pub fn partition_of(&self, topic: &Topic, number: i32) -> Result<PartitionHandle, Refusal> {
+        view(&self.views, partition(topic, Some(number))?).map(PartitionHandle)
+    }
+
+    /// The same for a topic as gRPC requests name it.
+    pub fn partition(
+        &self,
+        topic: Option<&v1::TopicRef>,
+        number: Option<i32>,
+    ) -> Result<PartitionHandle, Refusal> {
+        locate(self, topic, number).map(PartitionHandle)
+    }
 }
 
 /// The result of `find`, or the refusal `why`. A starting broker learns its topics at any moment. So `find` runs again after
 /// `why` has seen that all topics are known.
-pub fn found<T>(find: impl Fn() -> Option<T>, why: impl FnOnce() -> Refusal) -> Result<T, Refusal> {
+pub(crate) fn found<T>(find: impl Fn() -> Option<T>, why: impl FnOnce() -> Refusal) -> Result<T, Refusal> {
     find().ok_or_else(why).or_else(|refusal| find().ok_or(refusal))
 }
 
@@ -99,8 +129,9 @@ fn usable(topic: Arc<Topic>) -> Result<Arc<Topic>, Refusal> {
 }
 
 /// Finds a topic whose replicas and leaders may be moved: the one that holds consumer groups too.
-pub fn movable(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Refusal> {
-    any_topic(context, name)
+pub(crate) fn movable(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Refusal> {
+    context
+        .any_topic(name)
         .and_then(|topic| if topic.id == TopicId::GROUPS { Ok(topic) } else { usable(topic) })
 }
 
@@ -110,7 +141,7 @@ pub fn named(name: &str) -> v1::TopicRef {
 }
 
 /// Why there is no topic with this name.
-pub fn unknown_topic(views: &Views, name: &str) -> Refusal {
+pub(crate) fn unknown_topic(views: &Views, name: &str) -> Refusal {
     match topic_name(name) {
         Ok(name) => missing(views, Refusal::UnknownTopic { name: name.as_str().to_owned() }),
         Err(refusal) => refusal,
@@ -136,7 +167,7 @@ pub fn partition(topic: &Topic, partition: Option<i32>) -> Result<PartitionId, R
 }
 
 /// The view of a partition that exists. Errors: it has not opened here yet.
-pub fn view(views: &Views, id: PartitionId) -> Result<Arc<PartitionView>, Refusal> {
+pub(crate) fn view(views: &Views, id: PartitionId) -> Result<Arc<PartitionView>, Refusal> {
     views.partition(id).ok_or_else(|| {
         let catalog = views.catalog();
         let placement =
@@ -148,13 +179,13 @@ pub fn view(views: &Views, id: PartitionId) -> Result<Arc<PartitionView>, Refusa
 }
 
 /// The refusal that names the partition's leader to a client.
-pub fn not_leader(views: &Views, id: PartitionId) -> Refusal {
+pub(crate) fn not_leader(views: &Views, id: PartitionId) -> Refusal {
     let (leader, term) = views.leader(id);
     addressed(views, Refusal::NotLeader { leader, address: None, epoch: epoch(term) })
 }
 
 /// Adds the leader's address to a refusal that names a leader.
-pub fn addressed(views: &Views, refusal: Refusal) -> Refusal {
+pub(crate) fn addressed(views: &Views, refusal: Refusal) -> Refusal {
     match refusal {
         Refusal::NotLeader { leader: Some(leader), address: None, epoch } => {
             let address = views.catalog().member(leader).map(|member| member.address.clone());
@@ -171,21 +202,13 @@ pub fn addressed(views: &Views, refusal: Refusal) -> Refusal {
 }
 
 /// Topic and partition of a request, and the partition's view.
-pub fn locate(
+pub(crate) fn locate(
     context: &RequestContext,
     topic_ref: Option<&v1::TopicRef>,
     number: Option<i32>,
 ) -> Result<Arc<PartitionView>, Refusal> {
-    let topic = topic(context, topic_ref)?;
+    let topic = context.topic(topic_ref)?;
     view(&context.views, partition(&topic, number)?)
-}
-
-/// Refuses a request with more than `max` items.
-pub fn check_count(field: &str, count: usize, max: usize) -> Result<(), Refusal> {
-    match count <= max {
-        true => Ok(()),
-        false => Err(invalid(field, format!("{count} are more than the {max} of one request"))),
-    }
 }
 
 /// The 16 bytes of a topic's id.
@@ -199,7 +222,7 @@ pub fn epoch(term: Term) -> i32 {
 }
 
 /// Refuses a client whose leader epoch is not the partition's.
-pub fn check_epoch(sent: Option<i32>, current: Term) -> Result<(), Refusal> {
+pub(crate) fn check_epoch(sent: Option<i32>, current: Term) -> Result<(), Refusal> {
     let current = epoch(current);
     match sent {
         Some(sent) if sent < current => Err(Refusal::FencedLeaderEpoch { sent, current }),

@@ -3,52 +3,53 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::Topic;
 use caudal_proto::v1::{GetMetadataRequest, Reason, TopicMetadata, TopicRef};
 use tokio::time::timeout;
 
-use super::RequestContext;
-use super::forward::{self, ForwardHeaders};
-use crate::ids::PartitionId;
+use crate::RequestContext;
+use crate::cluster::forward;
 use crate::limits::MEMBERS_TOLD_MS;
-use crate::refusal::Refusal;
-use crate::state::Topic;
 
-/// Confirms that topics do not exist: their absence is only reported if the control partition's leader does not know them
-/// either. `asked` returns the topic at a position of `found`.
-///
-/// # Errors
-/// A topic may exist. The whole request is refused, so that clients ask another broker.
-pub async fn confirm(
-    context: &RequestContext,
-    headers: ForwardHeaders,
-    found: &[Result<Arc<Topic>, Refusal>],
-    asked: impl Fn(usize) -> TopicRef,
-) -> Result<(), Refusal> {
-    let mut missing = Vec::new();
-    for (at, found) in found.iter().enumerate() {
-        match found {
-            Err(Refusal::CutOff) => return Err(Refusal::CutOff),
-            Err(Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. }) => missing.push(asked(at)),
-            _ => {}
+impl RequestContext {
+    /// Confirms that topics do not exist: their absence is only reported if the control partition's leader does not know them
+    /// either. `asked` returns the topic at a position of `found`.
+    ///
+    /// # Errors
+    /// A topic may exist. The whole request is refused, so that clients ask another broker.
+    pub async fn confirm_missing(
+        &self,
+        found: &[Result<Arc<Topic>, Refusal>],
+        asked: impl Fn(usize) -> TopicRef,
+    ) -> Result<(), Refusal> {
+        let mut missing = Vec::new();
+        for (at, found) in found.iter().enumerate() {
+            match found {
+                Err(Refusal::CutOff) => return Err(Refusal::CutOff),
+                Err(Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. }) => missing.push(asked(at)),
+                _ => {}
+            }
         }
-    }
-    match missing.is_empty() {
-        true => Ok(()),
-        false => check(context, headers, missing).await.map_or(Ok(()), Err),
+        match missing.is_empty() {
+            true => Ok(()),
+            false => check(self, missing).await.map_or(Ok(()), Err),
+        }
     }
 }
 
 /// The refusal to answer with instead; `None` if the leader does not know any of the topics either.
-async fn check(context: &RequestContext, headers: ForwardHeaders, missing: Vec<TopicRef>) -> Option<Refusal> {
+async fn check(context: &RequestContext, missing: Vec<TopicRef>) -> Option<Refusal> {
     if context.views.leads_control() {
         let replaced = context.shards.not_led([PartitionId::CONTROL].into()).await;
         return (!replaced.is_empty()).then_some(Refusal::CutOff);
     }
-    let Ok(Some(leader)) = context.leader_elsewhere(PartitionId::CONTROL, &headers) else {
+    let Ok(Some(leader)) = context.leader_elsewhere(PartitionId::CONTROL) else {
         return Some(Refusal::CutOff);
     };
     let mut leader = forward::metadata(leader);
-    let asked = leader.get_metadata(headers.without_caller().on(GetMetadataRequest { topics: missing }));
+    let asked = leader.get_metadata(context.forward_as_broker(GetMetadataRequest { topics: missing }));
     match timeout(Duration::from_millis(MEMBERS_TOLD_MS), asked).await {
         Ok(Ok(told)) if told.get_ref().topics.iter().all(is_unknown) => None,
         // This broker will know it in a moment.

@@ -6,9 +6,10 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use parking_lot::Mutex;
 use tokio_stream::Stream;
 use tonic::Status;
 
@@ -16,25 +17,25 @@ use super::status::understood;
 
 /// Where a stream's function puts its answers.
 #[derive(Debug)]
-pub struct Outlet<T> {
+pub(crate) struct Outlet<T> {
     queue: Arc<Mutex<VecDeque<T>>>,
 }
 
 impl<T> Outlet<T> {
     /// Adds an answer, even if the queue is full: await [`Outlet::room`] before making more.
-    pub fn put(&self, answer: T) {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner).push_back(answer);
+    pub(crate) fn put(&self, answer: T) {
+        self.queue.lock().push_back(answer);
     }
 
     /// Waits until the queue has fewer than `max` answers.
-    pub async fn room(&self, max: usize) {
+    pub(crate) async fn room(&self, max: usize) {
         // No task is woken: the function is polled again whenever the queue has been emptied.
         std::future::poll_fn(|_| if self.waiting() < max { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
     /// How many answers the client has not read.
-    pub fn waiting(&self) -> usize {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner).len()
+    pub(crate) fn waiting(&self) -> usize {
+        self.queue.lock().len()
     }
 }
 
@@ -42,14 +43,14 @@ impl<T> Outlet<T> {
 type Work = Pin<Box<dyn Future<Output = Result<(), Status>> + Send>>;
 
 /// The response stream: runs the function and returns its answers.
-pub struct Answers<T> {
+pub(crate) struct Answers<T> {
     queue: Arc<Mutex<VecDeque<T>>>,
     work: Option<Work>,
 }
 
 impl<T: Send + 'static> Answers<T> {
     /// A stream of the answers that `work` puts into its outlet. It ends when `work` ends, with its status.
-    pub fn of<F>(work: impl FnOnce(Outlet<T>) -> F) -> Answers<T>
+    pub(crate) fn of<F>(work: impl FnOnce(Outlet<T>) -> F) -> Answers<T>
     where
         F: Future<Output = Result<(), Status>> + Send + 'static,
     {
@@ -59,7 +60,7 @@ impl<T: Send + 'static> Answers<T> {
     }
 
     fn pop(&self) -> Option<T> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+        self.queue.lock().pop_front()
     }
 }
 
@@ -120,11 +121,11 @@ mod tests {
         let mut answers = Answers::of(|outlet| async move {
             loop {
                 outlet.room(2).await;
-                *count.lock().unwrap() += 1;
+                *count.lock() += 1;
                 outlet.put(());
             }
         });
         answers.next().await.unwrap().unwrap();
-        assert_eq!(*made.lock().unwrap(), 2);
+        assert_eq!(*made.lock(), 2);
     }
 }

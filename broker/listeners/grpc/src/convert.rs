@@ -1,17 +1,18 @@
 //! Converts between gRPC messages and the broker's types, where only this listener needs it.
 
 use bytes::Bytes;
+use caudal_broker_api::cluster::{NodeId, ReplicaId};
+use caudal_broker_api::errors::{Refusal, check_count, invalid};
+use caudal_broker_api::listener::Now;
+use caudal_broker_api::records::{Acks, Receipt, leader_epoch};
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1;
 
-use crate::api::locate::{check_count, epoch, invalid, topic_id};
-use crate::ids::{NodeId, ReplicaId};
 use crate::limits;
-use crate::node::{Acks, Now, Receipt};
-use crate::refusal::Refusal;
 
 /// When a batch is answered.
-pub fn acks(acks: i32) -> Result<Acks, Refusal> {
+pub(crate) fn acks(acks: i32) -> Result<Acks, Refusal> {
     match v1::Acks::try_from(acks) {
         Ok(v1::Acks::Unspecified | v1::Acks::All) => Ok(Acks::All),
         Ok(v1::Acks::Leader) => Ok(Acks::Leader),
@@ -21,7 +22,7 @@ pub fn acks(acks: i32) -> Result<Acks, Refusal> {
 }
 
 /// Encodes plain records as a batch; a record without a timestamp gets the broker's time.
-pub fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal> {
+pub(crate) fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal> {
     check_count("records", records.len(), limits::PLAIN_RECORDS_MAX)?;
     if records.is_empty() {
         return Err(batch::Error::Count { count: 0, last_offset_delta: -1 }.into());
@@ -36,7 +37,7 @@ pub fn plain_records(records: &[v1::Record], now: Now) -> Result<Bytes, Refusal>
 }
 
 /// A record of a stored batch as a plain record.
-pub fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
+pub(crate) fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
     let headers = record
         .headers
         .iter()
@@ -53,14 +54,14 @@ pub fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
 }
 
 /// A receipt as a gRPC message.
-pub fn receipt(receipt: &Receipt) -> v1::Receipt {
+pub(crate) fn receipt(receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
-        topic_id: topic_id(receipt.partition.topic),
+        topic_id: topic_id_bytes(receipt.partition.topic),
         partition: receipt.partition.partition,
         base_offset: receipt.base_offset.0,
         last_offset: receipt.last_offset.0,
         append_time_ms: receipt.append_time,
-        term: epoch(receipt.term),
+        term: leader_epoch(receipt.term),
         index: receipt.index.0,
         voters: replicas(&receipt.voters),
         synced: replicas(&receipt.synced),

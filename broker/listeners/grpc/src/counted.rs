@@ -2,14 +2,12 @@
 
 use std::sync::LazyLock;
 
+use caudal_broker_api::listener::{Method, OK, OTHER, outcome_number};
 use caudal_proto::v1::Reason;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tonic::Status;
 use tonic_types::StatusExt;
-
-use crate::api::counted::number;
-use crate::runtime::meters::requests::{Method, OK, OTHER};
 
 /// The methods of the `.proto` files, by service and name; the last is for all others.
 pub static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
@@ -29,25 +27,26 @@ pub static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
 });
 
 /// The index of the method that a path calls.
-pub fn method(path: &str) -> usize {
+pub(crate) fn method(path: &str) -> usize {
     let name = path.rsplit('/').next().unwrap_or_default();
     METHODS.iter().position(|method| method.name == name).unwrap_or(METHODS.len() - 1)
 }
 
 /// Whether a method's answer is a stream: the time until its first answer is not counted.
-pub fn is_stream(method: usize) -> bool {
+pub(crate) fn is_stream(method: usize) -> bool {
     METHODS.get(method).is_some_and(|method| method.is_stream)
 }
 
 /// The outcome of a request, by its gRPC status; `None` is success.
-pub fn outcome(status: Option<&Status>) -> usize {
+pub(crate) fn outcome(status: Option<&Status>) -> usize {
     let Some(status) = status else { return OK };
     let named = status.get_details_error_info().and_then(|info| Reason::from_str_name(&info.reason));
-    named.map_or(OTHER, number)
+    named.map_or(OTHER, outcome_number)
 }
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_api::errors::Refusal;
     use std::collections::BTreeSet;
 
     use super::super::status::status;
@@ -56,13 +55,9 @@ mod tests {
     #[test]
     fn every_method_is_in_the_table_of_rights() {
         for Method { service, name, .. } in &METHODS[..METHODS.len() - 1] {
-            assert!(
-                crate::api::access::table::of_grpc(&format!("/caudal.v1.{service}/{name}")).is_some(),
-                "{name}"
-            );
+            assert!(crate::permissions::of(&format!("/caudal.v1.{service}/{name}")).is_some(), "{name}");
         }
     }
-    use crate::refusal::Refusal;
 
     #[test]
     fn methods_are_told_apart_by_name() {

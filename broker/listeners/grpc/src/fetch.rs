@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult};
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_service_server::FetchService;
 use tonic::{Request, Response, Status, Streaming};
@@ -10,24 +14,16 @@ use tonic::{Request, Response, Status, Streaming};
 use super::answers::Answers;
 use super::status::status;
 use super::{fetch_stream, own_body, plain};
-use crate::api::poll::{Item, Poll, PollResult};
-use crate::api::reasons::partition_error;
-use crate::api::{RequestContext, list_offsets, locate};
-use crate::ids::Offset;
+use crate::call::{reply, split};
 use crate::limits;
-use crate::refusal::Refusal;
-use crate::runtime::partition_view::PartitionView;
 
-/// The service, on one shard's connections.
-pub struct Fetch {
-    pub context: RequestContext,
-}
+pub(crate) struct Fetch;
 
 #[tonic::async_trait]
 impl FetchService for Fetch {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
-        let context = self.context.serving(&request);
-        let call = Call::new(&context, request.into_inner()).map_err(|refusal| status(&refusal))?;
+        let (context, request) = split(request);
+        let call = Call::new(&context, request).map_err(|refusal| status(&refusal))?;
         let answer = v1::FetchResponse { results: call.results().await };
         Ok(own_body::response(v1::FetchResponse::default(), tokio_stream::once(Ok(answer))))
     }
@@ -38,7 +34,7 @@ impl FetchService for Fetch {
         &self,
         request: Request<Streaming<v1::FetchStreamRequest>>,
     ) -> Result<Response<Self::FetchStreamStream>, Status> {
-        let (context, requests) = (self.context.serving(&request), request.into_inner());
+        let (context, requests) = split(request);
         let answers = Answers::of(move |outlet| fetch_stream::serve(context, requests, outlet));
         Ok(own_body::response(tokio_stream::empty(), answers))
     }
@@ -47,10 +43,8 @@ impl FetchService for Fetch {
         &self,
         request: Request<v1::ListOffsetsRequest>,
     ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
-        list_offsets::answer(&self.context.serving(&request), request.into_inner())
-            .await
-            .map(Response::new)
-            .map_err(|e| status(&e))
+        let (context, request) = split(request);
+        reply(context.list_offsets(request).await)
     }
 }
 
@@ -62,16 +56,16 @@ struct Call<'a> {
 
 impl<'a> Call<'a> {
     fn new(context: &'a RequestContext, request: v1::FetchRequest) -> Result<Call<'a>, Refusal> {
-        locate::check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
+        check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
         if request.max_wait_ms > limits::FETCH_WAIT_MS_MAX {
             let why =
                 format!("{} is above the limit of {} ms", request.max_wait_ms, limits::FETCH_WAIT_MS_MAX);
-            return Err(locate::invalid("max_wait_ms", why));
+            return Err(invalid("max_wait_ms", why));
         }
         let format = v1::FetchFormat::try_from(request.format)
-            .map_err(|_| locate::invalid("format", format!("{} is no FetchFormat", request.format)))?;
+            .map_err(|_| invalid("format", format!("{} is no FetchFormat", request.format)))?;
         let items = request.items.into_iter().map(|item| Item {
-            view: locate::locate(context, item.topic.as_ref(), item.partition),
+            view: context.partition(item.topic.as_ref(), item.partition),
             offset: Offset(item.offset),
             epoch: item.leader_epoch,
             max_bytes: at_most(item.max_bytes),
@@ -102,9 +96,7 @@ impl<'a> Call<'a> {
             Ok(view) => without_records(view),
             Err(_) => v1::FetchResult::default(),
         };
-        if let (Ok(view), PollResult::Batches(batches)) = (&item.view, &found) {
-            self.poll.context.note_fetched(view, batches);
-        }
+
         match found {
             PollResult::Nothing | PollResult::Damage | PollResult::Gap(_) => {}
             PollResult::Leaderless => result.error = Some(partition_error(&Refusal::LeaderNotReady)),
@@ -131,20 +123,19 @@ impl<'a> Call<'a> {
     ) -> Result<Vec<v1::FetchedRecord>, v1::PartitionError> {
         let (room, is_first) = (*left, *left == limits::FETCH_BYTES_MAX);
         let context = self.poll.context;
-        if let Some(slot) = context.slot.as_ref().filter(|_| is_first) {
+        if let Some(slot) = context.slot().filter(|_| is_first) {
             slot.builds(limits::INFLATE_BYTES_MAX).await;
         }
         let decoded = if is_first && plain::is_quick(&batches) {
             plain::decode(&batches, from, room)
         } else {
-            let decoded =
-                context.inflating.run(context.caller.address, move || plain::decode(&batches, from, room));
+            let decoded = context.offload(move || plain::decode(&batches, from, room));
             decoded.await.map_err(|refusal| partition_error(&refusal))?
         };
         let plain::Decoded { records, left: rest } = decoded?;
         *left = rest;
         // If some records had no room, the others are slices of a batch that may be much larger.
-        if let Some(slot) = context.slot.as_ref().filter(|_| rest > 0) {
+        if let Some(slot) = context.slot().filter(|_| rest > 0) {
             slot.built(limits::FETCH_BYTES_MAX - rest);
         }
         Ok(records)
@@ -160,15 +151,15 @@ fn at_most(bytes: u32) -> usize {
 }
 
 /// An empty result with the offsets and the epoch of a partition.
-fn without_records(view: &PartitionView) -> v1::FetchResult {
+fn without_records(view: &PartitionHandle) -> v1::FetchResult {
     let high_watermark = view.high_watermark().0;
     v1::FetchResult {
-        topic_id: locate::topic_id(view.id.topic),
-        partition: view.id.partition,
+        topic_id: topic_id_bytes(view.id().topic),
+        partition: view.id().partition,
         high_watermark,
         last_stable_offset: high_watermark,
         log_start: view.log_start().0,
-        leader_epoch: locate::epoch(view.state().epoch),
+        leader_epoch: view.leader_epoch(),
         ..v1::FetchResult::default()
     }
 }

@@ -8,6 +8,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::Quota;
+use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
+use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Watcher};
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
@@ -17,17 +21,7 @@ use tonic::{Status, Streaming};
 use super::answers::Outlet;
 use super::status::status;
 use super::subscription::Subscription;
-use crate::api::reading::Failure;
-use crate::api::reasons::partition_error;
-use crate::api::{RequestContext, locate, reading};
-use crate::ids::Offset;
 use crate::limits;
-use crate::log::{ReadBatches, ReadError};
-use crate::refusal::Refusal;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::readers::NotRead;
-use crate::runtime::watcher::Watcher;
-use crate::state::Quota;
 
 /// Serves one stream until the client ends it, a request is malformed, or the broker stops.
 ///
@@ -35,20 +29,19 @@ use crate::state::Quota;
 ///
 /// # Errors
 /// See above.
-pub async fn serve(
+pub(crate) async fn serve(
     context: RequestContext,
     mut requests: Streaming<v1::FetchStreamRequest>,
     outlet: Outlet<v1::FetchStreamResponse>,
 ) -> Result<(), Status> {
-    let life = Arc::clone(&context.life);
-    let stopping = life.reached(Phase::Stopping);
+    let stopping = context.stopping();
     tokio::pin!(stopping);
     let watcher = Watcher::new();
     let mut stream = Stream::open(context, requests.message().await?, outlet, Arc::clone(&watcher))
         .map_err(|refusal| status(&refusal))?;
     let mut reading = true;
     while reading || stream.credit > 0 {
-        let delay = stream.context.security.delay(&stream.context.caller, Quota::FetchBytes);
+        let delay = stream.context.quota_delay(Quota::FetchBytes);
         if delay.is_none() {
             stream.begin_read();
         }
@@ -72,8 +65,6 @@ pub async fn serve(
 /// Batch messages that are made before the client reads them: one is sent while the next is read from the log.
 const READ_AHEAD: usize = 2;
 
-type Outcome = Result<Result<ReadBatches, ReadError>, NotRead>;
-
 /// What is read next: the subscription, its generation, and the offset.
 #[derive(Debug, Clone, Copy)]
 struct NextRead {
@@ -94,7 +85,7 @@ struct Stream {
     silence: Duration,
     heartbeat: Pin<Box<Sleep>>,
     /// The current read, while `reading` is set.
-    read: Pin<Box<dyn Future<Output = (NextRead, Outcome)> + Send>>,
+    read: Pin<Box<dyn Future<Output = (NextRead, FinishedRead)> + Send>>,
     reading: bool,
 }
 
@@ -106,14 +97,14 @@ impl Stream {
         watcher: Arc<Watcher>,
     ) -> Result<Stream, Refusal> {
         let Some(Asked::Open(open)) = first.and_then(|request| request.message) else {
-            return Err(locate::invalid("message", "the first one is `open`"));
+            return Err(invalid("message", "the first one is `open`"));
         };
         let heartbeat_ms = match open.heartbeat_ms {
             0 => limits::FETCH_HEARTBEAT_MS_DEFAULT,
             ms if limits::FETCH_HEARTBEAT_MS.contains(&ms) => ms,
             ms => {
                 let (least, most) = limits::FETCH_HEARTBEAT_MS.into_inner();
-                return Err(locate::invalid("heartbeat_ms", format!("{ms} is outside {least}..={most}")));
+                return Err(invalid("heartbeat_ms", format!("{ms} is outside {least}..={most}")));
             }
         };
         let max_bytes = match open.max_bytes as usize {
@@ -137,8 +128,8 @@ impl Stream {
         stream.outlet.put(v1::FetchStreamResponse {
             message: Some(Told::Opened(v1::FetchOpened {
                 node_id: stream.context.node(),
-                shard: stream.context.shard.0,
-                shards: stream.context.shards.count(),
+                shard: stream.context.shard(),
+                shards: stream.context.shard_count(),
             })),
         });
         Ok(stream)
@@ -170,8 +161,8 @@ impl Stream {
             Some(Asked::Credit(v1::FetchCredit { bytes })) => {
                 self.credit = self.credit.saturating_add(i64::try_from(bytes).unwrap_or(i64::MAX));
             }
-            Some(Asked::Open(_)) => return Err(locate::invalid("message", "`open` comes once, first")),
-            None => return Err(locate::invalid("message", "it is empty")),
+            Some(Asked::Open(_)) => return Err(invalid("message", "`open` comes once, first")),
+            None => return Err(invalid("message", "it is empty")),
         }
         Ok(())
     }
@@ -179,14 +170,10 @@ impl Stream {
     fn subscribe(&mut self, subscribe: v1::FetchSubscribe) -> Result<(), Refusal> {
         let number = subscribe.subscription;
         if self.subscriptions.contains_key(&number) {
-            return Err(locate::invalid("subscription", format!("{number} is in use on this stream")));
+            return Err(invalid("subscription", format!("{number} is in use on this stream")));
         }
-        locate::check_count(
-            "subscription",
-            self.subscriptions.len() + 1,
-            limits::SUBSCRIPTIONS_PER_STREAM_MAX,
-        )?;
-        match locate::locate(&self.context, subscribe.topic.as_ref(), subscribe.partition) {
+        check_count("subscription", self.subscriptions.len() + 1, limits::SUBSCRIPTIONS_PER_STREAM_MAX)?;
+        match self.context.partition(subscribe.topic.as_ref(), subscribe.partition) {
             Ok(view) => {
                 let subscription = Subscription::new(view, Offset(subscribe.offset), subscribe.leader_epoch);
                 self.subscriptions.insert(number, subscription);
@@ -203,7 +190,7 @@ impl Stream {
         if seek.generation <= subscription.generation {
             let why = format!("{} does not rise above {}", seek.generation, subscription.generation);
             let generation = subscription.generation;
-            return self.end(seek.subscription, generation, &locate::invalid("generation", why));
+            return self.end(seek.subscription, generation, &invalid("generation", why));
         }
         subscription.generation = seek.generation;
         subscription.next = Offset(seek.offset);
@@ -246,7 +233,7 @@ impl Stream {
     fn beat(&mut self) {
         // A heartbeat tells offsets, so it needs the right too.
         let refused = self.subscriptions.iter().filter_map(|(number, of)| {
-            Some((*number, of.generation, self.context.on_topic(&of.view.topic).err()?))
+            Some((*number, of.generation, self.context.on_topic(of.view.topic()).err()?))
         });
         for (number, generation, refusal) in refused.collect::<Vec<_>>() {
             self.end(number, generation, &refusal);
@@ -262,11 +249,9 @@ impl Stream {
             let Some(number) = self.turns.pop_front() else { return };
             match self.look(number) {
                 Ok(Some((next_read, readable))) => {
-                    let (readers, end) = (self.context.readers.clone(), readable.end);
                     let max_bytes = self.max_bytes.min(usize::try_from(self.credit).unwrap_or(0));
-                    self.read = Box::pin(async move {
-                        (next_read, readers.read(&readable.reader, next_read.from, end, max_bytes).await)
-                    });
+                    let read = self.context.read(readable, max_bytes);
+                    self.read = Box::pin(async move { (next_read, read.await) });
                     self.reading = true;
                 }
                 Ok(None) => {}
@@ -276,7 +261,7 @@ impl Stream {
     }
 
     /// What a subscription can read next. If there is nothing, it watches its partition for changes.
-    fn look(&mut self, number: u32) -> Result<Option<(NextRead, reading::Readable)>, (u32, Refusal)> {
+    fn look(&mut self, number: u32) -> Result<Option<(NextRead, Readable)>, (u32, Refusal)> {
         let Some(subscription) = self.subscriptions.get_mut(&number) else { return Ok(None) };
         subscription.queued = false;
         if subscription.paused {
@@ -285,9 +270,9 @@ impl Stream {
         let (generation, from) = (subscription.generation, subscription.next);
         for watched in [false, true] {
             if watched {
-                subscription.watch = Some(subscription.view.watch(self.context.shard, &self.watcher, number));
+                subscription.watch = Some(self.context.watch(&subscription.view, &self.watcher, number));
             }
-            let readable = reading::readable(&self.context, &subscription.view, from, subscription.epoch);
+            let readable = self.context.readable(&subscription.view, from, subscription.epoch);
             if let Some(readable) = readable.map_err(|refusal| (generation, refusal))? {
                 subscription.watch = None;
                 subscription.queued = true;
@@ -297,7 +282,7 @@ impl Stream {
         Ok(None)
     }
 
-    fn finish_read(&mut self, next_read: NextRead, outcome: Outcome) {
+    fn finish_read(&mut self, next_read: NextRead, read: FinishedRead) {
         self.reading = false;
         let number = next_read.subscription;
         let Some(subscription) = self.subscriptions.get_mut(&number) else { return };
@@ -305,33 +290,21 @@ impl Stream {
         // The subscription was moved, paused, or replaced by another one with the same number in the meantime.
         let is_wanted = !subscription.paused
             && (subscription.generation, subscription.next) == (next_read.generation, next_read.from);
-        match outcome {
-            Ok(Ok(read)) if is_wanted && read.next_offset <= next_read.from => {
-                let why = format!("nothing was found at offset {}", next_read.from);
-                return self.end(number, next_read.generation, &Refusal::Internal { why });
-            }
-            Ok(Ok(read)) if is_wanted => {
-                self.credit = self.credit.saturating_sub(i64::try_from(read.bytes).unwrap_or(i64::MAX));
-                self.context.note_fetched(&subscription.view, &read.batches);
-                let batches = subscription.batches(number, read.batches, read.next_offset);
+        match is_wanted.then(|| self.context.deliver(&subscription.view, read)) {
+            Some(Ok(StreamRead::Batches { batches, bytes, next })) => {
+                self.credit = self.credit.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
+                let batches = subscription.batches(number, batches, next);
                 self.tell(Told::Batches(batches));
             }
-            Ok(Err(error)) if is_wanted => {
-                match reading::failure(&self.context, &subscription.view, next_read.from, error) {
-                    Failure::Refused(refusal) => return self.end(number, next_read.generation, &refusal),
-                    Failure::Repair(first) => {
-                        let (view, shard) = (&subscription.view, self.context.shard);
-                        subscription.watch = Some(view.watch_repair(shard, &self.watcher, number));
-                        if view.reader().is_some_and(|reader| reader.is_damaged_at(first)) {
-                            return;
-                        }
-                    }
+            Some(Ok(StreamRead::Repair(first))) => {
+                subscription.watch =
+                    self.context.watch_repair(&subscription.view, first, &self.watcher, number);
+                if subscription.watch.is_some() {
+                    return;
                 }
             }
-            Err(error) if is_wanted => {
-                return self.end(number, next_read.generation, &Refusal::Internal { why: error.to_string() });
-            }
-            _ => {}
+            Some(Err(refusal)) => return self.end(number, next_read.generation, &refusal),
+            None => {}
         }
         self.take_turn(number);
     }

@@ -1,94 +1,35 @@
-//! Wraps every service: admits only callers that have logged in, bounds what clients do not read or send only in part, and closes
+//! Wraps the router: admits only callers that have logged in, bounds what clients do not read or send only in part, and closes
 //! their connections in the end.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{ClientConnection, Needs, Operation, StreamLogin};
+use caudal_broker_api::budget::{Next, Progress, RequestSlot};
+use caudal_broker_api::errors::Refusal;
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use tokio::time::sleep;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderMap, Request, Response};
-use tonic::server::NamedService;
-use tonic::transport::server::Connected;
 
 use super::in_steps::InSteps;
 use super::incoming::Measured;
-use super::login::{Logins, StreamLogin};
 use super::status::{status, understood};
 use super::weight::Weight;
 use super::{counted, own_body};
-use crate::api::access::Security;
-use crate::api::inflating::Inflating;
-use crate::api::slots::{Origin, RequestSlot, RequestSlots};
-use crate::api::steps::{self, Next};
-use crate::api::turns::Turns;
 use crate::limits::LONG_FROM_BYTES;
-use crate::refusal::Refusal;
-use crate::runtime::clock::Clock;
-use crate::runtime::connections::{Closer, Connection};
-use crate::runtime::meters::ShardMeter;
-use crate::runtime::stalls::{Outstanding, Progress};
-use crate::runtime::tls::Proof;
-use crate::state::Quota;
+use crate::{SERVICES, STANDARD_SERVICES, permissions};
 
-/// What a request can learn about its connection.
+/// The router, with limits on its requests and responses.
 #[derive(Clone)]
-pub struct Client {
-    peer: SocketAddr,
-    closer: Arc<Closer>,
-    outstanding: Arc<Outstanding>,
-    origin: Arc<Origin>,
-    logins: Arc<Logins>,
-}
-
-impl Client {
-    /// The client's address.
-    pub fn peer(&self) -> SocketAddr {
-        self.peer
-    }
-
-    /// Whether its certificate shows that it has the cluster key.
-    pub fn is_operator(&self) -> bool {
-        self.logins.proof == Proof::Operator
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = Client;
-
-    fn connect_info(&self) -> Client {
-        let (peer, closer, outstanding) = (self.peer(), self.closer(), self.outstanding());
-        let origin = Arc::new(Origin::new(peer.ip(), Arc::clone(&closer)));
-        let logins = Arc::new(Logins::new(peer.ip(), self.proof(), Arc::clone(&closer)));
-        Client { peer, closer, outstanding, origin, logins }
-    }
-}
-
-/// A service whose requests and responses are limited.
-#[derive(Clone)]
-pub struct Guarded<S> {
-    /// The service.
-    pub service: S,
-    /// Counts requests, and watches for stalled clients.
-    pub meter: Arc<ShardMeter>,
-    /// The slots of its requests.
-    pub slots: Arc<RequestSlots>,
-    /// Where messages that take long are decoded.
-    pub inflating: Inflating,
-    /// Large messages are read in steps.
-    pub turns: Turns,
-    /// Measures how long requests take.
-    pub clock: Clock,
-    pub security: Arc<Security>,
-}
-
-impl<S: NamedService> NamedService for Guarded<S> {
-    const NAME: &'static str = S::NAME;
+pub(crate) struct Guarded<S> {
+    pub(crate) service: S,
+    /// Has no caller. Shared, because the guard is cloned for each request.
+    pub(crate) context: Arc<RequestContext>,
 }
 
 impl<S> Service<Request<Body>> for Guarded<S>
@@ -105,15 +46,22 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let mut guarded = self.clone();
-        let (method, since) = (counted::method(request.uri().path()), self.clock.micros());
+        if !is_served(request.uri().path()) {
+            // The router responds that there is no such service, and does not read the request.
+            return Box::pin(self.service.call(request));
+        }
+        let (mut guarded, clock) = (self.clone(), self.context.clock());
+        let (method, since) = (counted::method(request.uri().path()), clock.micros());
         Box::pin(async move {
             let served = guarded.serve(request, counted::is_stream(method)).await;
-            let micros =
-                (served.is_ok() && !counted::is_stream(method)).then(|| guarded.clock.micros() - since);
+            let micros = (served.is_ok() && !counted::is_stream(method)).then(|| clock.micros() - since);
             let response = served.unwrap_or_else(|refusal| status(&refusal).into_http());
             // A method that fails before its first answer leaves its status in the extensions of the response.
-            guarded.meter.requests.count(method, counted::outcome(response.extensions().get()), micros);
+            guarded.context.meter().requests.count(
+                method,
+                counted::outcome(response.extensions().get()),
+                micros,
+            );
             Ok(response)
         })
     }
@@ -127,29 +75,26 @@ where
     async fn serve(&mut self, request: Request<Body>, is_stream: bool) -> Result<Response<Body>, Refusal> {
         let (mut head, body) = request.into_parts();
         let unknown = || Refusal::Internal { why: "the request has no connection".to_owned() };
-        let client = head.extensions.get::<Client>().cloned().ok_or_else(unknown)?;
-        let slot = Arc::new(self.slots.take(&client.origin)?);
-        let caller = client.logins.admit(&self.security, self.clock, &head).await?;
-        if let Some(delay) = self.security.charge(&caller, Quota::Requests, 1) {
-            sleep(delay).await;
-        }
+        let client = head.extensions.remove::<Arc<ClientConnection>>().ok_or_else(unknown)?;
+        // A method that is not in the table is for those who could give themselves any permission.
+        let needs = permissions::of(head.uri.path()).unwrap_or(Needs::Cluster(Operation::Alter));
+        let context = self.context.begin_request(&client, needs, &head.headers).await?;
+        let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
         // Health and reflection have streams too, and are not among the counted methods.
         let may_last = is_stream || !head.uri.path().starts_with("/caudal.");
-        let login = caller.login().filter(|_| may_last).map(|login| StreamLogin::new(&self.security, login));
-        head.extensions.insert(caller);
-        head.extensions.insert(Arc::clone(&slot));
+        let login = may_last.then(|| context.stream_login()).flatten();
+        head.extensions.insert(context.clone());
         let is_fetch = head.uri.path().starts_with("/caudal.v1.FetchService/Fetch");
-        let [sending, taking] = [false, is_fetch].map(|is_bulk| {
-            let outstanding = [Arc::clone(&client.outstanding), slot.answers()];
-            self.meter.stalls.watch(outstanding, is_bulk, Arc::clone(&client.closer))
-        });
+        let [sending, taking] =
+            [false, is_fetch].map(|is_bulk| context.watch_progress(&client, &slot, is_bulk));
         let next = Arc::new(Next::default());
         // A stream stops reading when it likes, and would keep its client's turn meanwhile.
-        let body = if may_last { body } else { Body::new(InSteps::new(body, &self.turns, client.peer.ip())) };
+        let body =
+            if may_last { body } else { Body::new(InSteps::new(body, context.turns(), context.address())) };
         let body =
             Measured::new(body, Weight::of(head.uri.path()), Arc::clone(&slot), sending, Arc::clone(&next));
         let response = self.service.call(Request::from_parts(head, Body::new(body)));
-        let Ok(mut response) = steps::carry_out(response, &next, client.peer.ip(), &self.inflating).await?;
+        let Ok(mut response) = context.run_in_steps(response, &next).await?;
         if let Some(status) = response.extensions().get::<tonic::Status>().and_then(understood) {
             response = status.into_http();
         }
@@ -157,10 +102,16 @@ where
         let (head, mut body) = response.into_parts();
         let mut first = None;
         if slot.answer_bytes() >= LONG_FROM_BYTES {
-            (first, body) = self.inflating.run(client.peer.ip(), move || encode(body)).await?;
+            (first, body) = context.offload(move || encode(body)).await?;
         }
         Ok(Response::from_parts(head, Body::new(Watched { first, body, progress: taking, slot, login })))
     }
+}
+
+/// Whether a path is that of a service which the router has.
+fn is_served(path: &str) -> bool {
+    let service = path.split('/').nth(1).unwrap_or_default();
+    SERVICES.contains(&service) || STANDARD_SERVICES.contains(&service)
 }
 
 /// Takes the first frame of a body with one message, which encodes all of it.
@@ -233,9 +184,6 @@ mod tests {
 
     use super::*;
     use crate::limits::LONG_FROM_FIELDS;
-    use crate::runtime::readers::Readers;
-    use crate::runtime::tls::Mode;
-    use crate::runtime::views::Views;
 
     /// A message that arrives in one piece.
     struct Whole(Option<Bytes>);
@@ -280,18 +228,10 @@ mod tests {
     #[tokio::test]
     async fn long_messages_are_decoded_beside_the_shards_thread() {
         let (told, heard) = tokio::sync::watch::channel(None);
-        let meter = Arc::new(ShardMeter::new(&[]));
-        let clock = Clock::start();
         let mut guarded = Guarded {
             service: Told(told),
-            security: Arc::new(Security::new(Mode::Open, Arc::new(Views::new(1)), clock, None, 1)),
-            slots: Arc::new(RequestSlots::new(Arc::clone(&meter), Arc::default())),
-            inflating: Inflating::new(Readers::start(clock).unwrap()),
-            turns: Turns::new(clock),
-            meter,
-            clock,
+            context: Arc::new(caudal_broker_api::server::detached().unwrap()),
         };
-        let peer = SocketAddr::from(([10, 0, 0, 1], 1));
         for (path, fields, here) in [
             ("/caudal.v1.ProduceService/Produce", LONG_FROM_FIELDS - 1, true),
             ("/caudal.v1.ProduceService/Produce", LONG_FROM_FIELDS, false),
@@ -301,15 +241,12 @@ mod tests {
             let message = [0x78, 1].repeat(fields);
             let length = u32::try_from(message.len()).unwrap().to_be_bytes();
             let whole = Whole(Some([&[0], &length[..], &message].concat().into()));
-            let closer = Arc::<Closer>::default();
-            let origin = Arc::new(Origin::new(peer.ip(), Arc::clone(&closer)));
-            let logins = Arc::new(Logins::new(peer.ip(), Proof::Plaintext, Arc::clone(&closer)));
-            let client = Client { peer, logins, closer, outstanding: Arc::new(Outstanding::new(1)), origin };
+            let client = Arc::new(ClientConnection::detached());
             let request = Request::post(path).extension(client).body(Body::new(whole)).unwrap();
             guarded.call(request).await.unwrap();
             let is_here = *heard.borrow() == Some(thread::current().id());
             assert_eq!(is_here, here, "{path}: {fields} fields");
-            assert_eq!(guarded.meter.partial_bytes.load(std::sync::atomic::Ordering::Relaxed), 0);
+            assert_eq!(guarded.context.meter().partial_bytes.load(std::sync::atomic::Ordering::Relaxed), 0);
         }
     }
 }

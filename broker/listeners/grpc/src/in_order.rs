@@ -14,7 +14,7 @@ struct Expected<T> {
 
 /// The results of one partition, by the stream's sequence numbers.
 #[derive(Debug)]
-pub struct InOrder<T> {
+pub(crate) struct InOrder<T> {
     queue: VecDeque<Expected<T>>,
 }
 
@@ -26,12 +26,12 @@ impl<T> Default for InOrder<T> {
 
 impl<T> InOrder<T> {
     /// Adds a batch of `bytes`. Sequence numbers rise.
-    pub fn expect(&mut self, sequence: u64, bytes: u64) {
+    pub(crate) fn expect(&mut self, sequence: u64, bytes: u64) {
         self.queue.push_back(Expected { sequence, bytes, result: None });
     }
 
     /// Sets the result of a batch. Returns its bytes, which may be granted again; `None` if no such batch is expected.
-    pub fn set(&mut self, sequence: u64, result: T) -> Option<u64> {
+    pub(crate) fn set(&mut self, sequence: u64, result: T) -> Option<u64> {
         let at = self.queue.partition_point(|expected| expected.sequence < sequence);
         let expected = self.queue.get_mut(at).filter(|expected| expected.sequence == sequence)?;
         if expected.result.replace(result).is_some() {
@@ -41,7 +41,7 @@ impl<T> InOrder<T> {
     }
 
     /// The next result, if the oldest batch has one.
-    pub fn pop(&mut self) -> Option<(u64, T)> {
+    pub(crate) fn pop(&mut self) -> Option<(u64, T)> {
         let result = self.queue.front_mut()?.result.take()?;
         self.queue.pop_front().map(|expected| (expected.sequence, result))
     }

@@ -5,11 +5,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use caudal_broker_api::budget::Turns;
 use http_body::{Body as HttpBody, Frame};
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::turns::Turns;
 use crate::limits::STEP_BYTES;
 
 /// A request's body.
@@ -60,11 +60,11 @@ impl HttpBody for InSteps {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_api::listener::Clock;
     use std::collections::BTreeSet;
     use std::future::poll_fn;
 
     use super::*;
-    use crate::runtime::clock::Clock;
 
     #[tokio::test]
     async fn a_large_body_arrives_whole_with_a_wait_between_steps() {

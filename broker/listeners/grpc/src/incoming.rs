@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use caudal_broker_api::budget::{Next, Progress, RequestSlot};
+use caudal_broker_api::errors::Refusal;
 use caudal_proto::body::PREFIX_BYTES;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use tonic::Status;
@@ -16,10 +18,6 @@ use tonic::body::Body;
 
 use super::status::status;
 use super::weight::Weight;
-use crate::api::slots::RequestSlot;
-use crate::api::steps::Next;
-use crate::refusal::Refusal;
-use crate::runtime::stalls::Progress;
 
 /// The position of a request's bytes within its messages.
 #[derive(Debug)]
@@ -81,7 +79,7 @@ impl Framing {
 }
 
 /// A request's body, which is measured while it arrives.
-pub struct Measured {
+pub(crate) struct Measured {
     body: Body,
     framing: Framing,
     slot: Arc<RequestSlot>,
@@ -94,7 +92,7 @@ pub struct Measured {
 impl Measured {
     /// Measures the body of a request. `progress` watches for messages that stop arriving. `next` is marked for messages that
     /// take long to decode.
-    pub fn new(
+    pub(crate) fn new(
         body: Body,
         weight: Weight,
         slot: Arc<RequestSlot>,

@@ -1,9 +1,10 @@
 //! Lets a method answer with a body that does not copy batches. Generated services take only messages, so the body travels in
 //! the response's extensions, and [`replace`] puts it in the place of what tonic would encode.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use caudal_proto::body::{Messages, WithBatches};
+use parking_lot::Mutex;
 use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::codegen::http;
@@ -26,6 +27,6 @@ pub(super) fn response<T, M: WithBatches>(
 /// Gives a response the body that its method has made, if there is one.
 pub(super) fn replace(response: &mut http::Response<Body>) {
     if let Some(OwnBody(own)) = response.extensions_mut().remove() {
-        std::mem::swap(response.body_mut(), &mut own.lock().unwrap_or_else(PoisonError::into_inner));
+        std::mem::swap(response.body_mut(), &mut own.lock());
     }
 }

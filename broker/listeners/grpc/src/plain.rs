@@ -1,16 +1,16 @@
 //! Decodes stored batches for clients that want plain records: as many as one request has room for.
 
 use bytes::Bytes;
+use caudal_broker_api::errors::partition_error;
 use caudal_proto::batch::{self, Codec, Header, Record};
 use caudal_proto::v1;
 
-use crate::api::reasons::partition_error;
-use crate::grpc::convert;
+use crate::convert;
 use crate::limits::{FETCH_BYTES_MAX, INFLATE_BYTES_MAX, PLAIN_AT_ONCE_BYTES};
 
 /// Decoded records, and the room left for the request's other partitions.
 #[derive(Debug, Default, PartialEq)]
-pub struct Decoded {
+pub(crate) struct Decoded {
     /// In order.
     pub records: Vec<v1::FetchedRecord>,
     /// Bytes of memory; 0 if some records did not fit.
@@ -22,7 +22,7 @@ pub struct Decoded {
 ///
 /// # Errors
 /// The first record cannot be read. The error has the last offset of its batch, so that the client can go on after it.
-pub fn decode(batches: &[Bytes], from: i64, room: usize) -> Result<Decoded, v1::PartitionError> {
+pub(crate) fn decode(batches: &[Bytes], from: i64, room: usize) -> Result<Decoded, v1::PartitionError> {
     let mut decoded = Decoded { records: Vec::new(), left: room };
     for batch in batches {
         let is_first = decoded.left == FETCH_BYTES_MAX;
@@ -52,7 +52,7 @@ pub fn decode(batches: &[Bytes], from: i64, room: usize) -> Result<Decoded, v1::
 }
 
 /// Whether decoding these batches takes less than handing them to another thread.
-pub fn is_quick(batches: &[Bytes]) -> bool {
+pub(crate) fn is_quick(batches: &[Bytes]) -> bool {
     let is_uncompressed = |batch: &Bytes| Header::parse(batch).is_ok_and(|it| it.codec() == Ok(Codec::None));
     batches.iter().map(Bytes::len).sum::<usize>() <= PLAIN_AT_ONCE_BYTES
         && batches.iter().all(is_uncompressed)

@@ -2,16 +2,19 @@
 //!
 //! Three limits bound the memory of a stream: bytes ([`limits::PRODUCE_WINDOW_BYTES`]), batches
 //! ([`limits::PRODUCE_IN_FLIGHT_MAX`]) and answers that the client has not read. All producers together have a limit too
-//! ([`SentAhead`]). When one is reached, the stream is not read, and HTTP/2 makes the client wait.
+//! ([`Appender`]). When one is reached, the stream is not read, and HTTP/2 makes the client wait.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::Quota;
+use caudal_broker_api::budget::LOOK;
+use caudal_broker_api::errors::{Refusal, invalid, partition_error};
+use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle, Receipt};
 use caudal_proto::v1;
 use caudal_proto::v1::produce_stream_request::Message as Asked;
 use caudal_proto::v1::produce_stream_response::Message as Told;
-use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
@@ -19,17 +22,7 @@ use super::answers::Outlet;
 use super::convert;
 use super::in_order::InOrder;
 use super::status::status;
-use crate::api::counted::Ending;
-use crate::api::reasons::partition_error;
-use crate::api::sent_ahead::{LOOK, SentAhead};
-use crate::api::{RequestContext, batches, locate};
 use crate::limits;
-use crate::node::{Acks, Receipt};
-use crate::refusal::Refusal;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::partition_view::PartitionView;
-use crate::runtime::tickets::Sent;
-use crate::state::Quota;
 
 type Outcome = Result<Receipt, Refusal>;
 
@@ -37,32 +30,31 @@ type Outcome = Result<Receipt, Refusal>;
 ///
 /// # Errors
 /// A message is malformed, a batch with `acks=none` is refused, or the broker stops.
-pub async fn serve(
+pub(crate) async fn serve(
     context: RequestContext,
     mut requests: Streaming<v1::ProduceStreamRequest>,
     outlet: Outlet<v1::ProduceStreamResponse>,
 ) -> Result<(), Status> {
     let acks = open(requests.message().await?).map_err(|refusal| status(&refusal))?;
-    let life = Arc::clone(&context.life);
-    let stopping = life.reached(Phase::Stopping);
+    let stopping = context.stopping();
     tokio::pin!(stopping);
-    let (mut stream, mut sent) = Stream::new(context, acks, outlet);
+    let mut stream = Stream::new(context, acks, outlet);
     stream.tell_opened();
     let (mut reading, mut end) = (true, Ok(()));
-    while reading || stream.in_flight > 0 {
+    while reading || stream.appender.in_flight() > 0 {
         // Once for both uses: time gives a quota room.
         let has_room = stream.has_room();
         tokio::select! {
             biased;
-            Some(first) = sent.recv() => {
+            first = stream.appender.next(&stream.context) => {
                 stream.finish(first)?;
-                while let Ok(next) = sent.try_recv() {
+                while let Some(next) = stream.appender.try_next(&stream.context) {
                     stream.finish(next)?;
                 }
             }
             request = requests.message(), if reading && has_room => match request? {
                 Some(v1::ProduceStreamRequest { message: Some(Asked::Send(send)) }) => stream.send(send).await?,
-                Some(_) => return Err(status(&locate::invalid("message", "after `open` only `send` follows"))),
+                Some(_) => return Err(status(&invalid("message", "after `open` only `send` follows"))),
                 None => reading = false,
             },
             () = &mut stopping, if reading => {
@@ -79,13 +71,13 @@ pub async fn serve(
 fn open(first: Option<v1::ProduceStreamRequest>) -> Result<Acks, Refusal> {
     match first.and_then(|request| request.message) {
         Some(Asked::Open(open)) => convert::acks(open.acks),
-        _ => Err(locate::invalid("message", "the first one is `open`")),
+        _ => Err(invalid("message", "the first one is `open`")),
     }
 }
 
 /// A partition that the stream writes to. It stays the same if another topic gets the name.
 struct StreamPartition {
-    view: Arc<PartitionView>,
+    view: PartitionHandle,
     results: InOrder<Outcome>,
 }
 
@@ -96,38 +88,21 @@ struct Stream {
     context: RequestContext,
     acks: Acks,
     outlet: Outlet<v1::ProduceStreamResponse>,
-    to: mpsc::Sender<Sent>,
+    /// Each batch with its sequence number, and the number of its partition.
+    appender: Appender<(u64, u32)>,
     partitions: Vec<StreamPartition>,
     tag_of: BTreeMap<Named, u32>,
     /// The sequence number of the last batch.
     sequence: u64,
-    in_flight: usize,
-    sent_ahead: SentAhead,
+
     /// Bytes that are free again but not granted yet.
     ungranted: u64,
 }
 
 impl Stream {
-    fn new(
-        context: RequestContext,
-        acks: Acks,
-        outlet: Outlet<v1::ProduceStreamResponse>,
-    ) -> (Stream, mpsc::Receiver<Sent>) {
-        let (to, sent) = mpsc::channel(limits::PRODUCE_IN_FLIGHT_MAX);
-        let sent_ahead = SentAhead::new(Arc::clone(&context.meter));
-        let stream = Stream {
-            context,
-            acks,
-            outlet,
-            to,
-            partitions: Vec::new(),
-            tag_of: BTreeMap::new(),
-            sequence: 0,
-            in_flight: 0,
-            sent_ahead,
-            ungranted: 0,
-        };
-        (stream, sent)
+    fn new(context: RequestContext, acks: Acks, outlet: Outlet<v1::ProduceStreamResponse>) -> Stream {
+        let (appender, partitions, tag_of) = (Appender::new(&context), Vec::new(), BTreeMap::new());
+        Stream { context, acks, outlet, appender, partitions, tag_of, sequence: 0, ungranted: 0 }
     }
 
     fn tell(&self, message: Told) {
@@ -137,17 +112,16 @@ impl Stream {
     fn tell_opened(&self) {
         self.tell(Told::Opened(v1::ProduceOpened {
             node_id: self.context.node(),
-            shard: self.context.shard.0,
-            shards: self.context.shards.count(),
+            shard: self.context.shard(),
+            shards: self.context.shard_count(),
             window_bytes: limits::PRODUCE_WINDOW_BYTES,
         }));
     }
 
     fn has_room(&self) -> bool {
-        self.in_flight < limits::PRODUCE_IN_FLIGHT_MAX
-            && self.sent_ahead.has_room()
+        self.appender.has_room()
             && self.has_room_for_answers()
-            && self.context.security.delay(&self.context.caller, Quota::ProduceBytes).is_none()
+            && self.context.quota_delay(Quota::ProduceBytes).is_none()
     }
 
     fn has_room_for_answers(&self) -> bool {
@@ -159,48 +133,42 @@ impl Stream {
         let (sequence, bytes) = (send.sequence, send.batch.len() as u64);
         if sequence != self.sequence + 1 {
             let why = format!("{sequence} follows {}; sequences rise by one from 1", self.sequence);
-            return Err(status(&locate::invalid("sequence", why)));
+            return Err(status(&invalid("sequence", why)));
         }
         self.sequence = sequence;
         let tag = match self.tag(send.topic, send.partition) {
             Ok(tag) => tag,
             Err(refusal) => {
                 self.give_back(bytes);
-                self.context.note_batch(None, bytes, Ending::refused(&refusal));
+                self.context.count_rejected_batch(&refusal);
                 return self.tell_result(sequence, Err(refusal));
             }
         };
         self.partitions[tag as usize].results.expect(sequence, bytes);
-        self.in_flight += 1;
-        self.sent_ahead.add(bytes);
         let view = &self.partitions[tag as usize].view;
-        let outcome = match batches::admitted(&self.context, view, send.batch).await {
-            Ok(batch) => {
-                self.context.shards.submit(view.id, batch, self.acks, &self.to, (sequence, tag)).await
-            }
-            Err(refusal) => Err(refusal),
-        };
-        match outcome {
+        match self.appender.submit(&self.context, (sequence, tag), view, send.batch, self.acks).await {
             Ok(()) => Ok(()),
-            Err(refusal) => self.finish(Sent { sequence, tag, outcome: Box::new(Err(refusal)) }),
+            Err(refusal) => {
+                self.finish(Appended { key: (sequence, tag), partition: view.clone(), outcome: Err(refusal) })
+            }
         }
     }
 
     /// The number of a partition within the stream; its first batch creates it.
     fn tag(&mut self, topic: Option<v1::TopicRef>, partition: Option<i32>) -> Result<u32, Refusal> {
-        let number = partition.ok_or_else(|| locate::invalid("partition", "a partition is needed"))?;
+        let number = partition.ok_or_else(|| invalid("partition", "a partition is needed"))?;
         let named = match topic.as_ref().and_then(|topic| topic.topic.as_ref()) {
             Some(v1::topic_ref::Topic::Id(id)) => (true, id.clone(), number),
             Some(v1::topic_ref::Topic::Name(name)) => {
                 (false, Bytes::copy_from_slice(name.as_bytes()), number)
             }
-            None => return Err(locate::invalid("topic", "a name or an id is needed")),
+            None => return Err(invalid("topic", "a name or an id is needed")),
         };
         if let Some(&tag) = self.tag_of.get(&named) {
             return Ok(tag);
         }
-        let view = locate::locate(&self.context, topic.as_ref(), partition)?;
-        let known = self.partitions.iter().position(|one| one.view.id == view.id);
+        let view = self.context.partition(topic.as_ref(), partition)?;
+        let known = self.partitions.iter().position(|one| one.view.id() == view.id());
         let tag = known.unwrap_or(self.partitions.len());
         if known.is_none() {
             self.partitions.push(StreamPartition { view, results: InOrder::default() });
@@ -212,15 +180,11 @@ impl Stream {
     }
 
     /// Takes the outcome of a batch. It is sent after those of earlier batches to the same partition.
-    fn finish(&mut self, sent: Sent) -> Result<(), Status> {
-        let StreamPartition { view, results } = &mut self.partitions[sent.tag as usize];
-        let ending = Ending::of(&sent.outcome);
-        let Some(bytes) = results.set(sent.sequence, *sent.outcome) else { return Ok(()) };
-        self.context.note_batch(Some(view), bytes, ending);
-        self.in_flight -= 1;
-        self.sent_ahead.remove(bytes);
+    fn finish(&mut self, appended: Appended<(u64, u32)>) -> Result<(), Status> {
+        let Appended { key: (sequence, tag), outcome, .. } = appended;
+        let Some(bytes) = self.partitions[tag as usize].results.set(sequence, outcome) else { return Ok(()) };
         self.give_back(bytes);
-        while let Some((sequence, outcome)) = self.partitions[sent.tag as usize].results.pop() {
+        while let Some((sequence, outcome)) = self.partitions[tag as usize].results.pop() {
             self.tell_result(sequence, outcome)?;
         }
         Ok(())

@@ -13,17 +13,17 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 const DEPTH_MAX: usize = 8;
 
 /// The shapes of `caudal.v1`.
-pub static SHAPES: LazyLock<Shapes> = LazyLock::new(|| {
+pub(crate) static SHAPES: LazyLock<Shapes> = LazyLock::new(|| {
     let files = FileDescriptorSet::decode(caudal_proto::DESCRIPTORS);
     Shapes::of(&files.expect("invariant: the build made the descriptors"))
 });
 
 /// The index of a message type.
-pub type ShapeId = usize;
+pub(crate) type ShapeId = usize;
 
 /// The request of a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Taken {
+pub(crate) struct Taken {
     /// Its message type.
     pub shape: ShapeId,
     /// Whether the client sends a stream of them.
@@ -32,7 +32,7 @@ pub struct Taken {
 
 /// What a field with a length prefix becomes in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub(crate) enum Part {
     /// A message; in a list it takes its own allocation.
     Message(ShapeId, Listed),
     /// A string: it is copied.
@@ -45,7 +45,7 @@ pub enum Part {
 
 /// Whether a field is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listed {
+pub(crate) enum Listed {
     /// It is repeated.
     Yes,
     /// It occurs once.
@@ -62,24 +62,24 @@ struct Shape {
 
 /// All message types of the services.
 #[derive(Debug, Default)]
-pub struct Shapes {
+pub(crate) struct Shapes {
     shapes: Vec<Shape>,
     requests: BTreeMap<String, Taken>,
 }
 
 impl Shapes {
     /// The request of the method at a path; `None` if there is no such method.
-    pub fn request(&self, path: &str) -> Option<Taken> {
+    pub(crate) fn request(&self, path: &str) -> Option<Taken> {
         self.requests.get(path).copied()
     }
 
     /// What a field of a message becomes in memory.
-    pub fn part(&self, of: ShapeId, field: u32) -> Part {
+    pub(crate) fn part(&self, of: ShapeId, field: u32) -> Part {
         self.shapes.get(of).and_then(|shape| shape.parts.get(&field)).copied().unwrap_or(Part::Slice)
     }
 
     /// The memory of one decoded message, about, without its lists and strings.
-    pub fn bytes(&self, of: ShapeId) -> usize {
+    pub(crate) fn bytes(&self, of: ShapeId) -> usize {
         self.shapes.get(of).map_or(0, |shape| shape.bytes)
     }
 

@@ -3,28 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use caudal_broker_api::errors::{Advice, DOMAIN, RETRY_AFTER_MS, Refusal, classify, metadata};
 use caudal_proto::v1::{PartitionError, Reason};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
-
-use crate::api::forward::Failed;
-use crate::api::reasons::{Advice, DOMAIN, RETRY_AFTER_MS, classify, metadata};
-use crate::refusal::Refusal;
-
-impl From<Refusal> for Status {
-    fn from(refusal: Refusal) -> Status {
-        status(&refusal)
-    }
-}
-
-impl From<Failed> for Status {
-    fn from(failed: Failed) -> Status {
-        match failed {
-            Failed::Here(refusal) => status(&refusal),
-            Failed::There(status) => *status,
-        }
-    }
-}
 
 /// The gRPC code of a reason.
 fn code(reason: Reason) -> Code {
@@ -88,7 +70,7 @@ fn code(reason: Reason) -> Code {
 }
 
 /// The refusal of one partition as the status of a whole call; `what` names the partition.
-pub fn status_of(error: &PartitionError, what: &str) -> Status {
+pub(crate) fn status_of(error: &PartitionError, what: &str) -> Status {
     let code = if error.retriable { Code::Unavailable } else { Code::FailedPrecondition };
     let values: HashMap<String, String> = error.metadata.clone().into_iter().collect();
     let mut details = ErrorDetails::with_error_info(error.reason().as_str_name(), DOMAIN, values);
@@ -100,7 +82,7 @@ pub fn status_of(error: &PartitionError, what: &str) -> Status {
 
 /// Replaces tonic's status for bytes that are no valid message: the fault is the client's, and tonic calls it internal. `None`
 /// for any other status.
-pub fn understood(said: &Status) -> Option<Status> {
+pub(crate) fn understood(said: &Status) -> Option<Status> {
     // The broker's own statuses have details.
     let by_tonic = said.code() == Code::Internal && said.details().is_empty();
     by_tonic.then(|| {
@@ -110,7 +92,7 @@ pub fn understood(said: &Status) -> Option<Status> {
 }
 
 /// The status of a refusal.
-pub fn status(refusal: &Refusal) -> Status {
+pub(crate) fn status(refusal: &Refusal) -> Status {
     let (reason, advice) = classify(refusal);
     let values: HashMap<String, String> =
         metadata(refusal).into_iter().map(|(key, value)| (key.to_owned(), value)).collect();

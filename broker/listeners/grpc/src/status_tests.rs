@@ -2,15 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_api::access::{Operation, ResourceType};
+use caudal_broker_api::cluster::NodeId;
+use caudal_broker_api::errors::{
+    AccessRefusal, DOMAIN, GroupRefusal, Refusal, classify, metadata, partition_error,
+};
+use caudal_broker_api::records::Offset;
+use caudal_broker_api::topics::PartitionId;
 use caudal_proto::batch::Error;
 
 use super::*;
-use crate::api::reasons::partition_error;
-use crate::ids::{NodeId, Offset, PartitionId};
-use crate::refusal::{AccessRefusal, GroupRefusal};
-use crate::rights::{Operation, ResourceType};
+use crate::status::status;
 
-const DOCUMENT: &str = include_str!("../../../docs/ERRORS.md");
+const DOCUMENT: &str = include_str!("../../../../docs/ERRORS.md");
 
 fn text() -> String {
     "x".to_owned()

@@ -1,17 +1,13 @@
 //! The state of one partition in a fetch stream: its position, and whether it waits, is paused, or has its turn.
 
-use std::sync::Arc;
-
+use caudal_broker_api::records::{Offset, PartitionHandle, Watch};
 use caudal_proto::v1;
-
-use crate::ids::Offset;
-use crate::runtime::partition_view::{PartitionView, Watch};
 
 /// One subscription.
 #[derive(Debug)]
-pub struct Subscription {
+pub(crate) struct Subscription {
     /// The partition.
-    pub view: Arc<PartitionView>,
+    pub view: PartitionHandle,
     /// The leader epoch that the client knows.
     pub epoch: Option<i32>,
     /// The offset that is read next.
@@ -28,12 +24,12 @@ pub struct Subscription {
 
 impl Subscription {
     /// A subscription that has not had a turn.
-    pub fn new(view: Arc<PartitionView>, next: Offset, epoch: Option<i32>) -> Subscription {
+    pub(crate) fn new(view: PartitionHandle, next: Offset, epoch: Option<i32>) -> Subscription {
         Subscription { view, epoch, next, generation: 0, paused: false, queued: false, watch: None }
     }
 
     /// The offsets of the subscription and its partition, for a heartbeat.
-    pub fn tail(&self, subscription: u32) -> v1::FetchTail {
+    pub(crate) fn tail(&self, subscription: u32) -> v1::FetchTail {
         v1::FetchTail {
             subscription,
             high_watermark: self.view.high_watermark().0,
@@ -43,7 +39,7 @@ impl Subscription {
     }
 
     /// The message for batches that were read; the subscription then continues after them.
-    pub fn batches(
+    pub(crate) fn batches(
         &mut self,
         subscription: u32,
         batches: Vec<bytes::Bytes>,

@@ -4,12 +4,13 @@
 //! parsed as they arrive, and the request ends when it exceeds its limit. Bytes that are not protobuf are left to the decoder,
 //! which has the error messages for them.
 
+use caudal_broker_api::errors::{Refusal, check_count};
+
 use super::shapes::{Listed, Part, SHAPES, ShapeId, Shapes, Taken};
 use crate::limits::{
     LONG_FROM_BYTES, LONG_FROM_FIELDS, REQUEST_BYTES_MAX, REQUEST_FIELDS_MAX, SCRAM_MESSAGE_BYTES_MAX,
     STREAM_MESSAGE_FIELDS_MAX, TEXT_BYTES_MAX, WEIGHED_FROM_BYTES,
 };
-use crate::refusal::Refusal;
 
 /// The capacity of a list relative to its elements: it doubles as it grows.
 const LIST_GROWTH: usize = 2;
@@ -22,7 +23,7 @@ const VARINT_BITS: u32 = 64;
 
 /// The memory of the messages of one request, in order.
 #[derive(Debug)]
-pub struct Weight {
+pub(crate) struct Weight {
     shapes: &'static Shapes,
     /// The message type of the method.
     request: Option<Taken>,
@@ -33,7 +34,7 @@ pub struct Weight {
 
 impl Weight {
     /// For requests to the method at a path.
-    pub fn of(path: &str) -> Weight {
+    pub(crate) fn of(path: &str) -> Weight {
         Weight {
             shapes: &SHAPES,
             request: SHAPES.request(path),
@@ -43,22 +44,18 @@ impl Weight {
     }
 
     /// Errors: a client that has not logged in announces a large message.
-    pub fn check_length(&self, bytes: usize) -> Result<(), Refusal> {
-        crate::api::locate::check_count(
-            "bytes of a login",
-            if self.is_login { bytes } else { 0 },
-            SCRAM_MESSAGE_BYTES_MAX,
-        )
+    pub(crate) fn check_length(&self, bytes: usize) -> Result<(), Refusal> {
+        check_count("bytes of a login", if self.is_login { bytes } else { 0 }, SCRAM_MESSAGE_BYTES_MAX)
     }
 
     /// Begins a message of `bytes`. Small ones are not parsed.
-    pub fn begin(&mut self, bytes: usize) {
+    pub(crate) fn begin(&mut self, bytes: usize) {
         self.message = (bytes >= WEIGHED_FROM_BYTES).then(|| Walk::new(self.request, bytes));
     }
 
     /// Whether the complete message takes long to decode and to check. Messages of streams do not: they have a lower limit of
     /// fields.
-    pub fn is_long(&self) -> bool {
+    pub(crate) fn is_long(&self) -> bool {
         let is_stream = self.request.is_none_or(|request| request.is_stream);
         let long = |walk: &Walk| walk.fields >= LONG_FROM_FIELDS || walk.taken >= LONG_FROM_BYTES;
         !is_stream && self.message.as_ref().is_some_and(long)
@@ -68,7 +65,7 @@ impl Weight {
     ///
     /// # Errors
     /// The message exceeds a limit of requests.
-    pub fn add(&mut self, bytes: &[u8]) -> Result<(), Refusal> {
+    pub(crate) fn add(&mut self, bytes: &[u8]) -> Result<(), Refusal> {
         match &mut self.message {
             Some(walk) => walk.on(bytes, self.shapes),
             None => Ok(()),

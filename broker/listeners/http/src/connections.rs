@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use caudal_broker_api::listener::Acceptor;
+use caudal_broker_api::monitoring::{Credentials, Monitor};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -15,12 +17,8 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::login::Client;
 use super::routes::Routes;
-use super::state::HttpState;
-use super::worded::Worded;
 use crate::limits;
-use crate::runtime::tls::{Acceptor, Port};
 
 /// The pause after `accept` failed, usually because there are no free descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -37,10 +35,10 @@ impl HttpThread {
     ///
     /// # Errors
     /// The system cannot start the thread or its runtime.
-    pub fn start(listener: std::net::TcpListener, state: Arc<HttpState>) -> io::Result<HttpThread> {
+    pub fn start(listener: std::net::TcpListener, state: Arc<Monitor>) -> io::Result<HttpThread> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
-        let needed = state.life.needs("the HTTP thread");
+        let needed = state.needs("the HTTP thread");
         let work = async move {
             let _needed = needed;
             tokio::select! {
@@ -75,9 +73,9 @@ impl HttpThread {
 ///
 /// # Errors
 /// The listener cannot be used.
-async fn serve(listener: std::net::TcpListener, state: Arc<HttpState>) -> io::Result<()> {
+async fn serve(listener: std::net::TcpListener, state: Arc<Monitor>) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let acceptor = Arc::new(Acceptor::new(&state.tls, Port::Http));
+    let acceptor = Arc::new(state.acceptor());
     let routes = Arc::new(Routes::new(state));
     let mut open: VecDeque<AbortHandle> = VecDeque::new();
     loop {
@@ -107,10 +105,10 @@ async fn answer(tcp: TcpStream, from: SocketAddr, acceptor: Arc<Acceptor>, route
         Ok(Err(error)) => return tracing::debug!(%from, "an HTTP connection ended as it began: {error}"),
         Err(_) => return tracing::debug!(%from, "an HTTP connection took too long to begin"),
     };
-    let proof = stream.proof();
+    let connected = Credentials::of(from.ip(), &stream);
     let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         let authorization = request.headers().get(hyper::header::AUTHORIZATION).cloned();
-        let client = Client { address: from.ip(), proof: proof.clone(), authorization };
+        let client = connected.with_header(authorization);
         let routes = Arc::clone(&routes);
         async move {
             Ok::<_, std::convert::Infallible>(routes.answer(request.method(), request.uri(), &client).await)
@@ -122,7 +120,7 @@ async fn answer(tcp: TcpStream, from: SocketAddr, acceptor: Arc<Acceptor>, route
         .max_buf_size(limits::HTTP_HEAD_BYTES_MAX)
         .max_headers(limits::HTTP_HEADERS_MAX)
         .keep_alive(false)
-        .serve_connection(TokioIo::new(Worded::new(stream)), service);
+        .serve_connection(TokioIo::new(stream), service);
     match timeout(Duration::from_millis(limits::HTTP_CONNECTION_MS), connection).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!("an HTTP connection ended: {error}"),

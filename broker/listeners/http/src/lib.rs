@@ -7,14 +7,10 @@
 //! * One request for each connection; heads, connections, their time, and pages in memory are bounded.
 //! * A shard or disk that does not answer in time is missing on the page; the others are there.
 
-pub mod connections;
-pub mod families;
-pub mod login;
-pub mod page;
-pub mod routes;
-pub mod state;
-pub mod worded;
-pub mod writer;
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+mod connections;
+pub mod limits;
+mod routes;
 
 pub use connections::HttpThread;
-pub use state::{HttpState, RunningBroker};

@@ -6,18 +6,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use caudal_broker_api::errors::{AccessRefusal, Refusal};
+use caudal_broker_api::monitoring::{Credentials, Detail, Metrics, Monitor};
 use http_body::{Body, Frame, SizeHint};
 use hyper::Response;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::{Method, StatusCode, Uri};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::login::Client;
-use super::page::{self, Detail};
-use super::state::HttpState;
-use crate::api::access::{Needs, table};
 use crate::limits::HTTP_PAGES_MAX;
-use crate::refusal::{AccessRefusal, Refusal};
 
 /// The content type of the metrics.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -27,49 +24,44 @@ const TEXT_TYPE: &str = "text/plain; charset=utf-8";
 
 /// Answers requests.
 #[derive(Debug)]
-pub struct Routes {
-    state: Arc<HttpState>,
+pub(crate) struct Routes {
+    state: Arc<Monitor>,
     pages: Arc<Semaphore>,
 }
 
 impl Routes {
     /// For the pages of one broker.
-    pub fn new(state: Arc<HttpState>) -> Routes {
+    pub(crate) fn new(state: Arc<Monitor>) -> Routes {
         Routes { state, pages: Arc::new(Semaphore::new(HTTP_PAGES_MAX)) }
     }
 
     /// The answer to a request; its body is ignored.
-    pub async fn answer(&self, method: &Method, uri: &Uri, client: &Client) -> Response<Whole> {
+    pub(crate) async fn answer(&self, method: &Method, uri: &Uri, client: &Credentials) -> Response<Whole> {
         let path = uri.path();
-        let Some(needs) = table::of_http(path) else {
+        if !["/metrics", "/healthz", "/readyz"].contains(&path) {
             let what = "there is nothing here: /metrics, /healthz and /readyz are what is shown\n";
             return text(StatusCode::NOT_FOUND, what);
-        };
+        }
         if method != Method::GET {
             let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
             refused.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
             return refused;
         }
-        if needs != Needs::Nothing
-            && let Err(refusal) = client.admit(&self.state, needs).await
-        {
-            return refused(&refusal);
-        }
+
         match path {
             "/healthz" => text(StatusCode::OK, "alive\n"),
-            "/readyz" => match self.state.readiness() {
-                Ok(()) => text(StatusCode::OK, "ready\n"),
-                Err(_) if !client.may_read_reasons(&self.state).await => text(
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    "not ready: a user is told why, and so is the log\n",
-                ),
-                Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", one_line(&why))),
+            "/readyz" => match self.state.not_ready(client).await {
+                None => text(StatusCode::OK, "ready\n"),
+                Some(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", one_line(&why))),
             },
-            _ => self.metrics(uri.query()).await,
+            _ => match self.state.metrics(client).await {
+                Ok(metrics) => self.metrics(metrics, uri.query()).await,
+                Err(refusal) => refused(&refusal),
+            },
         }
     }
 
-    async fn metrics(&self, query: Option<&str>) -> Response<Whole> {
+    async fn metrics(&self, metrics: Metrics<'_>, query: Option<&str>) -> Response<Whole> {
         let Some(detail) = detail(query) else {
             let why = "the query is not known: partitions=no leaves out what is told of single partitions\n";
             return text(StatusCode::BAD_REQUEST, why);
@@ -77,7 +69,7 @@ impl Routes {
         let Ok(permit) = Arc::clone(&self.pages).try_acquire_owned() else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "too many scrapes at a time: try again\n");
         };
-        let page = page::make(&self.state, detail).await;
+        let page = metrics.page(detail).await;
         let whole = Whole { bytes: Some(page.into()), _permit: Some(permit) };
         answered(StatusCode::OK, METRICS_TYPE, whole)
     }
@@ -127,7 +119,7 @@ fn answered(status: StatusCode, content_type: &'static str, whole: Whole) -> Res
 
 /// A complete body. A page of metrics holds its permit until it is sent.
 #[derive(Debug)]
-pub struct Whole {
+pub(crate) struct Whole {
     bytes: Option<Bytes>,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -154,23 +146,20 @@ impl Body for Whole {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::runtime::tls::Proof;
+    use caudal_broker_api::listener::Clock;
 
-    fn anybody() -> Client {
-        Client { address: [127, 0, 0, 1].into(), proof: Proof::Plaintext, authorization: None }
+    use super::*;
+
+    fn anybody() -> Credentials {
+        Credentials::plaintext([127, 0, 0, 1].into())
     }
-    use crate::runtime::clock::Clock;
-    use crate::runtime::lifecycle::Lifecycle;
-    use crate::runtime::meters::Meters;
+    use caudal_broker_runtime::lifecycle::Lifecycle;
+    use caudal_broker_runtime::meters::Meters;
 
     fn routes() -> (Arc<Lifecycle>, Routes) {
         let life = Arc::<Lifecycle>::default();
         let meters = Arc::new(Meters::new(1, &[], std::time::Duration::MAX));
-        (
-            Arc::clone(&life),
-            Routes::new(Arc::new(HttpState::new(life, meters, Clock::start(), Arc::default()))),
-        )
+        (Arc::clone(&life), Routes::new(Arc::new(Monitor::new(life, meters, Clock::start(), Arc::default()))))
     }
 
     async fn said(routes: &Routes, method: Method, uri: &str) -> (u16, String) {

@@ -1,11 +1,12 @@
 //! The operations that a client is allowed, one bit each, if its request asks for them. Consoles decide by them what to offer.
 
-use super::Kafka;
-use crate::rights::Operation::{
+use caudal_broker_api::access::Operation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
     Write,
 };
-use crate::rights::Right;
+use caudal_broker_api::access::Right;
+
+use super::Kafka;
 
 /// Stands for "not asked for".
 const UNTOLD: i32 = i32::MIN;

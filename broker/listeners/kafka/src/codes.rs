@@ -1,11 +1,9 @@
 //! Maps reasons to Kafka's error codes. Which codes clients treat as temporary depends on the request.
 
+use caudal_broker_api::access::ResourceType;
+use caudal_broker_api::errors::{AccessRefusal, Refusal, reason};
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::Reason;
-
-use crate::api::reasons::reason;
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::rights::ResourceType;
 
 /// The code for requests about topics and their records.
 pub(super) fn of_data(reason: Reason) -> ErrorCode {

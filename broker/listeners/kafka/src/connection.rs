@@ -6,10 +6,15 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{ClientConnection, Quota};
+use caudal_broker_api::budget::{LOOK, RequestSlot};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::listener::Connection;
 use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader, next_request, request_size};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
@@ -18,16 +23,8 @@ use tokio::time::{sleep, timeout};
 use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES};
 use super::produce::Produces;
 use super::{Kafka, sasl, table};
-use crate::api::RequestContext;
-use crate::api::access::{self, CountedConnection, Identity, Needs};
-use crate::api::sent_ahead::LOOK;
-use crate::api::slots::{Origin, RequestSlot, RequestSlots};
 use crate::limits::LOGIN_MESSAGE_BYTES_MAX;
-use crate::refusal::Refusal;
-use crate::runtime::connections::Connection;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::tls::Mode;
-use crate::state::Quota;
+use crate::permissions;
 
 /// Why the broker closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -54,23 +51,25 @@ pub(super) enum Closed {
 }
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(kafka: Kafka, io: Connection, slots: Arc<RequestSlots>) {
-    let peer = io.peer();
-    let origin = Arc::new(Origin::new(peer.ip(), io.closer()));
+pub(super) async fn serve(kafka: Kafka, io: Connection, client: ClientConnection) {
     let mut session = Session {
         kafka,
         io,
         received: BytesMut::new(),
         output: Output::default(),
         produces: Produces::default(),
-        partial: Partial { slots, origin, slot: None, last: None },
+        partial: Partial { client, slot: None, last: None },
         answer: None,
-        counted: None,
     };
-    match session.run().await {
-        Ok(()) => {}
-        Err(Closed::Socket(error)) => tracing::debug!(%peer, "a Kafka client's connection ended: {error}"),
-        Err(why) => tracing::info!(%peer, "a Kafka client's connection is closed: {why}"),
+    if let Err(why) = session.run().await {
+        log_end(session.io.peer(), &why);
+    }
+}
+
+pub(super) fn log_end(peer: SocketAddr, why: &Closed) {
+    match why {
+        Closed::Socket(error) => tracing::debug!(%peer, "a Kafka client's connection ended: {error}"),
+        why => tracing::info!(%peer, "a Kafka client's connection is closed: {why}"),
     }
 }
 
@@ -85,18 +84,12 @@ struct Session {
     partial: Partial,
     /// The slot of the last request that was answered alone; held until its answer is sent.
     answer: Option<RequestSlot>,
-    /// Counts against the quota of its user.
-    counted: Option<CountedConnection>,
 }
 
 impl Session {
     /// Runs until the client disconnects, or until the broker stops and all begun requests are answered.
     async fn run(&mut self) -> Result<(), Closed> {
-        let (life, clock) = (Arc::clone(&self.kafka.context.life), self.kafka.context.clock);
-        let RequestContext { security, caller, .. } = &self.kafka.context;
-        security.unproven.add(&self.io.closer(), clock.now().mono_ms);
-        self.logged_in(security.of_certificate(caller, &self.io.proof()))?;
-        let stopping = life.reached(Phase::Stopping);
+        let stopping = self.kafka.context.stopping();
         tokio::pin!(stopping);
         // The next request, if it has to wait for earlier ones.
         let mut next: Option<SingleRequest> = None;
@@ -118,7 +111,10 @@ impl Session {
                 }
                 next = self.begin(frame).await?;
             }
-            self.partial.holds(self.received.len() + next.as_ref().map_or(0, SingleRequest::bytes))?;
+            self.partial.holds(
+                &self.kafka.context,
+                self.received.len() + next.as_ref().map_or(0, SingleRequest::bytes),
+            )?;
             self.produces.tell(&self.kafka, &mut self.output);
             // Sent before the next request is answered, which may have to wait for records or for other members of a group.
             self.send().await?;
@@ -137,11 +133,11 @@ impl Session {
             let redirect = self.kafka.redirect_in();
             tokio::select! {
                 biased;
-                sent = self.produces.next(clock) => self.produces.finish(&self.kafka, sent)?,
+                sent = self.produces.next(&self.kafka) => self.produces.finish(&self.kafka, sent)?,
                 () = &mut stopping, if !ends => ends = true,
                 () = async { sleep(redirect.unwrap_or_default()).await }, if redirect.is_some() => {}
                 () = async { sleep(LOOK).await }, if !has_room => {}
-                read = read_more(&mut self.io, &mut self.received, &mut self.partial), if reads => {
+                read = read_more(&self.kafka.context, &mut self.io, &mut self.received, &mut self.partial), if reads => {
                     if read? == 0 {
                         return Ok(());
                     }
@@ -150,22 +146,9 @@ impl Session {
         }
     }
 
-    /// From now on the requests are those of this identity.
-    fn logged_in(&mut self, identity: Identity) -> Result<(), Refusal> {
-        let RequestContext { security, caller, .. } = &mut self.kafka.context;
-        (caller.identity, caller.needs, self.counted) = (identity, Needs::Login, None);
-        if !caller.is_anonymous() {
-            security.admit(caller)?;
-            self.counted = security.count_connection(caller)?;
-            security.unproven.proven(&self.io.closer());
-        }
-        Ok(())
-    }
-
     /// Refuses a large request of a client that must log in first, before it is read.
     fn check_size(&self) -> Result<(), Closed> {
-        let RequestContext { security, caller, .. } = &self.kafka.context;
-        let must_log_in = security.mode == Mode::Required && caller.is_anonymous();
+        let must_log_in = self.kafka.context.must_log_in();
         match request_size(&self.received)? {
             Some(bytes) if must_log_in && bytes > LOGIN_MESSAGE_BYTES_MAX => {
                 Err(Closed::TooLargeForLogin { bytes })
@@ -176,8 +159,7 @@ impl Session {
 
     /// Whether the request that comes next must wait for its user's quota.
     fn is_over_quota(&self) -> bool {
-        let RequestContext { security, caller, .. } = &self.kafka.context;
-        let is_over = |quota| security.delay(caller, quota).is_some();
+        let is_over = |quota| self.kafka.context.quota_delay(quota).is_some();
         let key = self.received.get(4..6).map(|mut key| key.get_i16());
         key.is_some_and(|key| {
             is_over(Quota::Requests) || (key == Api::Produce as i16 && is_over(Quota::ProduceBytes))
@@ -196,14 +178,8 @@ impl Session {
         if api == Api::ApiVersions && !table::is_offered(&header) {
             return Ok(Some(SingleRequest::Newer { correlation_id: header.correlation_id }));
         }
-        let RequestContext { security, caller, .. } = &mut self.kafka.context;
-        let needs = access::table::of_kafka(api).filter(|_| table::is_offered(&header));
-        caller.needs = needs.ok_or(Closed::NotOffered { api, version })?;
-        // While nothing is required, a console that asks for rules hears a code and keeps its connection.
-        if security.mode == Mode::Required || !matches!(caller.needs, Needs::Access(_)) {
-            security.admit(caller)?;
-        }
-        security.charge(caller, Quota::Requests, 1);
+        let needs = permissions::of(api).filter(|_| table::is_offered(&header));
+        self.kafka.context.admit(needs.ok_or(Closed::NotOffered { api, version })?)?;
         if api != Api::Produce {
             return Ok(Some(SingleRequest::Request(header, body)));
         }
@@ -222,17 +198,17 @@ impl Session {
         };
         if header.api == Api::SaslHandshake {
             // Boxed, or every idle connection would carry the memory of a login.
-            let identity = Box::pin(sasl::log_in(
+            let user = Box::pin(sasl::log_in(
                 &self.kafka.context,
                 (&mut self.io, &mut self.received),
                 &header,
                 body,
             ))
             .await?;
-            self.logged_in(identity)?;
+            self.kafka.context.log_in(&self.partial.client, user)?;
             return Ok(true);
         }
-        let slot = self.partial.slot()?;
+        let slot = self.partial.slot(&self.kafka.context)?;
         if !table::is_brief(header.api) || body.len() > READ_BYTES {
             // Answers that the client has not read lie in memory: until it reads some, no other is made. An answer can be as
             // large as its request. If the client disconnects, a request that has not begun is dropped.
@@ -245,7 +221,7 @@ impl Session {
                 return Ok(false);
             }
             // It counts as an answer now: the client's next large request need not wait for what this one waits for.
-            self.partial.holds(self.received.len())?;
+            self.partial.holds(&self.kafka.context, self.received.len())?;
         }
         if body.len() > READ_BYTES {
             self.kafka.context.end_step().await;
@@ -294,6 +270,7 @@ impl SingleRequest {
 
 /// Reads what has arrived, or waits for it. Returns 0 at the end of the stream.
 async fn read_more(
+    context: &RequestContext,
     io: &mut Connection,
     received: &mut BytesMut,
     partial: &mut Partial,
@@ -301,7 +278,7 @@ async fn read_more(
     let whole = request_size(received).ok().flatten().unwrap_or(0);
     tokio::select! {
         biased;
-        may = partial.may_grow(whole) => may?,
+        may = partial.may_grow(context, whole) => may?,
         () = io.ended() => return Ok(0),
     }
     let silence = silence(received.len(), io.stall_timeout());
@@ -351,8 +328,7 @@ async fn left(io: &mut Connection, received: &mut BytesMut) {
 
 /// Counts the memory of requests that have arrived but not begun.
 struct Partial {
-    slots: Arc<RequestSlots>,
-    origin: Arc<Origin>,
+    client: ClientConnection,
     slot: Option<RequestSlot>,
     /// Held while the client has much in memory, and only this request may be read on.
     last: Option<OwnedSemaphorePermit>,
@@ -360,28 +336,28 @@ struct Partial {
 
 impl Partial {
     /// Takes a slot for a request of this connection.
-    fn slot(&self) -> Result<RequestSlot, Refusal> {
-        let slot = self.slots.take(&self.origin)?;
+    fn slot(&self, context: &RequestContext) -> Result<RequestSlot, Refusal> {
+        let slot = context.take_slot(&self.client)?;
         slot.used();
         Ok(slot)
     }
 
     /// Sets how many bytes of such requests lie in memory.
-    fn holds(&mut self, bytes: usize) -> Result<(), Refusal> {
+    fn holds(&mut self, context: &RequestContext, bytes: usize) -> Result<(), Refusal> {
         if bytes <= READ_BYTES {
             (self.slot, self.last) = (None, None);
             return Ok(());
         }
         if self.slot.is_none() {
-            self.slot = Some(self.slot()?);
+            self.slot = Some(self.slot(context)?);
         }
         self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(bytes))
     }
 
     /// Waits until more of a large request may be read. `whole` is its size.
-    async fn may_grow(&mut self, whole: usize) -> Result<(), Refusal> {
+    async fn may_grow(&mut self, context: &RequestContext, whole: usize) -> Result<(), Refusal> {
         if whole > READ_BYTES && self.slot.is_none() {
-            self.slot = Some(self.slot()?);
+            self.slot = Some(self.slot(context)?);
         }
         if let Some(slot) = self.slot.as_ref().filter(|_| self.last.is_none()) {
             self.last = slot.may_grow().await;

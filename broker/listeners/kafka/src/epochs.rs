@@ -7,21 +7,21 @@ use caudal_kafka::messages::offset_for_leader_epoch::{
 use caudal_kafka::{ErrorCode, RequestHeader};
 use uuid::Uuid;
 
-use super::{Kafka, codes, named};
-use crate::api::reading;
+use super::{Kafka, codes};
+use crate::topic_lookup;
 
 /// Finds the end of each epoch in the leader's log.
 pub(super) async fn ends(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = named::topic(&kafka.context, &topic.topic, Uuid::nil());
+        let found = topic_lookup::topic(&kafka.context, &topic.topic, Uuid::nil());
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for asked in topic.partitions {
             let Partition { partition, current_leader_epoch, leader_epoch } = asked;
             let end = async {
-                let view = named::view(&kafka.context.views, &found, partition)?;
+                let view = topic_lookup::view(&kafka.context, &found, partition)?;
                 let known = Some(current_leader_epoch).filter(|epoch| *epoch >= 0);
-                reading::end_of_epoch(&kafka.context, &view, known, leader_epoch).await
+                kafka.context.end_of_epoch(&view, known, leader_epoch).await
             };
             partitions.push(match end.await {
                 Ok(Some((leader_epoch, end))) => PartitionResult {

@@ -1,21 +1,18 @@
 //! `Fetch`: returns stored batches unchanged, and waits for new ones.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult};
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::{ErrorCode, Records, RequestHeader};
 use caudal_proto::batch;
 use tokio::time::sleep;
 
-use super::{Kafka, codes, named};
-use crate::api::locate;
-use crate::api::poll::{Item, Poll, PollResult};
-use crate::ids::Offset;
+use super::{Kafka, codes};
 use crate::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, ITEMS_PER_REQUEST_MAX};
-use crate::refusal::Refusal;
-use crate::runtime::partition_view::PartitionView;
+use crate::topic_lookup;
 
 /// The isolation level that hides uncommitted transactions. There are no transactions, so it changes nothing.
 const READ_COMMITTED: i8 = 1;
@@ -60,7 +57,7 @@ struct FetchCall<'a> {
 impl<'a> FetchCall<'a> {
     /// Whether topics are named by their ids.
     fn is_by_id(&self) -> bool {
-        self.header.version >= named::IDS_FROM
+        self.header.version >= topic_lookup::IDS_FROM
     }
 
     /// Reads the partitions that the request names.
@@ -68,8 +65,8 @@ impl<'a> FetchCall<'a> {
         let FetchCall { kafka, request, .. } = self;
         let (mut items, mut steps) = (Vec::new(), kafka.context.steps());
         for topic in &request.topics {
-            let found = named::topic(&kafka.context, &topic.topic, topic.topic_id);
-            let view = |wanted: &Partition| named::view(&kafka.context.views, &found, wanted.partition);
+            let found = topic_lookup::topic(&kafka.context, &topic.topic, topic.topic_id);
+            let view = |wanted: &Partition| topic_lookup::view(&kafka.context, &found, wanted.partition);
             items.extend(steps.map(&topic.partitions, |wanted| item(view(wanted), wanted)).await);
         }
         let poll = self.poll(items);
@@ -132,18 +129,18 @@ impl<'a> FetchCall<'a> {
 
     /// The result for the client, without the partition's number.
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
-        let mut result = result(self.kafka, found, item);
+        let mut result = result(found, item);
         if !self.is_by_id() {
             result.error_code = codes::by_name(result.error_code);
         }
         result.aborted_transactions = (self.request.isolation_level == READ_COMMITTED).then(Vec::new);
-        let id = item.view.as_ref().ok().map(|view| view.id);
-        result.current_leader = named::leader(self.kafka, result.error_code, id, endpoints);
+        let id = item.view.as_ref().ok().map(|view| view.id());
+        result.current_leader = topic_lookup::leader(self.kafka, result.error_code, id, endpoints);
         result
     }
 }
 
-fn result(kafka: &Kafka, found: PollResult, item: &Item) -> PartitionResult {
+fn result(found: PollResult, item: &Item) -> PartitionResult {
     let refused = |refusal: &Refusal| (codes::data(refusal), Records::default());
     let (error_code, records) = match found {
         PollResult::Nothing => (ErrorCode::NONE, Records::default()),
@@ -153,15 +150,10 @@ fn result(kafka: &Kafka, found: PollResult, item: &Item) -> PartitionResult {
         PollResult::Refused(refusal) => refused(&refusal),
         // Without a batch the client would never reach the high watermark.
         PollResult::Gap(next) => {
-            let epoch = item.view.as_ref().map_or(-1, |view| locate::epoch(view.state().epoch));
+            let epoch = item.view.as_ref().map_or(-1, |view| view.leader_epoch());
             (ErrorCode::NONE, Records(vec![batch::gap(item.offset.0..next.0, epoch)]))
         }
-        PollResult::Batches(batches) => {
-            if let Ok(view) = &item.view {
-                kafka.context.note_fetched(view, &batches);
-            }
-            (ErrorCode::NONE, Records(batches))
-        }
+        PollResult::Batches(batches) => (ErrorCode::NONE, Records(batches)),
     };
     let (high_watermark, log_start_offset) = match &item.view {
         Ok(view) => (view.high_watermark().0, view.log_start().0),
@@ -178,7 +170,7 @@ fn result(kafka: &Kafka, found: PollResult, item: &Item) -> PartitionResult {
 }
 
 /// What to read of a partition, or why that is not possible.
-pub(super) fn item(view: Result<Arc<PartitionView>, Refusal>, wanted: &Partition) -> Item {
+pub(super) fn item(view: Result<PartitionHandle, Refusal>, wanted: &Partition) -> Item {
     Item {
         view,
         offset: Offset(wanted.fetch_offset),

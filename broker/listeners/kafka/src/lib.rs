@@ -1,11 +1,13 @@
 //! The Kafka listener: Kafka clients use the same topics and groups as gRPC clients.
 //!
-//! Nothing is decided here. Requests are translated into calls of [`crate::api`], and their results into answers. `table.rs`
+//! Nothing is decided here. Requests are translated into calls of the [`RequestContext`], and their results into answers. `table.rs`
 //! lists the supported requests and versions.
 //!
 //! # Invariants
 //! * The requests of a connection are begun and answered in their order.
 //! * A client that sends nonsense, or does not read, costs a limited amount of memory, and only its own connection.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod admin;
 mod allowed;
@@ -15,124 +17,145 @@ mod connection;
 mod epochs;
 mod fetch;
 mod groups;
-mod limits;
+pub mod limits;
 mod list_offsets;
 mod metadata;
-mod named;
+mod permissions;
 mod produce;
 mod producers;
 mod redirect;
-mod refused;
 mod sasl;
+mod sequence_gaps;
 mod sessions;
 mod table;
+mod topic_lookup;
 mod topics;
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use caudal_kafka::messages::leader::NodeEndpoint;
-use tokio::sync::mpsc;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::listener::{
+    Accepted, Config, ConnectedClient, Endpoint, Greeting, Listener, Port, Protocol, Serving,
+};
+use caudal_broker_api::topics::TopicDefaults;
 use tokio::task::JoinSet;
 
-pub use self::brokers::Brokers;
-pub use self::groups::{Beginnings, Generations, Holdings};
-pub use self::redirect::Redirect;
-pub use self::sessions::FetchSession;
-use crate::api::RequestContext;
-use crate::api::access::{Caller, Listener};
-use crate::api::slots::RequestSlots;
-use crate::ids::PartitionId;
-use crate::runtime::accepting::Greeting;
-use crate::runtime::connections::Connection;
-use crate::runtime::isolation::is_isolated;
-use crate::runtime::lifecycle::Phase;
-use crate::runtime::meters::kafka::ConnectedClient;
-use crate::state::TopicDefaults;
+use crate::groups::{Beginnings, Generations, Holdings};
+use crate::redirect::Redirect;
+use crate::sessions::FetchSession;
 
 /// A client begins with a request: its length, of which the first byte is 0, and at least a head.
-pub const GREETING: Greeting = Greeting { key: "kafka.listen", first: 0, bytes: 4 + 10 };
+pub const PROTOCOL: Protocol = Protocol {
+    name: "kafka",
+    greeting: Greeting { key: "kafka.listen", first: 0, bytes: 4 + 10 },
+    tls: Port::Kafka,
+};
+
+pub struct KafkaListener {
+    endpoints: Vec<Endpoint>,
+    settings: Arc<Settings>,
+    beginnings: Arc<Beginnings>,
+}
+
+struct Settings {
+    new_topics: NewTopics,
+    /// The defaults of new topics.
+    topics: TopicDefaults,
+}
 
 /// What happens when a client names a topic that does not exist.
-#[derive(Debug, Clone, Copy)]
-pub struct NewTopics {
+struct NewTopics {
     /// Whether it is created, if the client allows that.
-    pub create: bool,
-    /// How many partitions it gets.
-    pub partitions: i32,
+    create: bool,
+    partitions: i32,
 }
 
-/// Configuration values that tools can ask for.
-#[derive(Debug)]
-pub struct Settings {
-    /// The data folder.
-    pub data_dir: PathBuf,
-    /// The defaults of new topics.
-    pub topics: TopicDefaults,
-}
-
-/// What Kafka requests need, for the connections of one shard.
-#[derive(Clone)]
-pub struct Kafka {
-    /// What all listeners share.
-    pub context: RequestContext,
-    /// The addresses of the brokers for Kafka clients.
-    pub brokers: Arc<Brokers>,
-    /// What happens with topics that do not exist.
-    pub new_topics: NewTopics,
-    pub settings: Arc<Settings>,
+/// What the requests of one connection need.
+struct Kafka {
+    context: RequestContext,
+    /// The position of the endpoint that the client is connected to.
+    endpoint: usize,
+    settings: Arc<Settings>,
     /// Shared by all shards.
-    pub beginnings: Arc<Beginnings>,
-    /// The client of this connection.
-    pub client: Arc<ConnectedClient>,
+    beginnings: Arc<Beginnings>,
+    client: ConnectedClient,
     /// The partitions that the group member on this connection can have.
-    pub holdings: Arc<Holdings>,
+    holdings: Holdings,
     /// The generation of the classic member on this connection.
-    pub generations: Arc<Generations>,
-    /// The fetch session of this connection.
-    pub session: Arc<FetchSession>,
+    generations: Generations,
+    session: FetchSession,
     /// Whether this connection is to be closed, so that its client asks another broker.
-    pub redirect: Arc<Redirect>,
+    redirect: Redirect,
 }
 
-impl Kafka {
-    /// The broker that clients see as the controller. Any broker will do, because it forwards what the real leader decides.
-    /// An isolated broker names none.
-    fn controller(&self, brokers: &[NodeEndpoint]) -> i32 {
-        if is_isolated(&self.context.views) {
-            return -1;
+impl KafkaListener {
+    pub fn new(config: &Config) -> KafkaListener {
+        let endpoint = |(at, &address): (usize, _)| Endpoint {
+            address,
+            advertised: config.kafka_advertise.get(at).cloned(),
+            optional: config.kafka_by_default,
+        };
+        let mut endpoints: Vec<Endpoint> = config.kafka_listen.iter().enumerate().map(endpoint).collect();
+        if config.kafka_is_unreachable() {
+            tracing::info!("Kafka's clients are not served: set kafka.listen to an address that they reach");
+            endpoints.clear();
         }
-        let leader = self.context.views.leader(PartitionId::CONTROL).0.map(|node| node.0);
-        let is_there = |node: &i32| brokers.iter().any(|broker| broker.node_id == *node);
-        leader.filter(is_there).unwrap_or(self.context.node())
+        let new_topics =
+            NewTopics { create: config.kafka_auto_create_topics, partitions: config.kafka_partitions };
+        let settings = Arc::new(Settings { new_topics, topics: config.topic.clone() });
+        KafkaListener { endpoints, settings, beginnings: Arc::default() }
+    }
+}
+
+impl Listener for KafkaListener {
+    fn protocol(&self) -> Protocol {
+        PROTOCOL
+    }
+
+    fn endpoints(&self) -> Vec<Endpoint> {
+        self.endpoints.clone()
+    }
+
+    fn serve(&self, endpoint: usize, context: RequestContext, connections: Accepted) -> Serving {
+        let (settings, beginnings) = (Arc::clone(&self.settings), Arc::clone(&self.beginnings));
+        let sessions = FetchSession::default();
+        Box::pin(serve(context, connections, move |context| Kafka {
+            endpoint,
+            settings: Arc::clone(&settings),
+            beginnings: Arc::clone(&beginnings),
+            client: ConnectedClient::new(Arc::clone(context.meter())),
+            holdings: Holdings::default(),
+            generations: Generations::default(),
+            session: sessions.of_next(),
+            redirect: Redirect::default(),
+            context,
+        }))
     }
 }
 
 /// Serves the connections of one shard until the broker stops and their begun requests are answered.
-pub async fn serve(
-    kafka: Kafka,
-    slots: Arc<RequestSlots>,
-    mut connections: mpsc::Receiver<io::Result<Connection>>,
-) {
-    let life = Arc::clone(&kafka.context.life);
+async fn serve(
+    context: RequestContext,
+    mut connections: Accepted,
+    kafka: impl Fn(RequestContext) -> Kafka,
+) -> io::Result<()> {
     let mut serving = JoinSet::new();
     loop {
         tokio::select! {
             accepted = connections.recv() => {
-                let Some(Ok(connection)) = accepted else { break };
-                let caller = Caller::connected(connection.peer().ip(), Listener::Kafka, &connection.proof());
-                let client = Arc::new(ConnectedClient::new(Arc::clone(&kafka.context.meter)));
-                let context = RequestContext { caller, ..kafka.context.clone() };
-                let (holdings, generations, redirect) = (Arc::default(), Arc::default(), Arc::default());
-                let session = Arc::new(kafka.session.of_next());
-                let kafka = Kafka { context, client, holdings, generations, session, redirect, ..kafka.clone() };
-                serving.spawn(connection::serve(kafka, connection, Arc::clone(&slots)));
+                let Some(Ok(io)) = accepted else { break };
+                let client = context.accept(PROTOCOL.name, &io);
+                match context.bind(&client) {
+                    Ok(context) => drop(serving.spawn(connection::serve(kafka(context), io, client))),
+                    Err(refusal) => connection::log_end(io.peer(), &refusal.into()),
+                }
             }
             Some(_) = serving.join_next() => {}
-            () = life.reached(Phase::Stopping) => break,
+            () = context.stopping() => break,
         }
     }
     // Each connection ends when its begun requests are answered.
     while serving.join_next().await.is_some() {}
+    Ok(())
 }

@@ -1,6 +1,8 @@
-//! Limits of the Kafka listener alone; those of all listeners are in `crate::limits`.
+//! The limits of the Kafka listener, with their reasons. Those of the crates below are re-exported.
 
 use std::ops::RangeInclusive;
+
+pub use caudal_broker_api::limits::*;
 
 /// Bytes that a read makes room for, unless a request is known to need more.
 pub(super) const READ_BYTES: usize = 64 * 1024;
@@ -31,3 +33,6 @@ pub(super) const GROUP_BEGINS_MS: u64 = 500;
 
 /// Groups whose start is remembered for that: the members of others join at once.
 pub(super) const BEGINNINGS_MAX: usize = 10_000;
+
+/// A message before the login; tokens of OpenID providers have a few KiB.
+pub const LOGIN_MESSAGE_BYTES_MAX: usize = 64 * 1024;

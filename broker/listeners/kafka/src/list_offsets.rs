@@ -1,5 +1,9 @@
 //! `ListOffsets`: the start and the end of partitions, and the offset of a time.
 
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::records::{Offset, Time, Times};
+use caudal_broker_api::topics::Topic as KnownTopic;
+use caudal_broker_api::topics::topic_id_bytes;
 use caudal_kafka::messages::list_offsets::{
     Partition, PartitionResult, Request, Response, Topic, TopicResult,
 };
@@ -8,12 +12,8 @@ use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use uuid::Uuid;
 
-use super::{Kafka, codes, named};
-use crate::api::list_offsets::{Time, Times};
-use crate::api::{list_offsets, locate};
-use crate::ids::Offset;
-use crate::refusal::Refusal;
-use crate::state::Topic as KnownTopic;
+use super::{Kafka, codes};
+use crate::topic_lookup;
 
 /// This timestamp stands for the end of the log.
 const LATEST: i64 = -1;
@@ -32,13 +32,13 @@ const ELSEWHERE: [i64; 2] = [-5, -6];
 
 /// Finds each offset, as the partition's leader knows it.
 pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
-    let find = |topic: &Topic| named::topic(&kafka.context, &topic.name, Uuid::nil());
+    let find = |topic: &Topic| topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
     let found: Vec<_> = request.topics.iter().map(find).collect();
     let mut items = Vec::new();
     for (topic, known) in request.topics.iter().zip(&found) {
         let Ok(known) = known else { continue };
         // By its id: there would be a copy of its name for each partition.
-        let id = locate::topic_id(known.id);
+        let id = topic_id_bytes(known.id);
         items.extend(topic.partitions.iter().map(|wanted| v1::ListOffsetsItem {
             topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(id.clone())) }),
             partition: Some(wanted.partition_index),
@@ -51,7 +51,7 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
             },
         }));
     }
-    let answer = list_offsets::answer(&kafka.context, v1::ListOffsetsRequest { items }).await;
+    let answer = kafka.context.list_offsets(v1::ListOffsetsRequest { items }).await;
     let mut answered = answer.map(|answer| answer.results.into_iter());
     let (mut response, mut times) = (Response::default(), Times::default());
     for (topic, known) in request.topics.into_iter().zip(found) {
@@ -96,8 +96,8 @@ async fn newest(
     wanted: &Partition,
     times: &mut Times,
 ) -> Result<Option<(Offset, i64)>, Refusal> {
-    let id = locate::partition(topic, Some(wanted.partition_index))?;
-    times.find(&kafka.context, &locate::view(&kafka.context.views, id)?, Time::Newest).await
+    let partition = kafka.context.partition_of(topic, wanted.partition_index)?;
+    kafka.context.offset_by_time(&partition, Time::Newest, times).await
 }
 
 fn told(result: v1::ListOffsetsResult) -> PartitionResult {
@@ -112,9 +112,8 @@ fn told(result: v1::ListOffsetsResult) -> PartitionResult {
 }
 
 fn check_epoch(kafka: &Kafka, topic: &KnownTopic, wanted: &Partition) -> Result<(), Refusal> {
-    let id = locate::partition(topic, Some(wanted.partition_index));
     // The answer has the reason already.
-    let Ok(view) = id.and_then(|id| locate::view(&kafka.context.views, id)) else { return Ok(()) };
+    let Ok(view) = kafka.context.partition_of(topic, wanted.partition_index) else { return Ok(()) };
     let epoch = Some(wanted.current_leader_epoch).filter(|epoch| *epoch >= 0);
-    locate::check_epoch(epoch, view.state().epoch)
+    view.check_epoch(epoch)
 }

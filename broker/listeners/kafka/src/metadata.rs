@@ -3,26 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use caudal_broker_api::access::{Needs, Operation};
+use caudal_broker_api::budget::Steps;
+use caudal_broker_api::cluster::{NodeId, ReplicaId};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::topics::Topic as KnownTopic;
+use caudal_broker_api::topics::{PartitionId, PartitionPlacement};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::metadata::{Broker, PartitionResult, Request, Response, Topic, TopicResult};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 
-use super::{Kafka, allowed, codes, named};
-use crate::api::access::Needs;
-use crate::api::forward::ForwardHeaders;
-use crate::api::turns::Steps;
-use crate::api::{locate, missing, topics};
-use crate::ids::{NodeId, PartitionId, ReplicaId};
-use crate::refusal::Refusal;
-use crate::rights::Operation;
-use crate::state::{PartitionPlacement, Topic as KnownTopic};
+use super::{Kafka, allowed, codes};
+use crate::topic_lookup;
 
 /// Describes all topics, or the named ones.
 pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
-    let brokers = kafka.brokers.all();
+    let brokers = kafka.brokers();
     let mut response = Response {
-        cluster_id: Some(kafka.context.about.cluster.as_str().into()),
+        cluster_id: Some(kafka.context.cluster_id().into()),
         controller_id: kafka.controller(&brokers),
         cluster_authorized_operations: allowed::on_cluster(
             kafka,
@@ -61,9 +60,8 @@ fn is_led_here(kafka: &Kafka, topic: &TopicResult) -> bool {
 }
 
 async fn all(kafka: &Kafka, brokers: &[NodeEndpoint]) -> Vec<TopicResult> {
-    let catalog = kafka.context.views.catalog();
     let (mut topics, mut steps) = (Vec::new(), kafka.context.steps());
-    for topic in catalog.topics().filter(|topic| !topic.internal && kafka.context.shows_topic(&topic.name)) {
+    for topic in &kafka.context.topics(false) {
         topics.push(known(kafka, brokers, topic, &mut steps).await);
     }
     topics
@@ -79,11 +77,11 @@ async fn these(
     let mut named_before = BTreeSet::new();
     asked.retain(|topic| named_before.insert((topic.topic_id, topic.name.clone())));
     let find = |topic: &Topic| {
-        named::topic(&kafka.context, topic.name.as_deref().unwrap_or_default(), topic.topic_id)
+        topic_lookup::topic(&kafka.context, topic.name.as_deref().unwrap_or_default(), topic.topic_id)
     };
     let mut found: Vec<_> = asked.iter().map(find).collect();
     let mut made = BTreeMap::new();
-    if may_create && kafka.new_topics.create {
+    if may_create && kafka.settings.new_topics.create {
         let unknown =
             asked.iter().zip(&found).filter(|(_, found)| matches!(found, Err(Refusal::UnknownTopic { .. })));
         let names: Vec<String> =
@@ -94,11 +92,7 @@ async fn these(
         }
     }
     // Only the leader of the control partition can say that a topic does not exist.
-    let doubt = missing::confirm(&kafka.context, ForwardHeaders::new(&kafka.context.caller), &found, |at| {
-        reference(&asked[at])
-    })
-    .await
-    .is_err();
+    let doubt = kafka.context.confirm_missing(&found, |at| reference(&asked[at])).await.is_err();
     let (mut topics, mut steps) = (Vec::with_capacity(asked.len()), kafka.context.steps());
     for (topic, found) in asked.into_iter().zip(found) {
         topics.push(match found {
@@ -141,7 +135,7 @@ fn reference(topic: &Topic) -> v1::TopicRef {
 async fn create(kafka: &Kafka, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let topic = |name: &String| v1::NewTopic {
         name: name.clone(),
-        partitions: Some(kafka.new_topics.partitions),
+        partitions: Some(kafka.settings.new_topics.partitions),
         ..v1::NewTopic::default()
     };
     let request = v1::CreateTopicsRequest {
@@ -150,7 +144,7 @@ async fn create(kafka: &Kafka, names: Vec<String>) -> BTreeMap<String, ErrorCode
         ..v1::CreateTopicsRequest::default()
     };
     let context = kafka.context.needing(Needs::Topic(Operation::Create));
-    match topics::create(&context, ForwardHeaders::new(&context.caller), request).await {
+    match context.create_topics(request).await {
         Ok(answer) => {
             let code = |error: Option<v1::PartitionError>| {
                 error.map_or(ErrorCode::LEADER_NOT_AVAILABLE, |error| codes::of_data(error.reason()))
@@ -184,22 +178,23 @@ fn partition(
     id: PartitionId,
     placement: &PartitionPlacement,
 ) -> PartitionResult {
-    let views = &kafka.context.views;
-    let (leader, term) = views.leader(id);
+    let context = &kafka.context;
+    let (leader, leader_epoch) = context.leader(id);
     // To Kafka clients, a leader without a Kafka listener is no leader.
     let leader = leader.filter(|node| brokers.iter().any(|broker| broker.node_id == node.0));
-    let behind = views.status(id).map(|status| status.behind).unwrap_or_default();
+    let behind = context.lagging_replicas(id);
     let replicas = || placement.replicas.iter();
-    let in_step = |(node, replica): &&(NodeId, ReplicaId)| views.is_up(*node) && !behind.contains(&replica.0);
+    let in_step =
+        |(node, replica): &&(NodeId, ReplicaId)| context.is_up(*node) && !behind.contains(&replica.0);
     PartitionResult {
         error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
         partition_index: id.partition,
         leader_id: leader.map_or(-1, |node| node.0),
-        leader_epoch: locate::epoch(term),
+        leader_epoch,
         replica_nodes: replicas().map(|(node, _)| node.0).collect(),
         isr_nodes: replicas().filter(in_step).map(|(node, _)| node.0).collect(),
         offline_replicas: replicas()
-            .filter(|(node, _)| !views.is_up(*node))
+            .filter(|(node, _)| !context.is_up(*node))
             .map(|(node, _)| node.0)
             .collect(),
     }

@@ -1,40 +1,35 @@
 //! `Produce`: sends batches to their shards, for all requests of a connection at once, and answers in order.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle};
+use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::produce::{PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::connection::Closed;
 use super::limits::PRODUCE_MS_MAX;
-use super::refused::Refused;
-use super::{Kafka, codes, named};
-use crate::api::batches;
-use crate::api::counted::Ending;
-use crate::api::sent_ahead::SentAhead;
-use crate::ids::PartitionId;
-use crate::limits::PRODUCE_IN_FLIGHT_MAX;
-use crate::node::Acks;
-use crate::refusal::Refusal;
-use crate::runtime::clock::Clock;
-use crate::runtime::partition_view::PartitionView;
-use crate::runtime::tickets::Sent;
+use super::sequence_gaps::Refused;
+use super::{Kafka, codes};
+use crate::topic_lookup;
 
 /// The lowest version that is accepted; see `table.rs`.
 pub(super) const VERSION_MIN: i16 = 3;
+
+/// The number of a request, and the position of one of its batches.
+type BatchKey = (u64, usize);
 
 /// The `Produce` requests of one connection that are under way.
 #[derive(Default)]
 pub(super) struct Produces {
     /// Created for the first batch: most connections never produce.
-    channel: Option<(mpsc::Sender<Sent>, mpsc::Receiver<Sent>)>,
+    appender: Option<Appender<BatchKey>>,
     /// In order, from the oldest one that is not answered or has a batch under way.
     begun: VecDeque<PendingResponse>,
     /// The number of the first request in `begun`.
@@ -42,10 +37,6 @@ pub(super) struct Produces {
     /// How many requests have been answered since the connection began.
     told: u64,
     refused: Refused,
-    /// Batches under way.
-    batches: usize,
-    /// Their bytes; `None` until the first batch.
-    sent_ahead: Option<SentAhead>,
 }
 
 struct PendingResponse {
@@ -67,8 +58,6 @@ struct PendingResponse {
 
 /// A batch that was sent to its shard, and the position of its result.
 struct SentBatch {
-    view: Arc<PartitionView>,
-    bytes: u64,
     topic: usize,
     partition: usize,
     is_open: bool,
@@ -77,7 +66,7 @@ struct SentBatch {
 impl Produces {
     /// Whether another request may begin.
     pub(super) fn has_room(&self) -> bool {
-        self.batches < PRODUCE_IN_FLIGHT_MAX && self.sent_ahead.as_ref().is_none_or(SentAhead::has_room)
+        self.appender.as_ref().is_none_or(Appender::has_room)
     }
 
     /// Whether all requests are answered.
@@ -112,8 +101,8 @@ impl Produces {
             version,
             correlation_id: header.correlation_id,
             acks: acks.unwrap_or(Acks::All),
-            since_micros: kafka.context.clock.micros(),
-            due_ms: kafka.context.clock.now().mono_ms + wait_ms,
+            since_micros: kafka.context.clock().micros(),
+            due_ms: kafka.context.clock().now().mono_ms + wait_ms,
             response: Response::default(),
             sent_batches: Vec::new(),
             open: 0,
@@ -121,7 +110,7 @@ impl Produces {
             is_told: false,
         });
         for topic in request.topic_data {
-            let found = named::topic(&kafka.context, &topic.name, topic.topic_id);
+            let found = topic_lookup::topic(&kafka.context, &topic.name, topic.topic_id);
             self.newest().response.responses.push(TopicResult {
                 name: topic.name,
                 topic_id: topic.topic_id,
@@ -133,12 +122,19 @@ impl Produces {
                 if acks.is_none() {
                     (result.error_code, result.base_offset) = (ErrorCode::INVALID_REQUIRED_ACKS, -1);
                 } else {
-                    let sent = match named::view(&kafka.context.views, &found, index) {
-                        Ok(view) => self.send(kafka, &view, partition.records).await?,
-                        Err(refusal) => Err(refusal),
+                    let view = topic_lookup::view(&kafka.context, &found, index);
+                    let sent = match view
+                        .as_ref()
+                        .map_err(Clone::clone)
+                        .and_then(|view| Ok((view, only_batch(partition.records)?)))
+                    {
+                        Ok((view, batch)) => self.send(kafka, view, batch).await?,
+                        Err(refusal) => {
+                            kafka.context.count_rejected_batch(&refusal);
+                            Err(refusal)
+                        }
                     };
                     if let Err(refusal) = sent {
-                        kafka.context.note_batch(None, 0, Ending::refused(&refusal));
                         if self.newest().acks == Acks::None {
                             return Err(refusal.into());
                         }
@@ -151,7 +147,7 @@ impl Produces {
                             None => refusal,
                         };
                         let endpoints = &mut self.newest().response.node_endpoints;
-                        refuse(&mut result, version, kafka, id, &refusal, endpoints);
+                        refuse(&mut result, version, kafka, (id, view.as_ref().ok()), &refusal, endpoints);
                     }
                 }
                 if let Some(results) = self.newest().response.responses.last_mut() {
@@ -173,52 +169,39 @@ impl Produces {
     async fn send(
         &mut self,
         kafka: &Kafka,
-        view: &Arc<PartitionView>,
-        records: Option<Bytes>,
+        view: &PartitionHandle,
+        batch: Bytes,
     ) -> Result<Result<(), Refusal>, Closed> {
-        let batch = match only_batch(records) {
-            Ok(records) => batches::admitted(&kafka.context, view, records).await,
-            Err(refusal) => Err(refusal),
-        };
-        let admitted = match batch {
-            Ok(admitted) => admitted,
-            Err(refusal) => return Ok(Err(refusal)),
-        };
         // One request may have more batches than may be under way.
-        while self.batches >= PRODUCE_IN_FLIGHT_MAX
-            && let Some((_, results)) = &mut self.channel
-        {
-            let sent = results.recv().await;
-            self.finish(kafka, sent)?;
+        while let Some(appender) = self.appender.as_mut().filter(|appender| appender.is_full()) {
+            let appended = appender.next(&kafka.context).await;
+            self.finish(kafka, Some(appended))?;
         }
-        let sequence = self.first + self.begun.len() as u64 - 1;
-        let (acks, tag) = (self.newest().acks, self.newest().sent_batches.len());
-        let number = (sequence, u32::try_from(tag).unwrap_or(u32::MAX));
-        let bytes = admitted.batch.bytes.len() as u64;
-        let (to, _) = self.channel.get_or_insert_with(|| mpsc::channel(PRODUCE_IN_FLIGHT_MAX));
-        if let Err(refusal) = kafka.context.shards.submit(view.id, admitted, acks, to, number).await {
+        let key = (self.first + self.begun.len() as u64 - 1, self.newest().sent_batches.len());
+        let acks = self.newest().acks;
+        let appender = self.appender.get_or_insert_with(|| Appender::new(&kafka.context));
+        if let Err(refusal) = appender.submit(&kafka.context, key, view, batch, acks).await {
             return Ok(Err(refusal));
         }
-        self.batches += 1;
-        self.sent_ahead.get_or_insert_with(|| SentAhead::new(Arc::clone(&kafka.context.meter))).add(bytes);
         let begun = self.newest();
         let topic = begun.response.responses.len() - 1;
         let partition = begun.response.responses[topic].partition_responses.len();
-        begun.sent_batches.push(SentBatch { view: Arc::clone(view), bytes, topic, partition, is_open: true });
+        begun.sent_batches.push(SentBatch { topic, partition, is_open: true });
         begun.open += 1;
         Ok(Ok(()))
     }
 
     /// Waits for the next result; `None` when the oldest request has timed out. Waits for ever if nothing is under way.
-    pub(super) async fn next(&mut self, clock: Clock) -> Option<Sent> {
+    pub(super) async fn next(&mut self, kafka: &Kafka) -> Option<Appended<BatchKey>> {
+        let (context, clock) = (&kafka.context, kafka.context.clock());
         let due_ms = self.begun.iter().find(|begun| !begun.is_told).map(|begun| begun.due_ms);
-        match (&mut self.channel, due_ms) {
-            (Some((_, results)), Some(due_ms)) => {
+        match (&mut self.appender, due_ms) {
+            (Some(appender), Some(due_ms)) => {
                 let left = Duration::from_millis(due_ms.saturating_sub(clock.now().mono_ms));
-                timeout(left, results.recv()).await.ok().flatten()
+                timeout(left, appender.next(context)).await.ok()
             }
-            (Some((_, results)), None) if self.batches > 0 => results.recv().await,
-            _ => std::future::pending().await,
+            (Some(appender), None) => Some(appender.next(context).await),
+            (None, _) => std::future::pending().await,
         }
     }
 
@@ -226,46 +209,51 @@ impl Produces {
     ///
     /// # Errors
     /// A batch was refused whose producer wants no answer: closing the connection tells it.
-    pub(super) fn finish(&mut self, kafka: &Kafka, sent: Option<Sent>) -> Result<(), Closed> {
+    pub(super) fn finish(&mut self, kafka: &Kafka, sent: Option<Appended<BatchKey>>) -> Result<(), Closed> {
         let mut next = sent;
         while let Some(sent) = next {
             self.finish_one(kafka, sent)?;
-            next = self.channel.as_mut().and_then(|(_, results)| results.try_recv().ok());
+            next = self.appender.as_mut().and_then(|appender| appender.try_next(&kafka.context));
         }
         Ok(())
     }
 
-    fn finish_one(&mut self, kafka: &Kafka, sent: Sent) -> Result<(), Closed> {
-        let at = usize::try_from(sent.sequence - self.first).unwrap_or(usize::MAX);
+    fn finish_one(&mut self, kafka: &Kafka, sent: Appended<BatchKey>) -> Result<(), Closed> {
+        let Appended { key: (number, position), partition, outcome } = sent;
+        let at = usize::try_from(number - self.first).unwrap_or(usize::MAX);
         let Some(begun) = self.begun.get_mut(at) else { return Ok(()) };
-        let Some(batch) = begun.sent_batches.get_mut(sent.tag as usize) else { return Ok(()) };
-        kafka.context.note_batch(Some(&batch.view), batch.bytes, Ending::of(&sent.outcome));
+        let Some(batch) = begun.sent_batches.get_mut(position) else { return Ok(()) };
+
         batch.is_open = false;
         begun.open -= 1;
-        self.batches -= 1;
-        if let Some(sent_ahead) = &mut self.sent_ahead {
-            sent_ahead.remove(batch.bytes);
-        }
+
         let Response { responses, node_endpoints, .. } = &mut begun.response;
         // It was answered as timed out: its result has no place any more.
         let results = responses.get_mut(batch.topic).map(|topic| &mut topic.partition_responses);
         let Some(result) = results.and_then(|results| results.get_mut(batch.partition)) else {
             return Ok(());
         };
-        match *sent.outcome {
+        match outcome {
             Ok(receipt) => {
                 result.base_offset = receipt.base_offset.0;
-                result.log_start_offset = batch.view.log_start().0;
+                result.log_start_offset = partition.log_start().0;
                 // The append time, if the records have that and not their producer's.
-                if batch.view.config().append_time {
+                if partition.uses_append_time() {
                     result.log_append_time_ms = receipt.append_time;
                 }
             }
             Err(refusal) if begun.acks == Acks::None => return Err(refusal.into()),
             Err(refusal) => {
-                let order = (sent.sequence, begun.told_before);
-                let refusal = self.refused.answer(batch.view.id, order, refusal);
-                refuse(result, begun.version, kafka, Some(batch.view.id), &refusal, node_endpoints);
+                let order = (number, begun.told_before);
+                let refusal = self.refused.answer(partition.id(), order, refusal);
+                refuse(
+                    result,
+                    begun.version,
+                    kafka,
+                    (Some(partition.id()), Some(&partition)),
+                    &refusal,
+                    node_endpoints,
+                );
             }
         }
         Ok(())
@@ -273,7 +261,7 @@ impl Produces {
 
     /// Answers the requests that can be answered, in order.
     pub(super) fn tell(&mut self, kafka: &Kafka, output: &mut Output) {
-        let clock = kafka.context.clock;
+        let clock = kafka.context.clock();
         for begun in self.begun.iter_mut().filter(|begun| !begun.is_told) {
             if begun.open > 0 {
                 if clock.now().mono_ms < begun.due_ms {
@@ -285,7 +273,7 @@ impl Produces {
                 output.response(begun.version, begun.correlation_id, &begun.response);
             }
             let micros = clock.micros() - begun.since_micros;
-            kafka.context.meter.kafka.answered(Api::Produce as i16, micros);
+            kafka.context.meter().kafka.answered(Api::Produce as i16, micros);
             begun.is_told = true;
             self.told += 1;
             begun.response = Response::default();
@@ -315,7 +303,7 @@ fn refuse(
     result: &mut PartitionResult,
     version: i16,
     kafka: &Kafka,
-    id: Option<PartitionId>,
+    (id, view): (Option<PartitionId>, Option<&PartitionHandle>),
     refusal: &Refusal,
     endpoints: &mut Vec<NodeEndpoint>,
 ) {
@@ -324,13 +312,13 @@ fn refuse(
         Refusal::Throttled { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
         refusal => codes::data(refusal),
     };
-    result.error_code = if version < named::IDS_FROM { codes::by_name(code) } else { code };
+    result.error_code = if version < topic_lookup::IDS_FROM { codes::by_name(code) } else { code };
     result.base_offset = -1;
     // Java clients need the log start: without it they send the batch of an unknown producer again for ever.
-    let view = id.and_then(|id| kafka.context.views.partition(id));
+
     result.log_start_offset = view.map_or(-1, |view| view.log_start().0);
     result.error_message = Some(refusal.to_string().into());
-    result.current_leader = named::leader(kafka, result.error_code, id, endpoints);
+    result.current_leader = topic_lookup::leader(kafka, result.error_code, id, endpoints);
 }
 
 /// The batch of a partition: a request may have only one for each.
@@ -355,21 +343,6 @@ mod tests {
     use caudal_proto::batch::{Builder, Codec};
 
     use super::*;
-    use crate::limits::STREAMED_BYTES_MAX;
-    use crate::runtime::meters::ShardMeter;
-
-    #[test]
-    fn a_connection_waits_where_all_producers_have_sent_much_ahead() {
-        let meter = Arc::new(ShardMeter::new(&[]));
-        let mut others = SentAhead::new(Arc::clone(&meter));
-        others.add(STREAMED_BYTES_MAX);
-        let mut produces = Produces::default();
-        assert!(produces.has_room(), "it has sent nothing");
-        produces.sent_ahead.insert(SentAhead::new(meter)).add(STREAMED_BYTES_MAX / 2);
-        assert!(!produces.has_room());
-        drop(others);
-        assert!(produces.has_room());
-    }
 
     #[test]
     fn a_partition_takes_one_batch() {

@@ -5,8 +5,6 @@ use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1::Reason;
 
 use super::{Kafka, codes};
-use crate::api::forward::ForwardHeaders;
-use crate::api::producers;
 
 /// Gives a new id every time: a producer without transactions has none to keep.
 pub(super) async fn init(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
@@ -14,7 +12,7 @@ pub(super) async fn init(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
     if request.transactional_id.is_some() {
         return refused(ErrorCode::INVALID_REQUEST);
     }
-    match producers::init(&kafka.context, ForwardHeaders::new(&kafka.context.caller), None).await {
+    match kafka.context.init_producer(None).await {
         Ok((producer_id, producer_epoch)) => Response { producer_id, producer_epoch, ..Response::default() },
         Err(failed) => refused(code(failed.error().reason())),
     }

@@ -9,24 +9,23 @@ use std::time::Duration;
 
 use super::Kafka;
 use super::limits::REDIRECT_MS;
-use crate::runtime::isolation::is_isolated;
 
 /// When a connection is to be closed, in monotonic milliseconds; 0 if it stays open.
 #[derive(Debug, Default)]
-pub struct Redirect(AtomicU64);
+pub(crate) struct Redirect(AtomicU64);
 
 impl Kafka {
     /// Notes that the client needs another broker. If this one is isolated, the connection is closed after [`REDIRECT_MS`].
     pub(super) fn redirect_if_isolated(&self) {
-        if self.redirect.0.load(Ordering::Relaxed) == 0 && is_isolated(&self.context.views) {
-            self.redirect.0.store(self.context.clock.now().mono_ms + REDIRECT_MS, Ordering::Relaxed);
+        if self.redirect.0.load(Ordering::Relaxed) == 0 && self.context.is_isolated() {
+            self.redirect.0.store(self.context.clock().now().mono_ms + REDIRECT_MS, Ordering::Relaxed);
         }
     }
 
     /// The time until the connection is to be closed, if it is.
     pub(super) fn redirect_in(&self) -> Option<Duration> {
         let at_ms = Some(self.redirect.0.load(Ordering::Relaxed)).filter(|at_ms| *at_ms != 0)?;
-        Some(Duration::from_millis(at_ms.saturating_sub(self.context.clock.now().mono_ms)))
+        Some(Duration::from_millis(at_ms.saturating_sub(self.context.clock().now().mono_ms)))
     }
 
     /// Whether the connection is to be closed now. If the broker is no longer isolated by then, it stays open.
@@ -35,6 +34,6 @@ impl Kafka {
             return false;
         }
         self.redirect.0.store(0, Ordering::Relaxed);
-        is_isolated(&self.context.views)
+        self.context.is_isolated()
     }
 }

@@ -5,6 +5,10 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::Authenticated;
+use caudal_broker_api::errors::{AccessRefusal, Refusal};
+use caudal_broker_api::listener::Connection;
 use caudal_kafka::messages::{sasl_authenticate, sasl_handshake};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::scram::Mechanism;
@@ -14,11 +18,7 @@ use tokio::time::timeout;
 
 use super::Kafka;
 use super::connection::Closed;
-use crate::api::RequestContext;
-use crate::api::access::Identity;
 use crate::limits::{LOGIN_MESSAGE_BYTES_MAX, LOGIN_MS};
-use crate::refusal::{AccessRefusal, Refusal};
-use crate::runtime::connections::Connection;
 
 const PLAIN: &str = "PLAIN";
 const OAUTHBEARER: &str = "OAUTHBEARER";
@@ -42,7 +42,7 @@ pub(super) async fn log_in(
     (io, received): (&mut Connection, &mut BytesMut),
     header: &RequestHeader,
     body: Bytes,
-) -> Result<Identity, Closed> {
+) -> Result<Authenticated, Closed> {
     let sasl_handshake::Request { mechanism } = header.body(body)?;
     let mut exchange = Exchange { io, received, is_bare: header.version == 0, header: None };
     exchange.shake_hands(context, header, &mechanism).await?;
@@ -50,8 +50,7 @@ pub(super) async fn log_in(
     match proven.map_err(|_| Refusal::TimedOut)? {
         Ok((identity, last)) => {
             // Before this time is over the client logs in again on the same connection (KIP-368).
-            let left =
-                if let Identity::User(login) = &identity { context.security.time_left(login)? } else { None };
+            let left = context.time_left(&identity)?;
             let session_lifetime_ms =
                 left.map_or(0, |left| i64::try_from(left.as_millis()).unwrap_or(i64::MAX));
             exchange
@@ -97,9 +96,9 @@ impl Exchange<'_> {
         header: &RequestHeader,
         mechanism: &str,
     ) -> Result<(), Closed> {
-        let possible = context.security.check_can_log_in(&context.caller);
+        let possible = context.check_can_log_in();
         let all = Mechanism::ALL.map(Mechanism::name).into_iter().chain([PLAIN]);
-        let all = all.chain(context.security.takes_oidc().then_some(OAUTHBEARER));
+        let all = all.chain(context.accepts_oidc().then_some(OAUTHBEARER));
         let offered: Vec<&str> = all.filter(|_| possible.is_ok()).collect();
         let is_offered = offered.contains(&mechanism);
         let error_code = if is_offered { ErrorCode::NONE } else { ErrorCode::UNSUPPORTED_SASL_MECHANISM };
@@ -114,23 +113,21 @@ impl Exchange<'_> {
         &mut self,
         context: &RequestContext,
         mechanism: &str,
-    ) -> Result<(Identity, Vec<u8>), Closed> {
-        let (security, caller, first) = (&context.security, &context.caller, self.next().await?);
+    ) -> Result<(Authenticated, Vec<u8>), Closed> {
+        let first = self.next().await?;
         if let Some(mechanism) = Mechanism::named(mechanism) {
-            let (scram, challenge) = security.begin_scram(caller, mechanism, &first)?;
+            let (scram, challenge) = context.begin_scram(mechanism, &first)?;
             self.answer(sasl_authenticate::Response { auth_bytes: challenge.into(), ..Default::default() })
                 .await?;
-            return Ok(security.by_scram(caller, scram, &self.next().await?).await?);
+            return Ok(context.verify_scram(scram, &self.next().await?).await?);
         }
         let identity = if mechanism == PLAIN {
             let (name, password) =
                 plain(&first).ok_or_else(|| refused("that is no message of PLAIN for one user"))?;
-            security.by_password(caller, name, Secret::new(password)).await?
+            context.verify_password(name, Secret::new(password)).await?
         } else {
-            security.by_oidc(
-                caller,
-                bearer(&first).ok_or_else(|| refused("that message of OAUTHBEARER has no token"))?,
-            )?
+            let token = bearer(&first).ok_or_else(|| refused("that message of OAUTHBEARER has no token"))?;
+            context.verify_oidc_token(token).await?
         };
         Ok((identity, Vec::new()))
     }

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::reasons::{Advice, classify};
-use crate::ids::PartitionId;
-use crate::refusal::Refusal;
+use caudal_broker_api::errors::{Advice, Refusal, classify};
+use caudal_broker_api::topics::PartitionId;
 
 /// For each partition of a connection, the last request whose batch got a temporary refusal.
 #[derive(Debug, Default)]

@@ -4,27 +4,25 @@
 //! So a request costs only as much as has changed.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytestring::ByteString;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::records::{Item, PartitionHandle, ReadAhead, Watch, Watcher};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Topic, TopicResult};
+use parking_lot::Mutex;
 use uuid::Uuid;
 
+use super::fetch;
 use super::limits::SESSION_PARTITIONS_MAX;
-use super::{fetch, named};
-use crate::api::poll::Item;
-use crate::api::read_ahead::ReadAhead;
-use crate::api::{RequestContext, reading};
 use crate::limits::ITEMS_PER_REQUEST_MAX;
-use crate::runtime::partition_view::{PartitionView, Watch};
-
-use crate::runtime::watcher::Watcher;
+use crate::topic_lookup;
 
 /// The session of one connection, if its client has begun one.
 #[derive(Default)]
-pub struct FetchSession {
+pub(crate) struct FetchSession {
     /// How many partitions the sessions of the shard's connections have.
     partitions: Arc<AtomicUsize>,
     current: Mutex<Option<Session>>,
@@ -40,12 +38,12 @@ impl FetchSession {
 
     /// Takes the session for a request: one request uses it at a time.
     pub(super) fn take(&self) -> Option<Session> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.current.lock().take()
     }
 
     /// Keeps the session for the next request.
     pub(super) fn keep(&self, session: Session) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        *self.current.lock() = Some(session);
     }
 
     /// Begins a session with the partitions of a request, and the results that were sent. Returns its id; 0 if there is no
@@ -102,7 +100,7 @@ struct Reading {
     topic_id: Uuid,
     wanted: Partition,
     /// `None` until the partition is found.
-    view: Option<Arc<PartitionView>>,
+    view: Option<PartitionHandle>,
     /// High watermark and log start that the client knows.
     told: Option<(i64, i64)>,
     /// Set while the partition has nothing new.
@@ -257,14 +255,14 @@ impl Drop for Session {
 
 impl Reading {
     fn item(&mut self, context: &RequestContext) -> Item {
-        let view = match self.view.as_ref().filter(|view| !view.is_gone() && context.shows_topic(&view.topic))
-        {
-            Some(view) => Ok(Arc::clone(view)),
-            None => {
-                let topic = named::topic(context, &self.topic, self.topic_id);
-                named::view(&context.views, &topic, self.wanted.partition)
-            }
-        };
+        let view =
+            match self.view.as_ref().filter(|view| !view.is_gone() && context.shows_topic(view.topic())) {
+                Some(view) => Ok(view.clone()),
+                None => {
+                    let topic = topic_lookup::topic(context, &self.topic, self.topic_id);
+                    topic_lookup::view(context, &topic, self.wanted.partition)
+                }
+            };
         self.view = view.as_ref().ok().cloned();
         fetch::item(view, &self.wanted)
     }
@@ -272,13 +270,13 @@ impl Reading {
     /// Watches a partition that had no more records; `None` if it has some now.
     fn watch(&self, context: &RequestContext, watcher: &Arc<Watcher>, number: u32) -> Option<Watch> {
         let view = self.view.as_ref()?;
-        let Item { offset, epoch, .. } = fetch::item(Ok(Arc::clone(view)), &self.wanted);
-        let is_at_end = || matches!(reading::readable(context, view, offset, epoch), Ok(None));
+        let Item { offset, epoch, .. } = fetch::item(Ok(view.clone()), &self.wanted);
+        let is_at_end = || matches!(context.readable(view, offset, epoch), Ok(None));
         // A partition that was left out because the response was full looks like one without more records.
         if !is_at_end() {
             return None;
         }
-        let watch = view.watch(context.shard, watcher, number);
+        let watch = context.watch(view, watcher, number);
         // Records that arrived before the watch began would wake nothing.
         is_at_end().then_some(watch)
     }

@@ -29,7 +29,7 @@ macro_rules! offered {
         ) -> Result<(), Error> {
             match header.api {
                 $( Api::$api => {
-                    let (clock, meter) = (kafka.context.clock, &kafka.context.meter.kafka);
+                    let (clock, meter) = (kafka.context.clock(), &kafka.context.meter().kafka);
                     let since = clock.micros();
                     let response = $handler(kafka, header, header.body(body)?).await;
                     meter.answered(header.api as i16, clock.micros() - since);
@@ -141,10 +141,7 @@ mod tests {
     #[test]
     fn what_is_offered_can_be_read_and_written() {
         for (api, versions) in OFFERED {
-            assert!(
-                crate::api::access::table::of_kafka(*api).is_some(),
-                "{api:?} is not in the table of rights"
-            );
+            assert!(crate::permissions::of(*api).is_some(), "{api:?} is not in the table of rights");
             let known = api.versions();
             assert!(known.contains(versions.start()) && known.contains(versions.end()), "{api:?}");
         }
@@ -154,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_every_request_with_its_versions() {
-        let page = include_str!("../../../docs/KAFKA.md");
+        let page = include_str!("../../../../docs/KAFKA.md");
         let rows: BTreeSet<String> = page
             .lines()
             .filter_map(|line| line.strip_prefix("| ")?.split_once(" | "))

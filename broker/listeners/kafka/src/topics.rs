@@ -1,13 +1,12 @@
 //! `CreateTopics` and `DeleteTopics`: the leader of the control partition decides, whichever broker gets the request.
 
+use caudal_broker_api::topics::TopicId;
 use caudal_kafka::messages::{create_topics, delete_topics};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 
-use super::{Kafka, codes, named};
-use crate::api::forward::ForwardHeaders;
-use crate::api::topics;
-use crate::ids::TopicId;
+use super::{Kafka, codes};
+use crate::topic_lookup;
 
 /// Creates topics; −1 stands for the broker's default.
 pub(super) async fn create(
@@ -41,7 +40,7 @@ pub(super) async fn create(
         true => codes::of_control(reason),
         false => codes::of_placement(reason),
     };
-    match topics::create(&kafka.context, ForwardHeaders::new(&kafka.context.caller), message).await {
+    match kafka.context.create_topics(message).await {
         Ok(answer) => {
             results.extend(asked.iter().zip(answer.results).map(|(topic, result)| match result.error {
                 Some(error) => refused(topic, code(topic, error.reason()), error.message),
@@ -84,7 +83,7 @@ fn new_topic(kafka: &Kafka, topic: &create_topics::Topic) -> Result<v1::NewTopic
     Ok(v1::NewTopic {
         name: topic.name.to_string(),
         partitions: match partitions {
-            -1 if assignments.is_empty() => Some(kafka.new_topics.partitions),
+            -1 if assignments.is_empty() => Some(kafka.settings.new_topics.partitions),
             -1 => None,
             count => Some(count),
         },
@@ -106,7 +105,8 @@ pub(super) async fn delete(
     for topic in request.topics.into_iter().chain(by_name) {
         let name = topic.name.as_deref().unwrap_or_default();
         // The leader decides whether a name exists: the topic may be new.
-        let id = (!topic.topic_id.is_nil()).then(|| named::topic(&kafka.context, name, topic.topic_id));
+        let id =
+            (!topic.topic_id.is_nil()).then(|| topic_lookup::topic(&kafka.context, name, topic.topic_id));
         match id {
             Some(Err(refusal)) => results.push(TopicResult {
                 name: topic.name,
@@ -122,9 +122,7 @@ pub(super) async fn delete(
         names: names.iter().map(|(name, _)| name.clone()).collect(),
         ..v1::DeleteTopicsRequest::default()
     };
-    let answer = topics::delete(&kafka.context, ForwardHeaders::new(&kafka.context.caller), message)
-        .await
-        .map_err(|failed| failed.error());
+    let answer = kafka.context.delete_topics(message).await.map_err(|failed| failed.error());
     for (at, (name, topic_id)) in names.into_iter().enumerate() {
         let error = match &answer {
             Ok(answer) => answer.results.get(at).and_then(|result| result.error.as_ref()),

@@ -4,8 +4,8 @@
 use super::job::remove_if_empty;
 use super::*;
 use crate::limits::{SEGMENT_EMPTY_BYTES, SEGMENT_FIRST_BYTES};
-use crate::log::segment::{self, SegmentHeader};
-use crate::log::{JobDone, LogStart, ProducerFrame, aside, footer, is_no_space};
+use crate::segment::{self, SegmentHeader};
+use crate::{JobDone, LogStart, ProducerFrame, aside, footer, is_no_space};
 
 /// A log to create.
 pub(super) struct NewLog {

@@ -1,12 +1,13 @@
 //! The jobs of a round: work on files that the open logs do not write to.
 
+use caudal_broker_base::ids::Index;
+
 use super::creation::{NewLog, create};
 use super::*;
-use crate::ids::Index;
 use crate::limits::LOGS_MADE_AT_ONCE;
-use crate::log::segment::{self, SegmentHeader};
-use crate::log::snapshot::{self, Snapshot};
-use crate::log::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
+use crate::segment::{self, SegmentHeader};
+use crate::snapshot::{self, Snapshot};
+use crate::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
 
 /// Runs jobs in order. If the disk is full, the result says so; every other failure is fatal.
 pub(super) fn run_all(

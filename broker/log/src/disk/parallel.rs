@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
-use crate::log::{Fatal, Fs};
+use crate::{Fatal, Fs};
 
 thread_local! {
     /// They stay, because starting a thread costs as much as a small sync. Each caller has its own, so that no round waits for
@@ -53,7 +53,7 @@ mod tests {
     use std::sync::Barrier;
 
     use super::*;
-    use crate::log::DiskFs;
+    use crate::DiskFs;
 
     #[test]
     fn syncs_run_at_once_and_a_failure_on_any_thread_counts() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::job::present;
-use crate::log::segment::HEAD_BYTES;
-use crate::log::{Fs, OpenMode};
+use crate::segment::HEAD_BYTES;
+use crate::{Fs, OpenMode};
 
 /// What is left to do after a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,7 +142,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::log::DiskFs;
+    use crate::DiskFs;
 
     fn removals(root: &Path) -> Removals {
         Removals::new(Arc::new(DiskFs), root.join("removed"), 4, Arc::default())

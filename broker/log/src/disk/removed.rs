@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::job::present;
-use crate::log::{Fs, paths};
+use crate::{Fs, paths};
 
 /// The folder of removed files.
 pub(super) struct Removed {
@@ -83,7 +83,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::log::DiskFs;
+    use crate::DiskFs;
 
     #[test]
     fn names_go_on_behind_what_an_earlier_process_left() {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::job::present;
 use crate::limits::RESERVE_BYTES;
-use crate::log::{Fs, OpenMode, footer, is_no_space, paths};
+use crate::{Fs, OpenMode, footer, is_no_space, paths};
 
 /// The reserved space: a file whose content means nothing.
 pub(super) struct Reserve {

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use super::job::present;
-use crate::log::{Fatal, File, Fs, Location, LockFile, is_no_space, paths, set_aside};
+use crate::{Fatal, File, Fs, Location, LockFile, is_no_space, paths, set_aside};
 
 /// What restoring needs to know about the broker.
 pub(super) struct Restorer {
@@ -64,8 +64,8 @@ fn restore(fs: &dyn Fs, root: &Path, file: &dyn File, path: &Path) -> io::Result
 mod tests {
     use std::fs;
 
-    use crate::log::rig::{BIG, Rig, SMALL, Script, stored};
-    use crate::log::{Entry, Folder, Round, is_aside, paths};
+    use crate::rig::{BIG, Rig, SMALL, Script, stored};
+    use crate::{Entry, Folder, Round, is_aside, paths};
 
     fn assert_recovers(rig: &mut Rig, entries: &[Entry]) {
         assert!(!rig.restart().lost_end);

@@ -4,15 +4,14 @@ use std::io::IoSlice;
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, ReplicaId, Term, TopicId};
 
 use super::*;
-use crate::ids::{Index, Offset, ReplicaId, Term, TopicId};
 use crate::limits::{LOGS_MADE_AT_ONCE, RESERVE_BYTES};
-use crate::log::{
+use crate::{
     DiskFs, Job, JobDone, Log, LogConfig, LogStart, Map, MetaField, OpenMode, ProducerFrame, Recovered,
-    Voters,
+    Voters, footer, snapshot,
 };
-use crate::log::{footer, snapshot};
 
 /// The steps taken, and the step whose call fails.
 #[derive(Default)]

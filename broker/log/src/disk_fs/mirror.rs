@@ -5,13 +5,14 @@
 use std::io::{self, IoSlice};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::RwLock;
 use rustix::fd::{AsFd, BorrowedFd};
 use rustix::fs::{AtFlags, CWD, StatxFlags};
 
 use super::DiskFile;
-use crate::log::{File, Location, Map, OpenMode};
+use crate::{File, Location, Map, OpenMode};
 
 /// How many bytes are copied at a time.
 const COPY_STEP_BYTES: usize = 1024 * 1024;
@@ -32,11 +33,11 @@ impl MirroredFile {
     }
 
     fn mirror(&self) -> Option<Arc<DiskFile>> {
-        self.mirror.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.mirror.read().clone()
     }
 
     fn change(&self, change: impl Fn(&DiskFile) -> io::Result<()>) -> io::Result<()> {
-        let mirror = self.mirror.read().unwrap_or_else(PoisonError::into_inner);
+        let mirror = self.mirror.read();
         // The copy comes first: if it gets no space, the original must not look as if it had some.
         mirror.as_deref().map_or(Ok(()), &change)?;
         change(&self.original)
@@ -100,7 +101,7 @@ impl File for MirroredFile {
 
     fn mirror_to(&self, path: &Path) -> io::Result<()> {
         let copy = DiskFile::open(path, OpenMode::CreateNew)?;
-        let mut mirror = self.mirror.write().unwrap_or_else(PoisonError::into_inner);
+        let mut mirror = self.mirror.write();
         copy.allocate(self.original.len()?)?;
         let (mut buffer, mut position) = (vec![0; COPY_STEP_BYTES], 0);
         loop {

@@ -4,11 +4,11 @@ use std::fs;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use caudal_broker_base::ids::{NodeId, ReplicaId};
 use uuid::Uuid;
 
 use super::{FolderError, sync};
-use crate::ids::{NodeId, ReplicaId};
-use crate::log::paths;
+use crate::paths;
 
 /// The format of a data folder that this broker writes and reads.
 pub(super) const FORMAT: u32 = 1;

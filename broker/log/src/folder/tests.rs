@@ -1,7 +1,8 @@
 //! Every reason to refuse a data folder, and that a refusal changes nothing.
 
+use caudal_broker_base::ids::ReplicaId;
+
 use super::*;
-use crate::ids::ReplicaId;
 
 const NODE: Uuid = Uuid::from_u128(0x0D);
 

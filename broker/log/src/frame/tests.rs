@@ -1,8 +1,8 @@
 //! Frames byte by byte.
 
 use super::*;
-use crate::log::Gather;
-use crate::log::rig::{Script, stored};
+use crate::Gather;
+use crate::rig::{Script, stored};
 
 fn written(entries: &[Entry]) -> Vec<u8> {
     let mut gather = Gather::default();

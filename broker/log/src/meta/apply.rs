@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::log::{Inherited, Jumped, MetaChange, MetaField, PartitionMeta, Voters};
+use crate::{Inherited, Jumped, MetaChange, MetaField, PartitionMeta, Voters};
 
 impl PartitionMeta {
     /// The record after a change, as the meta log will store it; `before` is `None` if there is no record yet.
@@ -120,9 +120,10 @@ fn refuse(change: &MetaChange, why: &str) -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+
     use super::*;
-    use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-    use crate::log::LogStart;
+    use crate::LogStart;
 
     fn change(what: MetaField) -> MetaChange {
         MetaChange { partition: PartitionId::CONTROL, what }

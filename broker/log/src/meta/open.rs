@@ -3,8 +3,8 @@
 use super::record::Stop;
 use super::seen::{self, SyncedMark, SyncedMarkFile};
 use super::*;
-use crate::log::aside::set_aside;
-use crate::log::pages::{self, From, Pages};
+use crate::aside::set_aside;
+use crate::pages::{self, From, Pages};
 
 /// How many bytes are checked at a time for the remains of a torn tail.
 const ZEROING_STEP: usize = 4096;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use crate::ids::{Index, PartitionId, Term, TopicId};
-use crate::log::frame::MAGIC;
-use crate::log::pages::{From, Pages};
-use crate::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
-use crate::log::{
+use caudal_broker_base::ids::{Index, PartitionId, Term, TopicId};
+
+use crate::frame::MAGIC;
+use crate::pages::{From, Pages};
+use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::{
     FRAME_HEADER_BYTES, FrameHeader, Fs, LogStart, MARK_UNKNOWN, OpenMode, PartitionMeta, Tip, Voters,
     footer, paths, snapshot,
 };
@@ -178,9 +179,9 @@ fn names(fs: &dyn Fs, folder: &Path) -> io::Result<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::MetaLog;
-    use crate::log::recovery::tests::{crashed, stored_all};
-    use crate::log::rig::{BIG, FIRST, PARTITION, SMALL, Script};
+    use crate::MetaLog;
+    use crate::recovery::tests::{crashed, stored_all};
+    use crate::rig::{BIG, FIRST, PARTITION, SMALL, Script};
 
     #[test]
     fn a_log_whose_record_is_lost_is_found_with_all_its_entries_and_takes_no_more() {

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use prost::Message;
 use uuid::Uuid;
 
-use crate::ids::{PartitionId, TopicId};
-use crate::log::PartitionMeta;
+use crate::PartitionMeta;
 
 /// Where the records begin: after one sector, so that writing the header never touches them.
 pub(super) const HEADER_BYTES: usize = 512;

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::open::open_or_create;
-use crate::log::pages::{is_bad_sector, sync_anew};
-use crate::log::{File, Fs, OpenMode, PartitionMeta, is_no_space, paths};
+use crate::pages::{is_bad_sector, sync_anew};
+use crate::{File, Fs, OpenMode, PartitionMeta, is_no_space, paths};
 
 const MAGIC: &[u8; 8] = b"CAUDSEEN";
 const BYTES: usize = 24;

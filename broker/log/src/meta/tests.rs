@@ -3,9 +3,10 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 
+use caudal_broker_base::ids::{Index, ReplicaId, Term, TopicId};
+
 use super::*;
-use crate::ids::{Index, ReplicaId, Term, TopicId};
-use crate::log::{DiskFs, LogStart, MetaField, Voters};
+use crate::{DiskFs, LogStart, MetaField, Voters};
 
 const SMALL: u64 = 8 * 1024;
 

@@ -1,9 +1,10 @@
 //! Finds the record at an offset, to learn when the leader appended it.
 
+use caudal_broker_base::ids::Offset;
+
 use super::walk::{Step, Walk};
 use super::{ReadError, Reader};
-use crate::ids::Offset;
-use crate::log::shared::View;
+use crate::shared::View;
 
 /// Two dates of a batch, in ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,9 +1,10 @@
 //! Finds where the records of a term end.
 
+use caudal_broker_base::ids::{Offset, Term};
+
 use super::walk::{Step, Walk};
 use super::{ReadError, Reader};
-use crate::ids::{Offset, Term};
-use crate::log::shared::View;
+use crate::shared::View;
 
 /// The end of a term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

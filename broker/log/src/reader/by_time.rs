@@ -1,13 +1,13 @@
 //! Finds offsets by time.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::Offset;
 
 use super::walk::{Step, Walk};
 use super::{ReadError, Reader};
-use crate::ids::Offset;
+use crate::FrameHeader;
 use crate::limits::INFLATE_BYTES_MAX;
-use crate::log::FrameHeader;
-use crate::log::shared::View;
+use crate::shared::View;
 
 impl Reader {
     /// The first record below `end` whose timestamp is `timestamp_ms` or later: its offset and its timestamp. `None` if there

@@ -1,13 +1,13 @@
 //! Reads entries for Raft. They are copied from the file, so that they hold no slice of the map.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Position};
 
 use super::{ReadError, Reader, below_start};
-use crate::ids::{Index, Position};
-use crate::log::pages::{From, Pages};
-use crate::log::segment::SEGMENT_HEADER_BYTES;
-use crate::log::shared::View;
-use crate::log::{Entry, EntryEnd, FRAME_HEADER_BYTES, FrameHeader};
+use crate::pages::{From, Pages};
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::shared::View;
+use crate::{Entry, EntryEnd, FRAME_HEADER_BYTES, FrameHeader};
 
 impl Reader {
     /// The entries from `from` to before `to`, which is at most one after the last written entry: about `max_bytes`, but at

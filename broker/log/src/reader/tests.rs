@@ -1,9 +1,10 @@
 //! Reads while the writer writes.
 
+use caudal_broker_base::ids::Term;
+
 use super::*;
-use crate::ids::Term;
-use crate::log::rig::{BIG, Rig, SMALL, Script, payload, payload_at, stored};
-use crate::log::{Entry, FRAME_HEADER_BYTES, Kind, LogConfig};
+use crate::rig::{BIG, Rig, SMALL, Script, payload, payload_at, stored};
+use crate::{Entry, FRAME_HEADER_BYTES, Kind, LogConfig};
 
 fn filled(config: LogConfig, batches: usize) -> (Rig, Vec<Entry>) {
     let mut rig = Rig::new(config);

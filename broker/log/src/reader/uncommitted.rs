@@ -1,12 +1,13 @@
 //! Protects readers of records that are shown before they are committed: a truncation overwrites these in place.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
+use caudal_broker_base::ids::Offset;
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::{ReadError, Reader};
-use crate::ids::Offset;
 
 /// What the writer and the readers share.
 pub(super) struct Tail {
@@ -83,7 +84,7 @@ impl Reader {
         if end <= committed {
             return Ok(None);
         }
-        let reading = tail.reading.read().unwrap_or_else(PoisonError::into_inner);
+        let reading = tail.reading.read();
         match tail.shown.load(Ordering::SeqCst) {
             true => Ok(Some(Hold { committed, _reading: reading })),
             false => Err(ReadError::Withdrawn { committed }),

@@ -3,14 +3,14 @@
 use std::io;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Position};
 
-use crate::ids::{Index, Offset, Position};
-use crate::log::index::{INDEX_STEP_BYTES, IndexEntry};
-use crate::log::pages::{From, Pages, is_bad_sector};
-use crate::log::scan::resync;
-use crate::log::segment::SEGMENT_HEADER_BYTES;
-use crate::log::shared::View;
-use crate::log::{FRAME_HEADER_BYTES, FrameHeader, Tip};
+use crate::index::{INDEX_STEP_BYTES, IndexEntry};
+use crate::pages::{From, Pages, is_bad_sector};
+use crate::scan::resync;
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::shared::View;
+use crate::{FRAME_HEADER_BYTES, FrameHeader, Tip};
 
 /// How many bytes are loaded into memory at a time.
 const POPULATE_BYTES: u64 = 1024 * 1024;
@@ -165,7 +165,7 @@ impl<'a> Walk<'a> {
 fn before(entry: &IndexEntry) -> Tip {
     Tip {
         index: entry.index.prev(),
-        term: crate::ids::Term(0),
+        term: caudal_broker_base::ids::Term(0),
         next_offset: entry.offset,
         append_time: i64::MIN,
         chain: 0,

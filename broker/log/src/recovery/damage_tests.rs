@@ -2,9 +2,9 @@
 
 use super::tests::{crashed, ranges, stored_all};
 use super::*;
+use crate::RoomFor;
 use crate::limits::BATCH_BYTES_CEILING;
-use crate::log::RoomFor;
-use crate::log::rig::{BIG, Rig, SMALL, Script, payload_at};
+use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
 
 #[test]
 fn damage_of_a_payload_below_the_mark_is_a_hole() {
@@ -155,7 +155,7 @@ fn a_payload_that_looks_like_frames_is_not_taken_for_the_log() {
     let mut entries = script.batches(2);
     // A record whose value looks like a run of frames after entry 12, up to the durable mark.
     let mut forged = Script { index: 14, term: 6, offset: 100 };
-    let mut gather = crate::log::Gather::default();
+    let mut gather = crate::Gather::default();
     let mut chain = 99;
     for entry in forged.batches(4) {
         chain = gather.push(&entry, chain).crc;

@@ -1,10 +1,11 @@
 //! Where each entry ends, from the last committed one on. Raft may still truncate entries after that, and then continues from
 //! one of these ends.
 
+use caudal_broker_base::ids::Index;
+
 use super::Recovered;
-use crate::ids::Index;
-use crate::log::reader::ReadError;
-use crate::log::{EntryEnd, Hole, PartitionMeta, Tip};
+use crate::reader::ReadError;
+use crate::{EntryEnd, Hole, PartitionMeta, Tip};
 
 /// The end of each entry, from [`PartitionMeta::known_commit`] to the last, according to its header.
 ///

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Term};
+
 use super::survey::{First, SegmentFile};
 use super::{OpenError, Pages, Tip};
-use crate::ids::{Index, Term};
-use crate::log::contents::{Contents, OtherEntry};
-use crate::log::damage::Hole;
-use crate::log::pages::From;
-use crate::log::producers::ProducerFold;
-use crate::log::scan::{ScanEnd, scan};
-use crate::log::segment::{Active, Sealed, SegmentHeader};
-use crate::log::writer::LogConfig;
-use crate::log::{FRAME_HEADER_BYTES, FrameHeader, Fs, PartitionMeta, footer, paths};
+use crate::contents::{Contents, OtherEntry};
+use crate::damage::Hole;
+use crate::pages::From;
+use crate::producers::ProducerFold;
+use crate::scan::{ScanEnd, scan};
+use crate::segment::{Active, Sealed, SegmentHeader};
+use crate::writer::LogConfig;
+use crate::{FRAME_HEADER_BYTES, FrameHeader, Fs, PartitionMeta, footer, paths};
 
 /// What was collected from the segments so far.
 pub(super) struct Fold<'a> {

@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::OpenError;
-use crate::log::aside::{free_name, is_aside, set_aside};
-use crate::log::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
-use crate::log::{Fs, OpenMode, paths};
+use crate::aside::{free_name, is_aside, set_aside};
+use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::{Fs, OpenMode, paths};
 
 /// The ending of a segment file's name until the file gets its own name.
 const AWAY: &str = "away";
@@ -76,7 +76,7 @@ pub(super) fn sort_out(fs: &dyn Fs, dir: &Path, log: &SegmentHeader) -> Result<V
 ///
 /// # Errors
 /// The file system fails.
-pub(in crate::log) fn is_misplaced(fs: &dyn Fs, dir: &Path, segment: &SegmentHeader) -> io::Result<bool> {
+pub(crate) fn is_misplaced(fs: &dyn Fs, dir: &Path, segment: &SegmentHeader) -> io::Result<bool> {
     let own = paths::segment_path(dir, segment.sequence);
     let names = fs.list(dir)?.into_iter();
     let mut files = names.filter(|name| paths::segment_sequence(name).is_some() || !is_usual(name));
@@ -108,11 +108,12 @@ fn header_of(fs: &dyn Fs, path: &Path) -> Option<SegmentHeader> {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Index;
+
     use super::super::tests::{crashed, ranges, stored_all};
     use super::*;
-    use crate::ids::Index;
-    use crate::log::Entry;
-    use crate::log::rig::{PARTITION, Rig, SMALL};
+    use crate::Entry;
+    use crate::rig::{PARTITION, Rig, SMALL};
 
     /// Names of files that are exchanged.
     fn swap(rig: &Rig, one: u64, other: u64) {

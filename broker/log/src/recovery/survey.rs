@@ -5,18 +5,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, PartitionId};
+
 use super::OpenError;
 use super::strays::{Stray, is_usual, sort_out};
-use crate::ids::{Index, PartitionId};
+use crate::aside::{holds_frames, set_aside};
+use crate::contents::Contents;
+use crate::frame::{FrameError, MAGIC};
 use crate::limits::SEGMENT_EMPTY_BYTES;
-use crate::log::aside::{holds_frames, set_aside};
-use crate::log::contents::Contents;
-use crate::log::frame::{FrameError, MAGIC};
-use crate::log::pages::{From, Pages, sync_anew};
-use crate::log::round::FIRST_GENERATION;
-use crate::log::scan::resync;
-use crate::log::segment::{HEAD_BYTES, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader};
-use crate::log::{
+use crate::pages::{From, Pages, sync_anew};
+use crate::round::FIRST_GENERATION;
+use crate::scan::resync;
+use crate::segment::{HEAD_BYTES, HeaderError, SEGMENT_HEADER_BYTES, SegmentHeader};
+use crate::{
     FRAME_HEADER_BYTES, File, FrameHeader, Fs, MARK_UNKNOWN, OpenMode, PartitionMeta, Tip, footer, paths,
 };
 

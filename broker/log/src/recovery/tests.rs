@@ -1,10 +1,10 @@
 //! Opening logs after crashes. Power cuts between any two writes are in `tests/model/`.
 
 use super::*;
-use crate::log::rig::{BIG, FIRST, PARTITION, Rig, SMALL, Script, payload_at, stored};
+use crate::rig::{BIG, FIRST, PARTITION, Rig, SMALL, Script, payload_at, stored};
 
 /// A log with this many batches when it crashes; the first `marked` of them are below the durable mark.
-pub(in crate::log) fn crashed(config: LogConfig, marked: usize, unmarked: usize) -> (Rig, Vec<Entry>) {
+pub(crate) fn crashed(config: LogConfig, marked: usize, unmarked: usize) -> (Rig, Vec<Entry>) {
     let mut rig = Rig::new(config);
     let mut script = Script::start();
     let mut entries = script.batches(marked);
@@ -17,7 +17,7 @@ pub(in crate::log) fn crashed(config: LogConfig, marked: usize, unmarked: usize)
     (rig, entries)
 }
 
-pub(in crate::log) fn stored_all(entries: &[Entry]) -> Vec<Entry> {
+pub(crate) fn stored_all(entries: &[Entry]) -> Vec<Entry> {
     entries.iter().map(stored).collect()
 }
 
@@ -294,11 +294,11 @@ fn control_entries_are_given_above_what_is_applied() {
         (0..40).map(|n| if n % 4 == 0 { script.noop() } else { script.command("change") }).collect();
     rig.append(&entries);
     rig.settle();
-    let change = |what| crate::log::MetaChange { partition: PARTITION, what };
-    let round = crate::log::Round {
+    let change = |what| crate::MetaChange { partition: PARTITION, what };
+    let round = crate::Round {
         meta: vec![
-            change(crate::log::MetaField::Snapshot { index: Index(20), term: Term(6) }),
-            change(crate::log::MetaField::Conf { applied: Index(30), voters: Default::default() }),
+            change(crate::MetaField::Snapshot { index: Index(20), term: Term(6) }),
+            change(crate::MetaField::Conf { applied: Index(30), voters: Default::default() }),
         ],
         ..Default::default()
     };
@@ -363,8 +363,8 @@ fn the_no_ops_of_past_elections_are_not_read_again() {
     let entries = [script.noop(), script.command("change"), script.noop(), script.noop()];
     rig.append(&entries);
     rig.settle();
-    let what = crate::log::MetaField::Commit(entries[2].index);
-    let meta = vec![crate::log::MetaChange { partition: PARTITION, what }];
-    rig.disk.run(vec![crate::log::Round { meta, ..Default::default() }]).unwrap();
+    let what = crate::MetaField::Commit(entries[2].index);
+    let meta = vec![crate::MetaChange { partition: PARTITION, what }];
+    rig.disk.run(vec![crate::Round { meta, ..Default::default() }]).unwrap();
     assert_eq!(rig.restart().control, [entries[1].clone(), entries[3].clone()]);
 }

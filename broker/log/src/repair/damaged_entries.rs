@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{Index, Offset};
-use crate::log::OffsetRange;
-use crate::log::damage::Damage;
+use caudal_broker_base::ids::{Index, Offset};
+
+use crate::OffsetRange;
+use crate::damage::Damage;
 
 /// The damaged entries of one log.
 #[derive(Debug, Default)]
-pub(in crate::log) struct DamagedEntries {
+pub(crate) struct DamagedEntries {
     /// The first entry of each damaged run, and the tick until which it is left alone.
     waiting: BTreeMap<Index, u64>,
     /// Records that no responding replica has.
@@ -17,12 +18,12 @@ pub(in crate::log) struct DamagedEntries {
 
 impl DamagedEntries {
     /// Notes that an entry is damaged.
-    pub(in crate::log) fn note(&mut self, index: Index) {
+    pub(crate) fn note(&mut self, index: Index) {
         self.waiting.entry(index).or_default();
     }
 
     /// Whether no entry is damaged.
-    pub(in crate::log) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
@@ -53,10 +54,7 @@ impl DamagedEntries {
     }
 
     /// Notes that no replica has these records. Returns those that did not count as lost before.
-    pub(in crate::log) fn lose_all(
-        &mut self,
-        ranges: impl IntoIterator<Item = OffsetRange>,
-    ) -> Vec<OffsetRange> {
+    pub(crate) fn lose_all(&mut self, ranges: impl IntoIterator<Item = OffsetRange>) -> Vec<OffsetRange> {
         let lost =
             |range: &OffsetRange| self.lost.at(range.first).is_some_and(|lost| lost.last >= range.last);
         let new: Vec<OffsetRange> = ranges.into_iter().filter(|range| !lost(range)).collect();
@@ -75,18 +73,18 @@ impl DamagedEntries {
     }
 
     /// The range of lost records that contains an offset.
-    pub(in crate::log) fn lost_at(&self, offset: Offset) -> Option<OffsetRange> {
+    pub(crate) fn lost_at(&self, offset: Offset) -> Option<OffsetRange> {
         self.lost.at(offset)
     }
 
     /// Forgets what lies before the log's new first entry and first offset.
-    pub(in crate::log) fn begin(&mut self, first: Index, log_start: Offset) {
+    pub(crate) fn begin(&mut self, first: Index, log_start: Offset) {
         self.waiting.retain(|index, _| *index >= first);
         self.lost.forget_before(log_start);
     }
 
     /// Forgets the entries from an index on, and the records from an offset on: they were truncated.
-    pub(in crate::log) fn cut(&mut self, from: Index, offset: Offset) {
+    pub(crate) fn cut(&mut self, from: Index, offset: Offset) {
         self.waiting.retain(|index, _| *index < from);
         self.lost.forget_from(offset);
     }

@@ -4,9 +4,9 @@
 //! largest timestamp, which has no meaning in an entry without records, is chosen so that it does.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Term};
 
-use crate::ids::{Index, Term};
-use crate::log::{Entry, Kind, Tip, chain_of};
+use crate::{Entry, Kind, Tip, chain_of};
 
 /// The replacements for the `lost` entries, each given by its index and term. They follow the entry that ends at `before`; the
 /// last one must end at `after`. The first replacement says which records are lost.
@@ -70,8 +70,9 @@ fn reduce(changes: &[(u32, u32); 32], (mut change, mut timestamp): (u32, u32)) -
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Offset;
+
     use super::*;
-    use crate::ids::Offset;
 
     #[test]
     fn the_last_one_ends_with_the_chain_value_that_follows() {
@@ -85,7 +86,7 @@ mod tests {
                 let entries: Vec<_> = replacements(before, after, lost).collect();
                 let mut tip = before;
                 for entry in &entries {
-                    let header = crate::log::FrameHeader::of(entry, tip.chain);
+                    let header = crate::FrameHeader::of(entry, tip.chain);
                     assert!(tip.is_followed_by(&header) && header.replaces_damage());
                     tip = Tip::of(&header);
                 }

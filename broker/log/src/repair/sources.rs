@@ -4,16 +4,16 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::Index;
 
 use super::Stretch;
-use crate::ids::Index;
-use crate::log::contents::Contents;
-use crate::log::pages::{From, Pages};
-use crate::log::producers::ProducerFold;
-use crate::log::scan::{ScanError, scan};
-use crate::log::segment::SEGMENT_HEADER_BYTES;
-use crate::log::shared::Shared;
-use crate::log::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, OpenMode, Tip, paths};
+use crate::contents::Contents;
+use crate::pages::{From, Pages};
+use crate::producers::ProducerFold;
+use crate::scan::{ScanError, scan};
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::shared::Shared;
+use crate::{Entry, FRAME_HEADER_BYTES, File, FrameHeader, OpenMode, Tip, paths};
 
 /// Ranges of entries, including both ends, in order.
 type Runs = Vec<(Index, Index)>;

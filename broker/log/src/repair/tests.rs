@@ -1,8 +1,8 @@
 //! Rebuilding segments from another replica's entries, and from what is left on this broker.
 
 use super::*;
-use crate::log::rig::{PARTITION, Rig, SMALL, Script, payload_at};
-use crate::log::{Job, OffsetRange, ReadError, Round};
+use crate::rig::{PARTITION, Rig, SMALL, Script, payload_at};
+use crate::{Job, OffsetRange, ReadError, Round};
 
 /// A log of several segments, and its entries.
 fn filled() -> (Rig, Vec<Entry>) {

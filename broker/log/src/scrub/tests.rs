@@ -4,8 +4,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
-use crate::log::OffsetRange;
-use crate::log::rig::{Rig, SMALL, Script, payload_at};
+use crate::OffsetRange;
+use crate::rig::{Rig, SMALL, Script, payload_at};
 
 /// Counts the bytes, and allows only a limited number.
 struct Counted {

@@ -5,26 +5,27 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use caudal_broker_base::ids::{Index, Offset};
+
 use super::SegmentFacts;
-use crate::ids::{Index, Offset};
+use crate::contents::{Contents, Indexes};
+use crate::gather::Gather;
 use crate::limits::{SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
-use crate::log::contents::{Contents, Indexes};
-use crate::log::gather::Gather;
-use crate::log::pages::{From, Pages};
-use crate::log::producers::ProducerFold;
-use crate::log::scan::{ScanError, scan};
-use crate::log::{Entry, FRAME_HEADER_BYTES, File, Map, Tip, is_no_space};
+use crate::pages::{From, Pages};
+use crate::producers::ProducerFold;
+use crate::scan::{ScanError, scan};
+use crate::{Entry, FRAME_HEADER_BYTES, File, Map, Tip, is_no_space};
 
 /// The zeros that are written at once, ahead of frames or over old ones.
 static ZEROS: [u8; ZEROS_AHEAD_BYTES] = [0; ZEROS_AHEAD_BYTES];
 
 /// What readers see of the active segment. It only grows; a truncation replaces the whole view.
-pub(in crate::log) struct ActiveView {
-    pub(in crate::log) sequence: u64,
-    pub(in crate::log) file: Arc<dyn File>,
-    pub(in crate::log) map: Arc<dyn Map>,
-    pub(in crate::log) base: Tip,
-    pub(in crate::log) indexes: Arc<Indexes>,
+pub(crate) struct ActiveView {
+    pub(crate) sequence: u64,
+    pub(crate) file: Arc<dyn File>,
+    pub(crate) map: Arc<dyn Map>,
+    pub(crate) base: Tip,
+    pub(crate) indexes: Arc<Indexes>,
     end: AtomicU64,
     next_offset: AtomicI64,
     last_index: AtomicU64,
@@ -41,37 +42,37 @@ impl ActiveView {
     }
 
     /// The position of the next frame.
-    pub(in crate::log) fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.end.load(Ordering::Acquire)
     }
 
     /// The offset of the next record.
-    pub(in crate::log) fn next_offset(&self) -> Offset {
+    pub(crate) fn next_offset(&self) -> Offset {
         Offset(self.next_offset.load(Ordering::Relaxed))
     }
 
     /// The last entry.
-    pub(in crate::log) fn last_index(&self) -> Index {
+    pub(crate) fn last_index(&self) -> Index {
         Index(self.last_index.load(Ordering::Relaxed))
     }
 
     /// The largest timestamp of a record; `i64::MIN` if there are no records.
-    pub(in crate::log) fn max_timestamp(&self) -> i64 {
+    pub(crate) fn max_timestamp(&self) -> i64 {
         self.max_timestamp.load(Ordering::Relaxed)
     }
 }
 
 /// The active segment. Only the log's writer has it.
-pub(in crate::log) struct Active {
-    pub(in crate::log) sequence: u64,
-    pub(in crate::log) path: PathBuf,
-    pub(in crate::log) file: Arc<dyn File>,
-    pub(in crate::log) live: Arc<ActiveView>,
-    pub(in crate::log) contents: Contents,
+pub(crate) struct Active {
+    pub(crate) sequence: u64,
+    pub(crate) path: PathBuf,
+    pub(crate) file: Arc<dyn File>,
+    pub(crate) live: Arc<ActiveView>,
+    pub(crate) contents: Contents,
     /// Whether there may be an `.idx` file for these frames.
-    pub(in crate::log) indexed: bool,
+    pub(crate) indexed: bool,
     /// The producers before the first frame, needed to count again after a truncation.
-    pub(in crate::log) base_producers: ProducerFold,
+    pub(crate) base_producers: ProducerFold,
     /// The length of the file, which is the reserved disk space.
     allocated: u64,
     /// How many bytes are mapped.
@@ -84,7 +85,7 @@ pub(in crate::log) struct Active {
     writes: u64,
     synced_writes: u64,
     /// The last write found the disk full, although space may have been reserved.
-    pub(in crate::log) full: bool,
+    pub(crate) full: bool,
 }
 
 impl Active {
@@ -92,7 +93,7 @@ impl Active {
     /// longer.
     ///
     /// After `written_end` the file contains only zeros.
-    pub(in crate::log) fn new(
+    pub(crate) fn new(
         (sequence, path, file): (u64, PathBuf, Arc<dyn File>),
         contents: Contents,
         base_producers: ProducerFold,
@@ -123,18 +124,18 @@ impl Active {
     }
 
     /// Whether frames of this size fit into a file of `limit` bytes and into the map.
-    pub(in crate::log) fn fits(&self, frame_bytes: u64, limit: u64) -> bool {
+    pub(crate) fn fits(&self, frame_bytes: u64, limit: u64) -> bool {
         self.contents.end + frame_bytes <= limit.min(self.mapped)
     }
 
     /// The reserved disk space, which is the length of the file.
-    pub(in crate::log) fn allocated(&self) -> u64 {
+    pub(crate) fn allocated(&self) -> u64 {
         self.allocated
     }
 
     /// Reserves disk space up to `end`: [`SEGMENT_FIRST_BYTES`] or twice the present length, but at most `limit`; or only up to
     /// `end` if the disk has no more.
-    pub(in crate::log) fn reserve(&mut self, end: u64, limit: u64) -> io::Result<()> {
+    pub(crate) fn reserve(&mut self, end: u64, limit: u64) -> io::Result<()> {
         if end <= self.allocated {
             return Ok(());
         }
@@ -156,7 +157,7 @@ impl Active {
     }
 
     /// Maps more bytes, for a frame that is larger than a whole segment.
-    pub(in crate::log) fn remap(&mut self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn remap(&mut self, bytes: u64) -> io::Result<()> {
         let bytes = bytes.max(self.mapped);
         let map = self.file.map(bytes)?;
         self.mapped = bytes;
@@ -169,7 +170,7 @@ impl Active {
     /// # Errors
     /// An error of the disk. If the disk is full after all, only bytes after the end have changed: the same entries, or others
     /// in their place, can be written later.
-    pub(in crate::log) fn write(&mut self, gather: &mut Gather, entries: &[Entry]) -> io::Result<()> {
+    pub(crate) fn write(&mut self, gather: &mut Gather, entries: &[Entry]) -> io::Result<()> {
         gather.clear();
         let start = self.contents.end;
         let mut chain = self.contents.tip.chain;
@@ -196,7 +197,7 @@ impl Active {
 
     /// Writes zeros after the last frame, once the frames have reached the end of the earlier ones. The file reads as before.
     /// But the file system records these blocks as written in one sync, and not in each sync of a frame.
-    pub(in crate::log) fn write_zeros_ahead(&mut self) -> io::Result<()> {
+    pub(crate) fn write_zeros_ahead(&mut self) -> io::Result<()> {
         let from = self.contents.end;
         if from < self.zeros_end {
             return Ok(());
@@ -210,7 +211,7 @@ impl Active {
     }
 
     /// Reads the frames before index `from` again.
-    pub(in crate::log) fn contents_before(&self, from: Index) -> Result<Contents, ScanError> {
+    pub(crate) fn contents_before(&self, from: Index) -> Result<Contents, ScanError> {
         let mut contents = Contents::empty(self.contents.base, self.base_producers.clone());
         let mut pages = Pages::new(self.file.clone(), From::Cache)?;
         scan(&mut pages, &mut contents, from.prev(), Some(from))?;
@@ -219,7 +220,7 @@ impl Active {
 
     /// Truncates the segment after `contents`, which are frames of this file. [`Active::clear_rest`] must then clear the
     /// others.
-    pub(in crate::log) fn cut(&mut self, contents: Contents) {
+    pub(crate) fn cut(&mut self, contents: Contents) {
         self.contents = contents;
         self.live = live((self.sequence, &self.file), self.live.map.clone(), &self.contents);
     }
@@ -228,7 +229,7 @@ impl Active {
     /// could look like its successors. If the disk is full, they stay until the next write finds room.
     ///
     /// The last bytes are cleared first, because a start after a power cut looks for remains right after the last frame.
-    pub(in crate::log) fn clear_rest(&mut self) -> io::Result<()> {
+    pub(crate) fn clear_rest(&mut self) -> io::Result<()> {
         let end = self.contents.end;
         self.written_end = self.written_end.min(self.allocated).max(end);
         while self.written_end > end {
@@ -245,27 +246,27 @@ impl Active {
     }
 
     /// Makes the segment need a sync, as a write does.
-    pub(in crate::log) fn mark_dirty(&mut self) {
+    pub(crate) fn mark_dirty(&mut self) {
         self.writes += 1;
     }
 
     /// The number of writes so far, for [`Active::synced`].
-    pub(in crate::log) fn writes(&self) -> u64 {
+    pub(crate) fn writes(&self) -> u64 {
         self.writes
     }
 
     /// Notes that a sync is complete which began after this many writes.
-    pub(in crate::log) fn synced(&mut self, writes: u64) {
+    pub(crate) fn synced(&mut self, writes: u64) {
         self.synced_writes = self.synced_writes.max(writes);
     }
 
     /// Whether a completed sync covers every write.
-    pub(in crate::log) fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.synced_writes == self.writes
     }
 
     /// What retention needs to know.
-    pub(in crate::log) fn facts(&self) -> SegmentFacts {
+    pub(crate) fn facts(&self) -> SegmentFacts {
         SegmentFacts::of(self.sequence, &self.contents, false)
     }
 }

@@ -4,37 +4,37 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{SegmentFacts, SegmentHeader};
-use crate::log::contents::{Contents, Indexes};
-use crate::log::pages::{From, Pages};
-use crate::log::producers::ProducerFold;
-use crate::log::scan::{ScanError, scan};
-use crate::log::{File, Fs, Map, OpenMode, Tip, footer, paths};
+use crate::contents::{Contents, Indexes};
+use crate::pages::{From, Pages};
+use crate::producers::ProducerFold;
+use crate::scan::{ScanError, scan};
+use crate::{File, Fs, Map, OpenMode, Tip, footer, paths};
 
 /// What stays in memory of a sealed segment.
 #[derive(Debug, Clone)]
-pub(in crate::log) struct Sealed {
+pub(crate) struct Sealed {
     /// Which segment it is.
-    pub(in crate::log) header: SegmentHeader,
+    pub(crate) header: SegmentHeader,
     /// What retention needs to know.
-    pub(in crate::log) facts: SegmentFacts,
+    pub(crate) facts: SegmentFacts,
     /// The end of the entry before its first one.
-    pub(in crate::log) base: Tip,
+    pub(crate) base: Tip,
     /// The end of its last entry.
-    pub(in crate::log) tip: Tip,
+    pub(crate) tip: Tip,
     /// The position after its last frame.
-    pub(in crate::log) end: u64,
+    pub(crate) end: u64,
 }
 
 /// A sealed segment whose file is open and mapped, with its indexes.
-pub(in crate::log) struct Loaded {
-    pub(in crate::log) file: Arc<dyn File>,
-    pub(in crate::log) map: Arc<dyn Map>,
-    pub(in crate::log) indexes: Arc<Indexes>,
+pub(crate) struct Loaded {
+    pub(crate) file: Arc<dyn File>,
+    pub(crate) map: Arc<dyn Map>,
+    pub(crate) indexes: Arc<Indexes>,
 }
 
 impl Sealed {
     /// A segment with the frames of `contents`, all durable.
-    pub(in crate::log) fn new(header: SegmentHeader, contents: &Contents) -> Sealed {
+    pub(crate) fn new(header: SegmentHeader, contents: &Contents) -> Sealed {
         Sealed {
             header,
             facts: SegmentFacts::of(header.sequence, contents, true),
@@ -45,7 +45,7 @@ impl Sealed {
     }
 
     /// Opens and maps the file. The indexes come from its `.idx` file, or from a scan if that cannot be trusted.
-    pub(in crate::log) fn load(&self, fs: &dyn Fs, dir: &Path) -> Result<Loaded, ScanError> {
+    pub(crate) fn load(&self, fs: &dyn Fs, dir: &Path) -> Result<Loaded, ScanError> {
         let file = fs.open(&paths::segment_path(dir, self.header.sequence), OpenMode::Read)?;
         let map = file.map(self.end)?;
         let indexes = match self.footer(fs, dir) {
@@ -61,7 +61,7 @@ impl Sealed {
     }
 
     /// The content of the segment's `.idx` file, if it describes exactly these frames.
-    pub(in crate::log) fn footer(&self, fs: &dyn Fs, dir: &Path) -> Option<Contents> {
+    pub(crate) fn footer(&self, fs: &dyn Fs, dir: &Path) -> Option<Contents> {
         footer::read(fs, dir, &self.header)
             .filter(|contents| (contents.base, contents.tip, contents.end) == (self.base, self.tip, self.end))
     }

@@ -1,8 +1,8 @@
 //! Segment headers, and the creation of empty segments.
 
 use super::*;
-use crate::log::DiskFs;
-use crate::log::rig::PARTITION;
+use crate::DiskFs;
+use crate::rig::PARTITION;
 
 const HEADER: SegmentHeader = SegmentHeader { partition: PARTITION, generation: 2, sequence: 9 };
 

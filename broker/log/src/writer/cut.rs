@@ -7,21 +7,22 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::Index;
+
 use super::Log;
 use super::roll::Next;
-use crate::ids::Index;
-use crate::log::contents::Contents;
-use crate::log::pages::{From, Pages};
-use crate::log::producers::ProducerFold;
-use crate::log::scan::{ScanError, scan};
-use crate::log::segment::{Active, Sealed, SegmentHeader};
-use crate::log::shared::Segments;
-use crate::log::{Fatal, File, OpenMode, Tip, footer, paths};
+use crate::contents::Contents;
+use crate::pages::{From, Pages};
+use crate::producers::ProducerFold;
+use crate::scan::{ScanError, scan};
+use crate::segment::{Active, Sealed, SegmentHeader};
+use crate::shared::Segments;
+use crate::{Fatal, File, OpenMode, Tip, footer, paths};
 
 /// A truncation that waits for a round.
-pub(in crate::log) struct Cut {
+pub(crate) struct Cut {
     /// The first index to remove.
-    pub(in crate::log) from: Index,
+    pub(crate) from: Index,
     target: Target,
     /// Files to remove first: the segments after the cut, beginning with the newest, and the index file of the segment that is
     /// cut.

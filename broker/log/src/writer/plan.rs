@@ -1,33 +1,34 @@
 //! What a log asks of a round, and what it does when the round is done.
 
+use caudal_broker_base::ids::Index;
+
 use super::Log;
 use super::roll::Next;
-use crate::ids::Index;
 use crate::limits::{DURABLE_MARK_LAG_MS, PREPARE_RETRY_MS, SEGMENT_EMPTY_BYTES, SEGMENT_FIRST_BYTES};
-use crate::log::producers::ProducerFold;
-use crate::log::segment::SEGMENT_HEADER_BYTES;
-use crate::log::{Fatal, Job, JobDone, MetaChange, MetaField, Round, SyncFile, footer};
+use crate::producers::ProducerFold;
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::{Fatal, Job, JobDone, MetaChange, MetaField, Round, SyncFile, footer};
 
 /// The durable mark, as it is in the meta log or will be after the round in flight.
-pub(in crate::log) struct Mark {
+pub(crate) struct Mark {
     /// The highest index that a record of the meta log may contain.
-    pub(in crate::log) recorded: Index,
+    pub(crate) recorded: Index,
     /// When it was last written, in ms.
-    pub(in crate::log) last_ms: i64,
+    pub(crate) last_ms: i64,
     /// It must be written with the next round.
-    pub(in crate::log) due: bool,
+    pub(crate) due: bool,
 }
 
 /// The producers before the log's new beginning, until they are written to a file. Until then the files that name them stay.
-pub(in crate::log) struct ProducersBefore {
-    pub(in crate::log) producers: ProducerFold,
+pub(crate) struct ProducersBefore {
+    pub(crate) producers: ProducerFold,
     /// When the disk had no room for them, in ms.
-    pub(in crate::log) refused_ms: Option<i64>,
+    pub(crate) refused_ms: Option<i64>,
 }
 
 /// What the round in flight does for this log.
 #[derive(Default)]
-pub(in crate::log) struct Planned {
+pub(crate) struct Planned {
     /// The synced segment, how many writes it had, and the last entry that the sync covers.
     sync: Option<(u64, u64, Index)>,
     /// The truncation for which the round lowers the mark and removes segments.

@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset};
+
 use super::{Log, ProducersBefore};
-use crate::ids::{Index, Offset};
-use crate::log::contents::Contents;
-use crate::log::segment::{Active, Loaded, SEGMENT_HEADER_BYTES, Sealed};
-use crate::log::shared::Segments;
-use crate::log::{Fatal, File, LogStart, OpenMode, footer, paths};
+use crate::contents::Contents;
+use crate::segment::{Active, Loaded, SEGMENT_HEADER_BYTES, Sealed};
+use crate::shared::Segments;
+use crate::{Fatal, File, LogStart, OpenMode, footer, paths};
 
 /// The segment after the active one.
-pub(in crate::log) enum Next {
+pub(crate) enum Next {
     /// Not requested yet.
     None,
     /// When the disk had no room for it, in ms.
@@ -23,18 +24,18 @@ pub(in crate::log) enum Next {
 }
 
 /// A segment file without frames.
-pub(in crate::log) struct Prepared {
-    pub(in crate::log) sequence: u64,
-    pub(in crate::log) path: PathBuf,
-    pub(in crate::log) file: Arc<dyn File>,
+pub(crate) struct Prepared {
+    pub(crate) sequence: u64,
+    pub(crate) path: PathBuf,
+    pub(crate) file: Arc<dyn File>,
     /// The reserved disk space, which is the length of the file.
-    pub(in crate::log) allocated: u64,
+    pub(crate) allocated: u64,
     /// After this position the file contains only zeros.
-    pub(in crate::log) written_end: u64,
+    pub(crate) written_end: u64,
 }
 
 impl Next {
-    pub(in crate::log) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         matches!(self, Next::Ready(_))
     }
 }

@@ -5,8 +5,8 @@ use std::io;
 use super::Log;
 use super::roll::Next;
 use crate::limits::LOG_SPARE_BYTES;
-use crate::log::segment::SEGMENT_HEADER_BYTES;
-use crate::log::{Fatal, Kind};
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::{Fatal, Kind};
 
 /// What disk space is needed for. Each log keeps a reserve that records may not use. So even on a full disk it accepts entries
 /// that free space, and the first entry of a new leader, without which nothing can be read.

@@ -4,7 +4,7 @@ use crate::limits::{FREQUENT_SYNC_MS, SMALL_SYNC_BYTES, SMALL_SYNCS_IN_A_ROW};
 
 /// The latest syncs of a log.
 #[derive(Default)]
-pub(in crate::log) struct SmallSyncs {
+pub(crate) struct SmallSyncs {
     last_ms: i64,
     /// Bytes of frames that were written since the last sync was planned.
     bytes: u64,

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 
 use super::*;
-use crate::log::rig::{BIG, FIRST, Rig, SMALL, Script, stored};
-use crate::log::{Job, JobDone, MetaField, RoomFor, Round};
+use crate::rig::{BIG, FIRST, Rig, SMALL, Script, stored};
+use crate::{Job, JobDone, MetaField, RoomFor, Round};
 
 fn indexes(log: &Log) -> (u64, u64) {
     (log.written().0, log.synced().0)

@@ -8,12 +8,12 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{Index, ReplicaId, Term};
 use caudal_proto::peer::Class;
 use raft::eraftpb::{Message, MessageType};
 
 use super::replica::Replica;
 use super::store::PendingRead;
-use crate::ids::{Index, ReplicaId, Term};
 use crate::limits::PEER_MESSAGES_IN_FLIGHT;
 
 /// The followers that catch up from the disk, each with the last entry that was sent to it or requested for it.

@@ -4,10 +4,9 @@
 //! time i64. It is empty in entries that Raft makes by itself.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_broker_log::{Entry, EntryEnd, Kind};
 use raft::eraftpb;
-
-use crate::ids::{Index, Offset, Term};
-use crate::log::{Entry, EntryEnd, Kind};
 
 const CONTEXT_BYTES: usize = 29;
 

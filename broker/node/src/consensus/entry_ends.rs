@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::Index;
-use crate::log::EntryEnd;
+use caudal_broker_base::ids::Index;
+use caudal_broker_log::EntryEnd;
 
 /// The state of the log after each entry, from a committed one on, without gaps.
 #[derive(Debug)]
@@ -64,8 +64,9 @@ impl EntryEnds {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::Offset;
+
     use super::*;
-    use crate::ids::Offset;
 
     fn end(offset: i64) -> EntryEnd {
         EntryEnd { next_offset: Offset(offset), append_time: offset * 10, chain: Some(offset as u32) }

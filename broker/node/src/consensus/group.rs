@@ -1,11 +1,11 @@
 //! What a replica knows of its Raft group, and what a leader can do in it.
 
+use caudal_broker_base::ids::{Index, Offset, ReplicaId, Term};
+use caudal_broker_log::Voters;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Message, MessageType};
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
 use super::replica::Replica;
-use crate::ids::{Index, Offset, ReplicaId, Term};
-use crate::log::Voters;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Role {

@@ -5,13 +5,13 @@
 //! offsets or none. `docs/adr/0013-paced-syncs.md` says why that is enough.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_broker_log::{Entry, Kind};
 use caudal_proto::peer;
 use raft::eraftpb::MessageType;
 
 use super::replica::{Proposal, Replica};
-use crate::ids::{Index, Offset, Term};
 use crate::limits::EARLY_OFFSETS_MAX;
-use crate::log::{Entry, Kind};
 
 /// What a replica knows about lost entries.
 #[derive(Debug, Clone, Default)]

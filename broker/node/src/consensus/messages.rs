@@ -3,12 +3,12 @@
 //! An append has the chain value of the entry before its entries: a follower with another one has a different log. In idle
 //! partitions, heartbeats and their answers are the only messages, thousands a second: they do not wait for a sync.
 
+use caudal_broker_base::ids::{Index, Term};
 use caudal_proto::peer::{self, Beat};
 use raft::eraftpb::{Message, MessageType};
 
 use super::replica::Replica;
 use super::wire::to_peer;
-use crate::ids::{Index, Term};
 
 impl Replica {
     /// A message with its class; `None` if it must not leave the replica. An append gets the chain value of the entry before

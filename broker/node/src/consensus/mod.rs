@@ -44,7 +44,7 @@ pub use wire::{voters_from_peer, voters_to_peer};
 
 /// The first index of every partition's log. Raft starts a replica without a log at 0. So an empty replica is always behind the
 /// first entry and first gets a snapshot, which has the voters, offsets and producers.
-pub const FIRST_INDEX: crate::ids::Index = crate::ids::Index(11);
+pub const FIRST_INDEX: caudal_broker_base::ids::Index = caudal_broker_base::ids::Index(11);
 
 /// The term of the entry before [`FIRST_INDEX`], which does not exist.
-pub const FOUNDING_TERM: crate::ids::Term = crate::ids::Term(5);
+pub const FOUNDING_TERM: caudal_broker_base::ids::Term = caudal_broker_base::ids::Term(5);

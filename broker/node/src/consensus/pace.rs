@@ -3,13 +3,13 @@
 //! Only batches wait, and on a follower only while its leader says so. Anything else that needs the disk gets a sync at once:
 //! votes, rejections, other entries, and replicas that do not vote or are not in step.
 
+use caudal_broker_base::ids::{Index, ReplicaId};
+use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, Kind};
 use raft::ProgressState;
 use raft::eraftpb::{Message, MessageType};
 
 use super::replica::Replica;
-use crate::ids::{Index, ReplicaId};
 use crate::limits::{PACED_BYTES_MAX, PACED_RECORDS_MAX};
-use crate::log::{Entry, FRAME_HEADER_BYTES, Kind};
 
 #[derive(Debug, Default)]
 pub(super) struct Pace {

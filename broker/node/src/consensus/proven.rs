@@ -1,10 +1,9 @@
 //! What a log proves about its own commit index.
 
+use caudal_broker_base::ids::Index;
+use caudal_broker_log::{Entry, Kind};
 use protobuf::Message as _;
 use raft::eraftpb::ConfChangeV2;
-
-use crate::ids::Index;
-use crate::log::{Entry, Kind};
 
 /// The last change of voters among `entries` that is surely committed; 0 if there is none. `entries` are in log order.
 ///
@@ -30,8 +29,9 @@ fn ends_joint(entry: &Entry) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{Offset, Term};
+
     use super::*;
-    use crate::ids::{Offset, Term};
 
     fn entry(index: u64, kind: Kind, change: &ConfChangeV2) -> Entry {
         Entry {

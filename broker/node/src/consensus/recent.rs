@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::Index;
+use caudal_broker_base::ids::Index;
+use caudal_broker_log::Entry;
+
 use crate::limits::RECENT_ENTRIES_BYTES;
-use crate::log::Entry;
 
 /// The last applied entries, up to a limit of bytes. Batches that are only in the log are not included.
 #[derive(Debug, Default)]
@@ -47,10 +48,10 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use caudal_broker_base::ids::{Offset, Term};
+    use caudal_broker_log::Kind;
 
     use super::*;
-    use crate::ids::{Offset, Term};
-    use crate::log::Kind;
 
     #[test]
     fn the_newest_entries_are_kept_within_the_bound() {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+use caudal_broker_log::{Entry, Kind, Voters};
 use caudal_proto::peer;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeV2, Message, MessageType};
@@ -16,12 +18,10 @@ use super::guard::Guard;
 use super::pace::{self, Pace};
 use super::store::{RaftStart, Store};
 use super::wire::{from_peer, voters};
-use crate::ids::{Index, Offset, PartitionId, Term};
 use crate::limits::{
     ELECTION_TICKS, HEARTBEAT_TICKS, PARTITION_UNCOMMITTED_BYTES_MAX, PEER_MESSAGE_BYTES_MAX,
     PEER_MESSAGES_IN_FLIGHT,
 };
-use crate::log::{Entry, Kind, Voters};
 
 /// An entry that a leader wants to append; Raft gives it index and term.
 #[derive(Debug, Clone)]

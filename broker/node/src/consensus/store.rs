@@ -8,6 +8,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{BATCH_HEADER_BYTES, Entry, EntryEnd, Kind, LogStart, Voters};
 use raft::eraftpb::{self, HardState};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -17,8 +19,6 @@ use super::guard::Guard;
 use super::recent::Recent;
 use super::terms::Terms;
 use super::wire::conf_state;
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use crate::log::{BATCH_HEADER_BYTES, Entry, EntryEnd, Kind, LogStart, Voters};
 
 /// The state that a replica starts from.
 #[derive(Debug, Clone)]

@@ -1,7 +1,7 @@
 //! The terms of a log's entries, in memory; indexes outside the log have no term.
 
-use crate::ids::{Index, Term};
-use crate::log::correct_terms;
+use caudal_broker_base::ids::{Index, Term};
+use caudal_broker_log::correct_terms;
 
 /// The term of each index from `first - 1` to `last`.
 #[derive(Debug, Clone)]

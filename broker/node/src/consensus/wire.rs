@@ -3,11 +3,10 @@
 //! Payloads are shared, not copied. Of a snapshot, Raft itself knows index, term and voters only. The rest of it travels in
 //! [`peer::Snapshot`], and never passes through Raft.
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_log::Voters;
 use caudal_proto::peer;
 use raft::eraftpb::{ConfState, Entry, EntryType, Message, MessageType, Snapshot};
-
-use crate::ids::PartitionId;
-use crate::log::Voters;
 
 /// Messages that stay inside a replica, or that only a leader may make.
 fn is_local(kind: MessageType) -> bool {

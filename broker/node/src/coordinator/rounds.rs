@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use caudal_proto::name::GroupName;
-
-use crate::ids::{Index, PartitionId, Term};
-use crate::limits::{GROUP_ROUND_BYTES, GROUP_ROUNDS_AT_ONCE};
-use crate::log::Entry;
-use crate::node::Ticket;
-use crate::state::{
+use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_broker_log::Entry;
+use caudal_broker_state::{
     ClassicRequest, ConvertedMember, GroupCommand, GroupRequest, GroupRound, NewOffset, Resolution,
     Subscription,
 };
+use caudal_proto::name::GroupName;
+
+use crate::Ticket;
+use crate::limits::{GROUP_ROUND_BYTES, GROUP_ROUNDS_AT_ONCE};
 
 /// A request that waits for the next entry.
 pub(super) enum PendingRequest {
@@ -25,7 +25,7 @@ pub(super) enum PendingRequest {
 }
 
 /// An entry with the commands of many requests, and the requests that wait for it.
-pub(in crate::node) struct CommandBatch {
+pub(crate) struct CommandBatch {
     /// The request of each command, by its position.
     pub(super) changes: Vec<Option<Ticket>>,
     /// Requests that arrived before the entry was made and change nothing.
@@ -255,9 +255,10 @@ fn named(named: &[(Arc<str>, Bytes)]) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::{Offset, TopicId};
+    use caudal_broker_state::Commit;
+
     use super::*;
-    use crate::ids::{Offset, TopicId};
-    use crate::state::Commit;
 
     #[test]
     fn a_question_takes_as_much_of_the_budget_as_it_keeps_in_memory() {

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_state::{GroupCommand, Membership};
 use caudal_proto::name::GroupName;
 
+use crate::Ticket;
 use crate::limits::{EXPIRY_RETRY_TICKS, TICK_MS, WATCHES_PER_MEMBER_MAX};
-use crate::node::Ticket;
-use crate::state::{GroupCommand, Membership};
 
 /// All members, by group.
 #[derive(Default)]

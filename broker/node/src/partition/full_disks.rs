@@ -6,10 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, ReplicaId};
+use caudal_broker_base::refusal::Refusal;
+
 use crate::consensus::Replica;
-use crate::ids::{Index, ReplicaId};
-use crate::node::placement::ReplicaPlacement;
-use crate::refusal::Refusal;
+use crate::placement::ReplicaPlacement;
 
 #[derive(Debug, Default)]
 pub(super) struct FullDisks {

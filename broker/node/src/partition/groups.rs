@@ -3,23 +3,23 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_log::{Entry, Kind, RoomFor};
+use caudal_broker_state::{Catalog, GroupRequest, GroupsContext};
 
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
-use crate::ids::PartitionId;
+use crate::coordinator::Coordinator;
+use crate::event::{DiskSpace, Now, Ticket};
 use crate::limits::GROUP_IDLE_MS;
-use crate::log::{Entry, Kind, RoomFor};
-use crate::node::coordinator::Coordinator;
-use crate::node::event::{DiskSpace, Now, Ticket};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::reply::Reply;
-use crate::node::shard_state::ShardState;
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{Catalog, GroupRequest, GroupsContext};
+use crate::placement::ReplicaPlacement;
+use crate::reply::Reply;
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Handles a request to a group. It is answered at once, or when its change is committed.
-    pub(in crate::node) fn group_request(
+    pub(crate) fn group_request(
         &mut self,
         now: Now,
         ticket: Ticket,
@@ -73,7 +73,7 @@ impl Partition {
     ///
     /// # Errors
     /// This version does not know the commands: the partition must stop.
-    pub(in crate::node) fn apply_to_groups(
+    pub(crate) fn apply_to_groups(
         &mut self,
         now: Now,
         entry: &Entry,
@@ -86,7 +86,7 @@ impl Partition {
     }
 
     /// Called after each turn: begins or ends coordinating, takes snapshots, proposes the next round.
-    pub(in crate::node) fn coordinator_turn(
+    pub(crate) fn coordinator_turn(
         &mut self,
         now: Now,
         snapshot_entries: u64,
@@ -117,7 +117,7 @@ impl Partition {
     }
 
     /// Called with each tick for the coordinator.
-    pub(in crate::node) fn tick_coordinator(&mut self, now: Now, stood_still: bool, shard: &mut ShardState) {
+    pub(crate) fn tick_coordinator(&mut self, now: Now, stood_still: bool, shard: &mut ShardState) {
         let Some(topics) = shard.topics.as_deref() else { return };
         let id = self.id;
         let Some(coordinator) = self.live_mut().and_then(|live| live.coordinator.as_deref_mut()) else {
@@ -134,7 +134,7 @@ impl Partition {
     }
 
     /// Called when the broker stops: refuses requests that wait for changes.
-    pub(in crate::node) fn end_watches(&mut self, shard: &mut ShardState) {
+    pub(crate) fn end_watches(&mut self, shard: &mut ShardState) {
         if let Some(coordinator) = self.live_mut().and_then(|live| live.coordinator.as_deref_mut()) {
             coordinator.stop();
             shard.outputs.extend(coordinator.take_answers());

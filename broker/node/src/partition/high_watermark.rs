@@ -1,7 +1,8 @@
 //! The high watermark: the first offset that readers may not see. It never falls.
 
+use caudal_broker_base::ids::{Index, Offset, ReplicaId, Term};
+
 use crate::consensus::Replica;
-use crate::ids::{Index, Offset, ReplicaId, Term};
 
 #[derive(Debug)]
 pub(super) struct HighWatermark {

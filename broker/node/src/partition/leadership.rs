@@ -4,18 +4,18 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, NodeId, ReplicaId, Term};
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{Change, Follower, Replica};
-use crate::ids::{Index, NodeId, ReplicaId, Term};
+use crate::event::Effect;
 use crate::limits::{
     BALANCE_TICKS, CAUGHT_UP_ENTRIES, CUT_OFF_TICKS, SECOND_TICKS, STATUS_TICKS, STUCK_SECONDS,
 };
-use crate::node::event::Effect;
-use crate::node::placement::ReplicaPlacement;
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
+use crate::placement::ReplicaPlacement;
+use crate::shard_state::ShardState;
 
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
@@ -81,7 +81,7 @@ impl Leadership {
 impl Partition {
     /// Called once a second: a leader maintains its partition. Returns its status if that is new, or due to be repeated. Only
     /// one leadership a second is handed over just for balance: `handed_over` says whether that has happened.
-    pub(in crate::node) fn look_after(
+    pub(crate) fn look_after(
         &mut self,
         handed_over: &mut bool,
         shard: &mut ShardState,
@@ -131,7 +131,7 @@ impl Partition {
     }
 
     /// Makes the leader send its status again, since a broker may have missed it.
-    pub(in crate::node) fn tell_anew(&mut self) {
+    pub(crate) fn tell_anew(&mut self) {
         if let Some(live) = self.live_mut() {
             live.leadership.told = None;
         }
@@ -155,7 +155,7 @@ impl Partition {
     ///
     /// # Errors
     /// Why that broker cannot take over.
-    pub(in crate::node) fn transfer(&mut self, to: NodeId, shard: &mut ShardState) -> Result<(), Refusal> {
+    pub(crate) fn transfer(&mut self, to: NodeId, shard: &mut ShardState) -> Result<(), Refusal> {
         self.writable()?;
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else {
             return Err(Refusal::LeaderNotReady);

@@ -1,16 +1,16 @@
 //! Handles the events of a partition's log.
 
+use caudal_broker_base::ids::{Index, Term};
+use caudal_broker_state::Durability;
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition, ReplicaState, new_message};
 use crate::consensus::Replica;
-use crate::ids::{Index, Term};
-use crate::node::event::{DiskSpace, LogEvent, Now};
-use crate::node::shard_state::ShardState;
-use crate::state::Durability;
+use crate::event::{DiskSpace, LogEvent, Now};
+use crate::shard_state::ShardState;
 
 impl Partition {
-    pub(in crate::node) fn log_event(
+    pub(crate) fn log_event(
         &mut self,
         now: Now,
         event: LogEvent,

@@ -1,7 +1,7 @@
 //! The log start offset: the first offset that readers may see. An entry of the log moves it, at the same point on every
 //! replica.
 
-use crate::ids::Offset;
+use caudal_broker_base::ids::Offset;
 
 #[derive(Debug)]
 pub(super) struct LogStartOffset {

@@ -1,16 +1,16 @@
 //! Messages between a replica and those on other brokers.
 
+use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Kind, RoomFor};
+use caudal_broker_state::Catalog;
 use caudal_proto::batch::Header;
 use caudal_proto::peer::{self, Beat};
 
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
-use crate::ids::{Index, NodeId, PartitionId, ReplicaId, Term};
-use crate::log::{Kind, RoomFor};
-use crate::node::event::{DiskSpace, Output};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::replicated::Replicated;
-use crate::node::shard_state::ShardState;
-use crate::state::Catalog;
+use crate::event::{DiskSpace, Output};
+use crate::placement::ReplicaPlacement;
+use crate::replicated::Replicated;
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Handles a message of another broker's replica. If the receiver or the sender is not in the placement, the message is
@@ -19,7 +19,7 @@ impl Partition {
     ///
     /// # Errors
     /// The leader has a different log: the partition must stop.
-    pub(in crate::node) fn receive(
+    pub(crate) fn receive(
         &mut self,
         from: NodeId,
         message: Box<peer::Message>,
@@ -100,7 +100,7 @@ impl Partition {
 
     /// Handles a heartbeat of another broker's replica, or an answer to one. The partition takes a turn only if it contains
     /// something new.
-    pub(in crate::node) fn hear(&mut self, from: NodeId, heartbeat: &Beat, shard: &mut ShardState) {
+    pub(crate) fn hear(&mut self, from: NodeId, heartbeat: &Beat, shard: &mut ShardState) {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, idle_timer, .. } = self else {
             return;
         };
@@ -129,7 +129,7 @@ impl Partition {
     }
 
     /// Called when messages to a replica were dropped.
-    pub(in crate::node) fn dropped(&mut self, replica: ReplicaId, shard: &mut ShardState) {
+    pub(crate) fn dropped(&mut self, replica: ReplicaId, shard: &mut ShardState) {
         if let Some(live) = self.live_mut() {
             live.replica.unreachable(replica);
         }
@@ -199,7 +199,7 @@ impl OpenReplica {
 }
 
 /// An empty message from one replica to another.
-pub(in crate::node) fn new_message(id: PartitionId, from: ReplicaId, to: ReplicaId) -> peer::Message {
+pub(crate) fn new_message(id: PartitionId, from: ReplicaId, to: ReplicaId) -> peer::Message {
     peer::Message {
         topic_id: bytes::Bytes::copy_from_slice(id.topic.as_bytes()),
         partition: id.partition,

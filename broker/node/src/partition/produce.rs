@@ -1,24 +1,24 @@
 //! Produce: checks a batch, appends it, and notes when its request is answered.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, PartitionId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{Entry, Kind, RoomFor};
+use caudal_broker_state::{Answered, Durability, ProducerFrame, Verdict};
 use caudal_proto::batch::{self, Header};
 
 use super::waiters::{AppendedBatch, Awaited};
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
-use crate::ids::{Index, Offset, PartitionId};
+use crate::event::{Acks, Batch, DiskSpace, Now, Ticket};
 use crate::limits::PARTITION_UNCOMMITTED_BYTES_MAX;
-use crate::log::{Entry, Kind, RoomFor};
-use crate::node::event::{Acks, Batch, DiskSpace, Now, Ticket};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::reply::{Receipt, Reply};
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
-use crate::state::{Answered, Durability, ProducerFrame, Verdict};
+use crate::placement::ReplicaPlacement;
+use crate::reply::{Receipt, Reply};
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Handles a produce request. It is answered when the batch is as durable as `acks` demand.
-    pub(in crate::node) fn produce(
+    pub(crate) fn produce(
         &mut self,
         now: Now,
         ticket: Ticket,
@@ -133,7 +133,7 @@ impl Partition {
     ///
     /// # Errors
     /// Why it cannot.
-    pub(in crate::node) fn check_writable(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_writable(&self) -> Result<(), Refusal> {
         self.writable().map(drop)
     }
 
@@ -172,7 +172,7 @@ impl Partition {
 
     /// Checks the disk space for an ordinary command of the control partition. The last space of its log is reserved for
     /// commands that free some.
-    pub(in crate::node) fn check_command_room(&self, payload: usize) -> Result<(), Refusal> {
+    pub(crate) fn check_command_room(&self, payload: usize) -> Result<(), Refusal> {
         let Some(live) = self.live() else { return Ok(()) };
         let bytes = entry_bytes(payload);
         if live.full_disks.is_full(live.replica.id()) {
@@ -182,7 +182,7 @@ impl Partition {
     }
 
     /// Proposes a command.
-    pub(in crate::node) fn propose_command(
+    pub(crate) fn propose_command(
         &mut self,
         now: Now,
         payload: Bytes,
@@ -202,7 +202,7 @@ impl Partition {
     }
 
     /// Answers the request when the command is applied.
-    pub(in crate::node) fn await_command(&mut self, ticket: Ticket, index: Index, answered: Answered) {
+    pub(crate) fn await_command(&mut self, ticket: Ticket, index: Index, answered: Answered) {
         if let Some(live) = self.live_mut() {
             live.waiters.await_commit(ticket, index, Awaited::Command(answered));
         }

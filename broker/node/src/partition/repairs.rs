@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, NodeId, Offset, ReplicaId, Term};
+use caudal_broker_log::{Entry, Kind};
 use caudal_proto::batch::Header;
 use caudal_proto::peer;
 
 use super::{Partition, new_message};
 use crate::consensus::Follower;
-use crate::ids::{Index, NodeId, Offset, ReplicaId, Term};
-use crate::log::{Entry, Kind};
-use crate::node::event::Output;
-use crate::node::shard_state::ShardState;
+use crate::event::Output;
+use crate::shard_state::ShardState;
 
 /// Whether another replica may have committed entries that are damaged here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Elsewhere {
+pub enum Elsewhere {
     /// A replica has them, or may have them and is down; or there is no other replica.
     Perhaps,
     /// A replica has not reported yet.
@@ -54,7 +54,7 @@ impl Partition {
     }
 
     /// Whether another replica may have these entries; the range includes both ends. Only a leader can know that none has them.
-    pub(in crate::node) fn elsewhere(&self, run: (Index, Index), down: &BTreeSet<NodeId>) -> Elsewhere {
+    pub(crate) fn elsewhere(&self, run: (Index, Index), down: &BTreeSet<NodeId>) -> Elsewhere {
         let leads = self.live().filter(|live| live.replica.is_ready_leader() && !self.id.topic.holds_state());
         let Some(live) = leads else { return Elsewhere::Perhaps };
         let followers = live.replica.followers();

@@ -3,14 +3,14 @@
 //!
 //! Raft is safe with any clocks. A mistake here can only cause or delay an election.
 
+use caudal_broker_base::ids::{ReplicaId, Term};
 use caudal_proto::peer::Beat;
 
 use super::OpenReplica;
 use super::idle_timer::IdleTimer;
-use crate::ids::{ReplicaId, Term};
 use crate::limits::{HEARTBEAT_TICKS, REST_TICKS};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::shard_state::ShardState;
+use crate::placement::ReplicaPlacement;
+use crate::shard_state::ShardState;
 
 /// A leader's offer that not all followers have accepted yet.
 #[derive(Debug)]

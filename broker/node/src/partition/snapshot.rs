@@ -2,16 +2,16 @@
 //! replace their log by one that begins where the leader's does. A snapshot has the state before that point.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{LogStart, ProducerFrame, Voters};
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition};
 use crate::consensus::{LogRestart, voters_from_peer, voters_to_peer};
-use crate::ids::{Index, Offset, Term};
+use crate::event::Output;
 use crate::limits::{PRODUCER_BATCHES_REMEMBERED, PRODUCERS_PER_PARTITION_MAX};
-use crate::log::{LogStart, ProducerFrame, Voters};
-use crate::node::event::Output;
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Stops the replica. It starts again when its new log is durable.

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_state::{Condition, ReplicaReport};
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{FIRST_INDEX, Follower, voters_to_peer};
-use crate::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
-use crate::node::event::{Effect, ReplicaStart};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::reply::Published;
-use crate::node::shard_state::ShardState;
-use crate::node::stats::{Lag, Led, ShardStats};
-use crate::state::{Condition, ReplicaReport};
+use crate::event::{Effect, ReplicaStart};
+use crate::placement::ReplicaPlacement;
+use crate::reply::Published;
+use crate::shard_state::ShardState;
+use crate::stats::{Lag, Led, ShardStats};
 
 impl Partition {
     /// Publishes the state for readers, if it has changed.
-    pub(in crate::node) fn publish(&mut self, shard: &mut ShardState) {
+    pub(crate) fn publish(&mut self, shard: &mut ShardState) {
         if let Some(view) = self.view(shard.node).filter(|view| self.published.as_ref() != Some(view)) {
             self.published = Some(view.clone());
             shard.tell(Effect::Publish { partition: self.id, view });
@@ -72,7 +72,7 @@ impl Partition {
     }
 
     /// The report for a replica that has no leader or does not take part; `None` for others.
-    pub(in crate::node) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
+    pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         match &self.state {
             ReplicaState::Opening => None,
             ReplicaState::Closed { .. } => Some(match &self.left {
@@ -101,12 +101,12 @@ impl Partition {
     }
 
     /// Whether it is the leader of replicas on other brokers.
-    pub(in crate::node) fn leads_others(&self) -> bool {
+    pub(crate) fn leads_others(&self) -> bool {
         self.replica().is_some_and(|replica| replica.is_leader() && replica.voters().voters.len() > 1)
     }
 
     /// Whether everything that was begun is finished.
-    pub(in crate::node) fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.live().is_none_or(|live| {
             live.waiters.is_empty()
                 && live.coordinator.as_ref().is_none_or(|coordinator| coordinator.is_idle())
@@ -115,17 +115,17 @@ impl Partition {
     }
 
     /// Whether the last change of the voters is durable on all of them.
-    pub(in crate::node) fn are_voters_settled(&self) -> bool {
+    pub(crate) fn are_voters_settled(&self) -> bool {
         self.live().is_some_and(|live| live.voter_changes.are_settled(&live.replica))
     }
 
     /// The last applied change of the voters.
-    pub(in crate::node) fn voters_index(&self) -> Option<Index> {
+    pub(crate) fn voters_index(&self) -> Option<Index> {
         self.live().map(|live| live.voter_changes.applied())
     }
 
     /// Adds this replica to its shard's counters.
-    pub(in crate::node) fn count(&self, ticks: u64, stats: &mut ShardStats) {
+    pub(crate) fn count(&self, ticks: u64, stats: &mut ShardStats) {
         let live = match &self.state {
             ReplicaState::Opening => return stats.opening += 1,
             ReplicaState::Closed { .. } => return stats.closed += 1,

@@ -2,23 +2,24 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, NodeId};
+
 use super::idle_timer::IdleTimer;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{FIRST_INDEX, Role};
-use crate::ids::{Index, NodeId};
+use crate::event::Output;
 use crate::limits::{FAST_TICKS, FIRST_VOTES_TICKS, HEARTBEAT_TICKS};
-use crate::node::event::Output;
-use crate::node::placement::ReplicaPlacement;
-use crate::node::shard_state::ShardState;
+use crate::placement::ReplicaPlacement;
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Whether nothing happens here, and the leader is known and alive.
-    pub(in crate::node) fn is_idle(&self, shard: &ShardState) -> bool {
+    pub(crate) fn is_idle(&self, shard: &ShardState) -> bool {
         self.idle_timer.is_idle(shard.ticks)
     }
 
     /// Called ten times a second. Returns whether something here waits for the disk.
-    pub(in crate::node) fn tick(&mut self, shard: &mut ShardState) -> bool {
+    pub(crate) fn tick(&mut self, shard: &mut ShardState) -> bool {
         if self.is_idle(shard) {
             return false;
         }
@@ -64,7 +65,7 @@ impl Partition {
     }
 
     /// Called once a second, after everything that looks at the last second.
-    pub(in crate::node) fn end_second(&mut self, shard: &ShardState) {
+    pub(crate) fn end_second(&mut self, shard: &ShardState) {
         if !self.is_idle(shard)
             && let Some(live) = self.live_mut()
         {
@@ -73,7 +74,7 @@ impl Partition {
     }
 
     /// Gives the partition its missed ticks, and ends its idle time; a leader's rest too.
-    pub(in crate::node) fn wake(&mut self, shard: &ShardState) {
+    pub(crate) fn wake(&mut self, shard: &ShardState) {
         self.idle_timer.wake();
         if let Partition { state: ReplicaState::OpenReplica(live), placement, idle_timer, .. } = self {
             live.catch_up(idle_timer, placement, shard);
@@ -84,14 +85,14 @@ impl Partition {
     }
 
     /// Called when the disk has stalled or works again: while it is stalled, the replica does not stand for election.
-    pub(in crate::node) fn hold_back(&mut self, stalled: bool) {
+    pub(crate) fn hold_back(&mut self, stalled: bool) {
         if let Some(live) = self.live_mut() {
             live.replica.hold_back(stalled);
         }
     }
 
     /// The commit index, if it is not stored yet: with it the next start publishes what this one did.
-    pub(in crate::node) fn commit_to_keep(&mut self) -> Option<Index> {
+    pub(crate) fn commit_to_keep(&mut self) -> Option<Index> {
         self.live_mut()?.commit_to_keep()
     }
 }

@@ -1,21 +1,21 @@
 //! Deletes old records: moves the log start as a request or the topic's retention demands.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::retention::{self, RetentionConfig};
+use caudal_broker_log::{Kind, RoomFor, SegmentFacts};
 
 use super::waiters::Awaited;
 use super::{Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
-use crate::ids::{Index, Offset};
-use crate::log::retention::{self, RetentionConfig};
-use crate::log::{Kind, RoomFor, SegmentFacts};
-use crate::node::event::{DiskSpace, Now, Ticket};
-use crate::node::reply::Reply;
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
+use crate::event::{DiskSpace, Now, Ticket};
+use crate::reply::Reply;
+use crate::shard_state::ShardState;
 
 impl Partition {
     /// Moves the log start, or says what that would do.
-    pub(in crate::node) fn trim(
+    pub(crate) fn trim(
         &mut self,
         now: Now,
         ticket: Ticket,

@@ -1,5 +1,9 @@
 //! A partition's turn: writes, sends and applies what its Raft group returns, and answers requests.
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{Entry, Kind};
+use caudal_broker_state::{Catalog, Reply as ControlReply};
 use caudal_proto::batch::Header;
 use caudal_proto::peer;
 
@@ -7,22 +11,18 @@ use super::produce::producer_frame;
 use super::waiters::Awaited;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{CatchUpRead, Ready};
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use crate::event::{Now, Output, Ticket};
 use crate::limits::{EARLY_ANSWER_BYTES_MAX, SHARD_PACED_BYTES_MAX};
-use crate::log::{Entry, Kind};
-use crate::node::event::{Now, Output, Ticket};
-use crate::node::placement::ReplicaPlacement;
-use crate::node::replicated::Replicated;
-use crate::node::reply::Reply;
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
-use crate::state::{Catalog, Reply as ControlReply};
+use crate::placement::ReplicaPlacement;
+use crate::replicated::Replicated;
+use crate::reply::Reply;
+use crate::shard_state::ShardState;
 
 /// What remains to be done in a turn after its commands are applied.
 #[derive(Default)]
-pub(in crate::node) struct Drained {
+pub(crate) struct Drained {
     /// Committed commands for the partition's state machine.
-    pub(in crate::node) commands: Vec<Entry>,
+    pub(crate) commands: Vec<Entry>,
     messages: Vec<(peer::Class, peer::Message)>,
     /// Requests for which a majority has confirmed the leadership.
     confirmed: Vec<Ticket>,
@@ -33,11 +33,7 @@ impl Partition {
     ///
     /// # Errors
     /// The partition must stop: the reason as text.
-    pub(in crate::node) fn drain(
-        &mut self,
-        now: Now,
-        shard: &mut ShardState,
-    ) -> Result<Option<Drained>, String> {
+    pub(crate) fn drain(&mut self, now: Now, shard: &mut ShardState) -> Result<Option<Drained>, String> {
         self.idle_timer.wake();
         let ReplicaState::OpenReplica(live) = &mut self.state else { return Ok(None) };
         if live.replica.is_leader() {
@@ -79,14 +75,14 @@ impl Partition {
     }
 
     /// Called when a command of the control partition is applied; `reply` is the answer to its request.
-    pub(in crate::node) fn command_applied(&mut self, index: Index, reply: ControlReply) {
+    pub(crate) fn command_applied(&mut self, index: Index, reply: ControlReply) {
         if let Some(live) = self.live_mut() {
             live.waiters.applied(index, reply);
         }
     }
 
     /// Called when everything committed is applied: answers the requests that waited for it.
-    pub(in crate::node) fn answer(&mut self, now: Now, shard: &mut ShardState) {
+    pub(crate) fn answer(&mut self, now: Now, shard: &mut ShardState) {
         if let ReplicaState::OpenReplica(live) = &mut self.state {
             live.answer_committed(&self.placement, shard);
         }
@@ -95,7 +91,7 @@ impl Partition {
 
     /// The end of a turn: publishes the new state, and sends messages to other brokers. `catalog` is the state of the control
     /// partition, for snapshots of it.
-    pub(in crate::node) fn end_turn(
+    pub(crate) fn end_turn(
         &mut self,
         drained: Drained,
         catalog: Option<&Replicated<Catalog>>,
@@ -114,7 +110,7 @@ impl Partition {
     }
 
     /// Answers when a majority has confirmed that this replica leads.
-    pub(in crate::node) fn confirm(&mut self, ticket: Ticket, shard: &mut ShardState) {
+    pub(crate) fn confirm(&mut self, ticket: Ticket, shard: &mut ShardState) {
         match self.live_mut().filter(|live| live.replica.is_ready_leader()) {
             Some(live) => {
                 live.waiters.await_confirmation(ticket);

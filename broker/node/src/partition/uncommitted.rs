@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::Index;
+use caudal_broker_base::ids::Index;
 
 #[derive(Debug, Default)]
 pub(super) struct Uncommitted {

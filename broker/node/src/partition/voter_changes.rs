@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{Index, ReplicaId};
+
 use crate::consensus::Replica;
-use crate::ids::{Index, ReplicaId};
 
 #[derive(Debug)]
 pub(super) struct VoterChanges {

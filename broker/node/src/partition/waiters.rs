@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{Answered, Reply as ControlReply};
+
 use crate::consensus::Replica;
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use crate::node::event::Ticket;
-use crate::node::placement::ReplicaPlacement;
-use crate::node::reply::{Receipt, Reply};
-use crate::node::shard_state::ShardState;
-use crate::refusal::Refusal;
-use crate::state::{Answered, Reply as ControlReply};
+use crate::event::Ticket;
+use crate::placement::ReplicaPlacement;
+use crate::reply::{Receipt, Reply};
+use crate::shard_state::ShardState;
 
 /// A batch in the log, with what its receipt needs.
 #[derive(Debug, Clone)]
@@ -182,9 +183,10 @@ fn insert<W>(queue: &mut VecDeque<W>, waiter: W, index: impl Fn(&W) -> Index) {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::NodeId;
+    use caudal_broker_state::Registered;
+
     use super::*;
-    use crate::ids::NodeId;
-    use crate::state::Registered;
 
     #[test]
     fn a_command_is_answered_when_it_is_applied_and_not_when_others_have_committed_it() {

@@ -8,8 +8,9 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{Index, ReplicaId, Term};
+
 use crate::consensus::Replica;
-use crate::ids::{Index, ReplicaId, Term};
 
 #[derive(Debug, Default)]
 pub(super) struct WriteProgress {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// What one connection holds of the limits, until it is dropped.
 #[derive(Debug)]
-pub(in crate::runtime) struct Room {
+pub(crate) struct Room {
     _permit: OwnedSemaphorePermit,
     /// `None` for another broker: the peer listener limits those.
     client: Option<(Arc<Clients>, IpAddr)>,
@@ -44,7 +45,7 @@ impl Clients {
 
     /// Adds a connection of a client; `None` if the client has too many.
     pub(super) fn room(self: &Arc<Self>, client: IpAddr, permit: OwnedSemaphorePermit) -> Option<Room> {
-        let mut all = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.connections.lock();
         let own = all.entry(client).or_default();
         if own.open >= self.max {
             if !std::mem::replace(&mut own.told, true) {
@@ -65,7 +66,7 @@ impl Clients {
 impl Drop for Room {
     fn drop(&mut self) {
         let Some((clients, client)) = &self.client else { return };
-        let mut all = clients.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = clients.connections.lock();
         if let Some(own) = all.get_mut(client) {
             own.open -= 1;
             if own.open == 0 {
@@ -86,7 +87,7 @@ mod tests {
         let clients = Clients::new(1);
         let (permits, client) = (Arc::new(Semaphore::new(9)), IpAddr::from([10, 0, 0, 1]));
         let room = || clients.room(client, Arc::clone(&permits).try_acquire_owned().unwrap());
-        let told = || clients.connections.lock().unwrap().get(&client).map(|own| own.told);
+        let told = || clients.connections.lock().get(&client).map(|own| own.told);
         let first = room();
         assert_eq!((first.is_some(), told()), (true, Some(false)));
         assert_eq!((room().is_none(), told()), (true, Some(true)));

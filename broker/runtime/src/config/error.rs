@@ -4,13 +4,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::limits::CONFIG_FILE_BYTES_MAX;
-use crate::nearest::nearest;
-use crate::refusal::Refusal;
-use crate::state::TOPIC_KEYS;
+use caudal_broker_base::nearest::nearest;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::TOPIC_KEYS;
 
 use super::TOPIC;
 use super::keys::KEYS;
+use crate::limits::CONFIG_FILE_BYTES_MAX;
 
 /// Why a configuration is refused.
 #[derive(Debug, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::state::TOPIC_KEYS;
+use caudal_broker_state::TOPIC_KEYS;
 
 use super::keys::{KEYS, Kind};
 use super::{ConfigError, TOPIC, not_toml};

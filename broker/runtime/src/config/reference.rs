@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::state::{Effect, TOPIC_KEYS};
+use caudal_broker_state::{Effect, TOPIC_KEYS};
 
 use super::keys::{KEYS, Key, Kind, STALL_TIMEOUT};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::state::{Effect, TOPIC_KEYS};
+use caudal_broker_state::{Effect, TOPIC_KEYS};
 
 use super::keys::KEYS;
 use super::{Config, TOPIC};

@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use caudal_broker_state::TOPIC_KEYS;
+
 use super::*;
 use crate::limits::CONFIG_FILE_BYTES_MAX;
-use crate::state::TOPIC_KEYS;
 
-const FILE: &str = include_str!("../../../config/broker.toml");
+const FILE: &str = include_str!("../../../../config/broker.toml");
 
 fn parse(text: &str) -> Result<Config, String> {
     Config::parse(Some(text), &[]).map_err(|error| error.to_string())
@@ -19,7 +20,7 @@ pub(super) fn with(sets: &[&str]) -> Result<Config, String> {
 
 #[test]
 fn the_file_that_is_shipped_is_the_table_of_keys() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/broker.toml");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/broker.toml");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, reference()).unwrap();
     }
@@ -301,7 +302,7 @@ fn other_brokers_are_not_told_an_address_that_nobody_can_connect_to() {
 
 #[test]
 fn three_brokers_on_one_machine_have_files_of_their_own() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../config/cluster");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/cluster");
     let configs: Vec<Config> = ["1", "2", "3"]
         .iter()
         .map(|n| Config::load(Some(&folder.join(format!("{n}.toml"))), &[]).unwrap())

@@ -2,9 +2,10 @@
 //! next comparison.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use crate::ids::PartitionId;
+use caudal_broker_base::ids::PartitionId;
+use parking_lot::Mutex;
 
 /// Surveys that are kept: the last one may be too recent to compare with.
 const LOOKS_KEPT: usize = 2;
@@ -55,18 +56,18 @@ pub struct PartitionLook {
 impl GroupsMeter {
     /// The newest survey.
     pub fn newest(&self) -> Option<Arc<GroupsLook>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).back().cloned()
+        self.0.lock().back().cloned()
     }
 
     /// The newest survey up to `at_ms` of the monotonic clock.
     pub fn before(&self, at_ms: u64) -> Option<Arc<GroupsLook>> {
-        let looks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let looks = self.0.lock();
         looks.iter().rev().find(|look| look.at_ms <= at_ms).cloned()
     }
 
     /// Adds a survey. Offsets that have not changed since the one before keep their time.
     pub fn keep(&self, mut look: GroupsLook) {
-        let mut looks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut looks = self.0.lock();
         if let Some(before) = looks.back() {
             for (name, group) in &mut look.groups {
                 let Some(known) = before.groups.get(name) else { continue };
@@ -85,8 +86,9 @@ impl GroupsMeter {
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::TopicId;
+
     use super::*;
-    use crate::ids::TopicId;
 
     fn look(at_ms: u64, committed: Option<i64>) -> GroupsLook {
         let partition = PartitionLook {

@@ -1,7 +1,9 @@
 //! Counters of Kafka clients: how long their requests took, and which clients are connected.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use super::ShardMeter;
 use super::histogram::{Histogram, Reading};
@@ -52,12 +54,12 @@ impl KafkaMeter {
 
     /// Adds the connections of each client to `sums`.
     pub fn add_connections(&self, sums: &mut BTreeMap<Software, usize>) {
-        let known = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.connections.lock();
         known.iter().for_each(|(software, count)| *sums.entry(software.clone()).or_default() += count);
     }
 
     fn begin(&self, name: &str, version: &str) -> Software {
-        let mut known = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.connections.lock();
         let mut software: Software = (name.into(), version.into());
         if known.len() >= CLIENTS && !known.contains_key(&software) {
             software = (OTHERS.into(), "".into());
@@ -67,7 +69,7 @@ impl KafkaMeter {
     }
 
     fn end(&self, software: &Software) {
-        let mut known = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.connections.lock();
         if let Some(count) = known.get_mut(software) {
             *count -= 1;
             if *count == 0 {

@@ -3,13 +3,13 @@
 use std::io;
 use std::time::Duration;
 
+use caudal_broker_state::Member;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::socket;
 use crate::limits::{PEER_CONNECT_MS, PEER_HELLO_MS};
-use crate::runtime::tls::{Carries, Mode, Stream, Tls};
-use crate::state::Member;
+use crate::tls::{Carries, Mode, Stream, Tls};
 
 /// Connects for a hello to the peer listener at `address`.
 pub(super) async fn for_frames(tls: &Tls, address: &str) -> io::Result<Stream> {

@@ -6,14 +6,15 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use caudal_broker_base::ids::NodeId;
+use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::ids::NodeId;
 use crate::limits::PEERS_INTRODUCED_MAX;
-use crate::runtime::tls::Tls;
+use crate::tls::Tls;
 
 /// This process.
 #[derive(Debug, Clone)]
@@ -118,13 +119,13 @@ impl Directory {
 
     /// The address of another broker for Kafka clients, as it reports it.
     pub fn kafka_address(&self, node: NodeId) -> Option<String> {
-        let known = self.kafka.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.kafka.lock();
         known.get(&node).filter(|address| !address.is_empty()).cloned()
     }
 
     /// Stores the address for Kafka clients that a member reports; empty if it has none.
     pub(super) fn note_kafka_address(&self, node: NodeId, address: &str) {
-        let mut known = self.kafka.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.kafka.lock();
         if known.get(&node).is_none_or(|before| before != address) {
             known.insert(node, address.to_owned());
         }
@@ -139,7 +140,7 @@ impl Directory {
     /// Takes in the members from the catalog, and forgets reported brokers that it settles. Returns the membership before and
     /// after.
     pub(super) fn set(&self, mut membership: Membership) -> (Arc<Membership>, Arc<Membership>) {
-        let mut new_addresses = self.new_addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new_addresses = self.new_addresses.lock();
         let NewAddresses { introduced, moved } = &mut *new_addresses;
         introduced.retain(|node, _| *node >= membership.next_node && !membership.nodes.contains_key(node));
         membership.nodes.extend(introduced.iter().map(|(node, contact)| (*node, contact.clone())));
@@ -157,7 +158,7 @@ impl Directory {
         node: NodeId,
         contact: Contact,
     ) -> Option<(Arc<Membership>, Arc<Membership>)> {
-        let mut new_addresses = self.new_addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new_addresses = self.new_addresses.lock();
         let mut membership = Membership::clone(&self.membership());
         if node < membership.next_node || new_addresses.introduced.len() >= PEERS_INTRODUCED_MAX {
             return None;
@@ -171,7 +172,7 @@ impl Directory {
     /// Notes that a broker answers at `address`, which counts until the catalog has a new one. Returns the membership before
     /// and after.
     pub(super) fn moved(&self, node: NodeId, address: &str) -> Option<(Arc<Membership>, Arc<Membership>)> {
-        let mut new_addresses = self.new_addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new_addresses = self.new_addresses.lock();
         let mut membership = Membership::clone(&self.membership());
         let contact = membership.nodes.get_mut(&node).filter(|contact| contact.address != address)?;
         let before = std::mem::replace(&mut contact.address, address.to_owned());

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_proto::peer::{Beat, Message, PartitionStatus};
-
-use crate::ids::{NodeId, PartitionId, ReplicaId};
 
 /// One event for a shard.
 #[derive(Debug, Clone, PartialEq)]

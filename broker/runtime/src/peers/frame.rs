@@ -8,7 +8,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio_stream::StreamExt;
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec, LengthDelimitedCodecError};
 
-use crate::runtime::tls::Stream;
+use crate::tls::Stream;
 
 /// Bytes that are read at a time, as long as frames are small.
 const READ_BYTES: usize = 64 * 1024;

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::{Class, Hello, HelloAnswer, Purpose};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -11,9 +12,8 @@ use uuid::Uuid;
 use super::dial;
 use super::directory::{Directory, Me, Membership};
 use super::frame::{self, FrameError, Frames};
-use crate::ids::NodeId;
 use crate::limits;
-use crate::runtime::tls::{Mode, Stream, Tls};
+use crate::tls::{Mode, Stream, Tls};
 
 /// The version of the protocol between brokers.
 pub const PROTOCOL: u32 = 1;

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::{Class, Hello, HelloAnswer, Purpose};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -25,11 +26,10 @@ use super::hello::{self, HelloRefusal, PeerKind};
 use super::questions::{self, Questions};
 use super::reading::{self, Incoming, Sender};
 use super::socket;
-use crate::ids::NodeId;
+use crate::lifecycle::{Lifecycle, Phase};
 use crate::limits;
-use crate::runtime::lifecycle::{Lifecycle, Phase};
-use crate::runtime::mailbox::Mail;
-use crate::runtime::tls::{Acceptor, Port, Stream};
+use crate::mailbox::Mail;
+use crate::tls::{Acceptor, Port, Stream};
 
 /// The pause after `accept` failed, usually because there are no free descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_proto::authority::AuthorityHash;
 use caudal_proto::peer::{Class, Envelope, Hello, Purpose};
 use tokio::io::AsyncReadExt;
@@ -18,9 +19,8 @@ use super::event::Undelivered;
 use super::frame;
 use super::hello::{self, GreetError};
 use super::liveness;
-use crate::ids::{NodeId, ShardId};
 use crate::limits;
-use crate::runtime::tls::Stream;
+use crate::tls::Stream;
 
 /// The two ends of a link.
 #[derive(Debug, Clone)]

@@ -9,17 +9,18 @@
 //! refused.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::Class;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::event::PeerEvent;
 use super::hello::HelloRefusal;
-use crate::ids::NodeId;
 use crate::limits;
-use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::mailbox::{Mail, Mailbox};
 
 /// What is known of a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -251,7 +252,7 @@ impl Liveness {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::{Answer, Class, Hello, Purpose, Question, Refused, answer, question};
 use tokio::time::timeout;
 
 use super::directory::Directory;
 use super::frame::{self, FrameError, Frames};
 use super::hello::{self, GreetError};
-use crate::ids::NodeId;
 use crate::limits;
 
 /// A future answer.

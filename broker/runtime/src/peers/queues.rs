@@ -1,13 +1,14 @@
 //! Queues to other brokers, and dropped messages: for the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::peer::Class;
+use parking_lot::Mutex;
 
 use super::envelope::{CLASSES, place};
 use super::link::Gauge;
-use crate::ids::NodeId;
 
 /// The queues of all shards.
 #[derive(Debug, Default)]
@@ -44,18 +45,18 @@ pub struct QueueReading {
 
 impl Queues {
     pub(super) fn register(&self, node: NodeId, class: Class, gauge: &Arc<Gauge>) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         let links = &mut known.entry(node).or_default().links[place(class)];
         links.retain(|link| link.strong_count() > 0);
         links.push(Arc::downgrade(gauge));
     }
 
     pub(super) fn dropped(&self, node: NodeId, messages: u64) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default().dropped += messages;
+        self.0.lock().entry(node).or_default().dropped += messages;
     }
 
     pub(super) fn read(&self) -> Vec<PeerQueues> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         // A removed broker has no connections, and its number is never used again.
         known.retain(|_, known| known.links.iter().flatten().any(|link| link.strong_count() > 0));
         known

@@ -7,6 +7,8 @@
 use std::io;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
+use caudal_broker_node::shard_of;
 use caudal_proto::peer::{Beat, Class, Envelope, Message};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::yield_now;
@@ -17,9 +19,7 @@ use super::envelope::{self, EnvelopeError, frame_bytes_max, is_small};
 use super::event::PeerEvent;
 use super::frame::{self, FrameError, Frames};
 use super::liveness::Stream;
-use crate::ids::{NodeId, PartitionId};
-use crate::node::shard_of;
-use crate::runtime::tls::Detached;
+use crate::tls::Detached;
 
 /// The broker that sends.
 #[derive(Debug)]

@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use uuid::Uuid;
-
-use crate::ids::{PartitionId, TopicId};
 
 /// The last segment that the round has read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

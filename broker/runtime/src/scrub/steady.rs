@@ -1,13 +1,15 @@
 //! Limits the scrub to a steady rate of bytes.
 
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::log::Pace;
-use crate::runtime::catch_up::RateLimit;
-use crate::runtime::clock::Clock;
-use crate::runtime::views::Views;
+use caudal_broker_log::Pace;
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use crate::catch_up::RateLimit;
+use crate::clock::Clock;
+use crate::views::Views;
 
 /// The pace of the scrub; it also counts the bytes.
 pub(super) struct Steady {
@@ -40,7 +42,7 @@ impl Steady {
     }
 
     fn state(&self) -> MutexGuard<'_, RateState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -48,8 +50,7 @@ impl Pace for Steady {
     fn before(&self, bytes: usize) -> io::Result<()> {
         let mut state = self.state();
         let wait = state.rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second);
-        let waited = self.ended.wait_timeout_while(state, Duration::from_millis(wait), |state| !state.ended);
-        (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        self.ended.wait_while_for(&mut state, |state| !state.ended, Duration::from_millis(wait));
         if state.ended {
             return Err(io::ErrorKind::Interrupted.into());
         }

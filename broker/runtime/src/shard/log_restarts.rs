@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_broker_log::{Job, JobDone, Jumped, MetaField, PartitionMeta, paths};
+use caudal_broker_node::{LogEvent, Now, producers_of, start_of, voters_of};
+use caudal_broker_state::TopicConfig;
 use caudal_proto::peer;
 
 use super::{OpenLog, Owner, Shard};
-use crate::ids::{Index, PartitionId, Term};
-use crate::log::{Job, JobDone, Jumped, MetaField, PartitionMeta, paths};
-use crate::node::{LogEvent, Now, producers_of, start_of, voters_of};
-use crate::state::TopicConfig;
 
 /// A log that is being replaced.
 pub(super) struct RestartingLog {
@@ -41,7 +41,7 @@ impl RestartingLog {
     /// The log's record if the restart is given up: the old one, unless the new one is already being written.
     pub(super) fn into_meta(self, partition: PartitionId) -> PartitionMeta {
         let what = MetaField::Jumped(Box::new(self.jumped));
-        let change = crate::log::MetaChange { partition, what };
+        let change = caudal_broker_log::MetaChange { partition, what };
         let jumped = self.recorded.and_then(|_| PartitionMeta::after(Some(self.meta.clone()), &change).ok());
         jumped.unwrap_or(self.meta)
     }
@@ -129,7 +129,7 @@ impl Shard {
             };
             let (generation, before) = (meta.generation, meta.snapshot_index);
             let what = MetaField::Jumped(Box::new(jumped));
-            match PartitionMeta::after(Some(meta), &crate::log::MetaChange { partition, what }) {
+            match PartitionMeta::after(Some(meta), &caudal_broker_log::MetaChange { partition, what }) {
                 Ok(meta) => {
                     self.job(Owner::Nobody, Job::RemoveGeneration { partition, generation });
                     if before > 0 && before != meta.snapshot_index {

@@ -3,18 +3,19 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::reading::{LogRead, Work};
-use super::replica_start::replica_start;
-use super::{Creating, OpenLog, Owner, Shard, ShardEffect, Snapshotting, Unsynced, log_config};
-use crate::consensus::{FIRST_INDEX, FOUNDING_TERM};
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use crate::limits::{DISK_STALL_TICKS, STATE_SEGMENT_BYTES, TICK_MS};
-use crate::log::{
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{
     Entry, Fatal, Fs, Job, Log, LogConfig, LogStart, MARK_UNKNOWN, MetaChange, MetaField, OpenError,
     PartitionMeta, Recovered, UncommittedTail, Voters,
 };
-use crate::node::{Effect, Input, LogEvent, Now, Output};
-use crate::state::{SuccessorReplica, TopicConfig};
+use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
+use caudal_broker_node::{Effect, Input, LogEvent, Now, Output};
+use caudal_broker_state::{SuccessorReplica, TopicConfig};
+
+use super::reading::{LogRead, Work};
+use super::replica_start::replica_start;
+use super::{Creating, OpenLog, Owner, Shard, ShardEffect, Snapshotting, Unsynced, log_config};
+use crate::limits::{DISK_STALL_TICKS, STATE_SEGMENT_BYTES, TICK_MS};
 
 /// A replica whose log is to be opened or created.
 struct ReplicaToOpen {

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_log::{Fatal, Fs, Location, Round, SyncFile, sync_files};
+use caudal_broker_node::Now;
+
 use super::{OpenLog, Shard};
-use crate::ids::PartitionId;
-use crate::log::{Fatal, Fs, Location, Round, SyncFile, sync_files};
-use crate::node::Now;
 
 /// How far the plan of a paced log is.
 #[derive(Default)]

@@ -2,12 +2,13 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Entry, Reader, Rebuild, Stretch};
+use caudal_broker_node::{Input, LogEvent};
+
 use super::ShardInput;
 use super::repairs::RepairStep;
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
 use crate::limits::{CATCH_UP_BYTES, PEER_MESSAGE_BYTES_MAX};
-use crate::log::{Entry, Reader, Rebuild, Stretch};
-use crate::node::{Input, LogEvent};
 
 /// Work on the files of one log. [`LogRead::run`] does it, and the shard gets the result.
 pub struct LogRead {

@@ -11,12 +11,13 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
+use caudal_broker_log::{Built, Entry, Job, JobDone, Log, OffsetRange, Progress, Rebuild, Stretch};
+use caudal_broker_node::{Elsewhere, LogEvent, Now};
+
 use super::reading::{LogRead, Work};
 use super::{Owner, Shard, ShardEffect};
-use crate::ids::{Index, PartitionId, ReplicaId};
 use crate::limits::{REPAIR_AGAIN_TICKS, REPAIR_ANSWER_TICKS, REPAIR_RETRY_TICKS};
-use crate::log::{Built, Entry, Job, JobDone, Log, OffsetRange, Progress, Rebuild, Stretch};
-use crate::node::{Elsewhere, LogEvent, Now};
 
 /// How many ranges of offsets a message lists.
 const RANGES_TOLD: usize = 3;

@@ -1,9 +1,8 @@
 //! Computes the state that a replica starts from, out of its record in the meta log and the log itself.
 
-use crate::consensus;
-use crate::ids::{Index, PartitionId, ReplicaId, Term};
-use crate::log::{Entry, MARK_UNKNOWN, PartitionMeta, Recovered};
-use crate::node::ReplicaStart;
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Entry, MARK_UNKNOWN, PartitionMeta, Recovered};
+use caudal_broker_node::{ReplicaStart, consensus};
 
 /// The start state for the state machine.
 pub(super) fn replica_start(
@@ -65,8 +64,8 @@ fn a_replica_that_forgot_its_commits_starts_with_what_its_log_proves() {
     let change = |index| Entry {
         index: Index(index),
         term: Term(6),
-        kind: crate::log::Kind::ConfChange,
-        base_offset: crate::ids::Offset(0),
+        kind: caudal_broker_log::Kind::ConfChange,
+        base_offset: caudal_broker_base::ids::Offset(0),
         count: 0,
         max_timestamp: -1,
         append_time: 0,

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_log::{Fatal, RoomFor};
+use caudal_broker_node::{DiskSpace, LogEvent, Now};
+
 use super::{OpenLog, Shard};
-use crate::ids::PartitionId;
 use crate::limits::LOG_SPARE_BYTES;
-use crate::log::{Fatal, RoomFor};
-use crate::node::{DiskSpace, LogEvent, Now};
 
 /// The logs of a shard, while its state machine decides.
 pub(super) struct Logs<'a> {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
+use caudal_broker_log::{Fatal, Job, JobDone, MetaField, Round, RoundDone, paths};
+use caudal_broker_node::{LogEvent, NO_ROOM_FOR_LOG, Now};
+
 use super::outputs::{created_field, note};
 use super::paced::Stage;
 use super::{InFlight, Owner, Shard};
-use crate::ids::{Index, PartitionId, ReplicaId};
 use crate::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE};
-use crate::log::{Fatal, Job, JobDone, MetaField, Round, RoundDone, paths};
-use crate::node::{LogEvent, NO_ROOM_FOR_LOG, Now};
 
 impl Shard {
     /// The next round; `None` while another one is at the disk, or if there is nothing to do.
@@ -19,9 +20,10 @@ impl Shard {
         let mut created = Vec::new();
         for (partition, creating) in &self.creating {
             if creating.made && creating.recorded.is_none() {
-                self.gathering
-                    .meta
-                    .push(crate::log::MetaChange { partition: *partition, what: created_field(creating) });
+                self.gathering.meta.push(caudal_broker_log::MetaChange {
+                    partition: *partition,
+                    what: created_field(creating),
+                });
             }
             if creating.made {
                 created.push((*partition, creating.replica));
@@ -217,8 +219,9 @@ fn put_off(
 
 #[cfg(test)]
 mod tests {
+    use caudal_broker_base::ids::TopicId;
+
     use super::*;
-    use crate::ids::TopicId;
 
     #[test]
     fn a_round_is_bounded_and_the_jobs_of_logs_in_use_wait_for_none() {

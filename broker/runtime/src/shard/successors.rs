@@ -9,12 +9,13 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
+use caudal_broker_node::{LogEvent, Now};
+use caudal_broker_state::{SuccessorReplica, TopicConfig};
+
 use super::Shard;
 use super::outputs::log_config_of;
-use crate::ids::{Index, Offset, PartitionId, ReplicaId, Term};
-use crate::log::{Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
-use crate::node::{LogEvent, Now};
-use crate::state::{SuccessorReplica, TopicConfig};
 
 /// A log that is being taken over.
 pub(super) struct TakeOver {

@@ -10,10 +10,10 @@ use uuid::Uuid;
 use super::files::{Files, TlsError};
 use super::generation::Generation;
 use super::{Mode, Tls};
+use crate::clock::Clock;
 use crate::config::Config;
+use crate::lifecycle::Lifecycle;
 use crate::limits::{TLS_EXPIRY_WARNED_MS, TLS_RELOAD_MS, TLS_RENEW_MS};
-use crate::runtime::clock::Clock;
-use crate::runtime::lifecycle::Lifecycle;
 
 /// Makes the certificates of a broker that has a cluster key.
 pub struct Renewal {
@@ -61,7 +61,7 @@ impl Renewal {
     }
 
     /// To be called every [`TLS_RELOAD_MS`].
-    pub(in crate::runtime) fn step(&mut self, now_ms: i64) {
+    pub(crate) fn step(&mut self, now_ms: i64) {
         let now = since_1970(now_ms);
         // This comes first, so connections end one step after their key: meanwhile this broker has replaced its own.
         self.tls.close_withdrawn(now);

@@ -14,8 +14,8 @@ use tokio_rustls::TlsStream;
 use uuid::Uuid;
 
 use super::Proof;
-use crate::runtime::connections::Closer;
-use crate::runtime::socket::Socket;
+use crate::connections::Closer;
+use crate::socket::Socket;
 
 /// A connection after its handshake. TLS keeps written bytes back while the socket is full, so writers must flush.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub struct Detached(Stream, std::net::TcpStream);
 
 impl Detached {
     /// Puts the connection into the current runtime.
-    pub(in crate::runtime) fn attach(mut self) -> io::Result<Stream> {
+    pub(crate) fn attach(mut self) -> io::Result<Stream> {
         *self.0.socket_mut() = Socket::new(TcpStream::from_std(self.1)?);
         Ok(self.0)
     }
@@ -74,7 +74,7 @@ impl Stream {
     }
 
     /// The cluster key by which it has proved that.
-    pub(in crate::runtime) fn key(&self) -> Option<AuthorityHash> {
+    pub(crate) fn key(&self) -> Option<AuthorityHash> {
         AuthorityHash::of_issuer(self.brokers_certificate()?)
     }
 
@@ -83,7 +83,7 @@ impl Stream {
     }
 
     /// Whether the handshake has agreed on HTTP/2.
-    pub(in crate::runtime) fn is_grpc(&self) -> bool {
+    pub(crate) fn is_grpc(&self) -> bool {
         self.tls().is_some_and(|tls| tls.io.get_ref().1.alpn_protocol() == Some(ALPN_H2))
     }
 
@@ -98,13 +98,13 @@ impl Stream {
     }
 
     /// Takes the connection out of the current runtime.
-    pub(in crate::runtime) fn detach(mut self) -> io::Result<Detached> {
+    pub(crate) fn detach(mut self) -> io::Result<Detached> {
         let tcp = self.socket_mut().detach()?;
         Ok(Detached(self, tcp))
     }
 
     /// Ready when there is something to read, or the connection has ended. TLS may hold bytes that the socket no longer has.
-    pub(in crate::runtime) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    pub(crate) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             Kind::Plain { socket, .. } => socket.tcp()?.poll_read_ready(cx),
             Kind::Encrypted(tls) => {
@@ -114,14 +114,14 @@ impl Stream {
         }
     }
 
-    pub(in crate::runtime) fn socket(&self) -> &Socket {
+    pub(crate) fn socket(&self) -> &Socket {
         match &self.0 {
             Kind::Plain { socket, .. } => socket,
             Kind::Encrypted(tls) => tls.io.get_ref().0,
         }
     }
 
-    pub(in crate::runtime) fn socket_mut(&mut self) -> &mut Socket {
+    pub(crate) fn socket_mut(&mut self) -> &mut Socket {
         match &mut self.0 {
             Kind::Plain { socket, .. } => socket,
             Kind::Encrypted(tls) => tls.io.get_mut().0,

@@ -15,19 +15,19 @@ use crate::limits::TLS_RENEW_MS;
 
 const NOW_MS: i64 = 1_800_000_000_000;
 
-pub(in crate::runtime) fn key() -> Authority {
+pub(crate) fn key() -> Authority {
     Authority::generate().unwrap()
 }
 
 /// The TLS of one broker, with its key file.
-pub(in crate::runtime) struct Keyed {
-    pub(in crate::runtime) tls: Arc<Tls>,
+pub(crate) struct Keyed {
+    pub(crate) tls: Arc<Tls>,
     renewal: Renewal,
     file: tempfile::NamedTempFile,
 }
 
 impl Keyed {
-    pub(in crate::runtime) fn new(key: &Authority, identity: Uuid, mode: Mode) -> Keyed {
+    pub(crate) fn new(key: &Authority, identity: Uuid, mode: Mode) -> Keyed {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, key.secret_line()).unwrap();
         let sets = [
@@ -39,14 +39,14 @@ impl Keyed {
     }
 
     /// Writes the key file, and lets the broker act on it.
-    pub(in crate::runtime) fn change(&mut self, keys: &[&Authority]) {
+    pub(crate) fn change(&mut self, keys: &[&Authority]) {
         std::fs::write(&self.file, keys.iter().map(|key| key.secret_line()).collect::<String>()).unwrap();
         self.renewal.step(NOW_MS);
         self.renewal.step(NOW_MS);
     }
 
     /// How many open connections rely on a key.
-    pub(in crate::runtime) fn connections_of(&self, key: &Authority) -> usize {
+    pub(crate) fn connections_of(&self, key: &Authority) -> usize {
         let relies = |one: &&Verified| AuthorityHash::of_issuer(&one.chain[0]) == Some(key.hash());
         self.tls.verified().iter().filter(relies).filter(|one| one.closer.strong_count() > 0).count()
     }
@@ -78,7 +78,7 @@ fn anonymous(key: &Authority) -> ClientConfig {
 }
 
 /// Both ends of some TLS connection.
-pub(in crate::runtime) async fn pair() -> Pair {
+pub(crate) async fn pair() -> Pair {
     let key = key();
     broker(&key).pair(Port::Kafka, anonymous(&key)).await.unwrap()
 }

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, ResourceType, Right};
+
 use super::{check_text, invalid};
 use crate::limits::ACCESS_NAME_BYTES_MAX;
-use crate::refusal::Refusal;
-use crate::rights::{Operation, ResourceType, Right};
 
 /// In a rule: every user, or every name.
 pub const EVERY: &str = "*";

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::state::{Catalog, Command, Reply};
+use crate::{Catalog, Command, Reply};
 
 /// Applies a change as a replica does, from its bytes; the snapshot after it must hold everything.
 fn apply(catalog: &mut Catalog, change: AccessChange) -> Result<AccessChanged, Refusal> {
@@ -186,7 +186,7 @@ fn an_old_password_stays_only_when_asked_for() {
 #[test]
 fn a_rebuilt_catalog_gives_no_right_that_may_have_ended() {
     let mut catalog = two_users();
-    catalog.rebuild(crate::state::FIRST_NODE, &BTreeMap::new(), 0);
+    catalog.rebuild(crate::FIRST_NODE, &BTreeMap::new(), 0);
     assert_eq!(**catalog.access(), Access::default());
 }
 

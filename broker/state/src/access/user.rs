@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::UserId;
 use caudal_proto::scram::{ITERATIONS, ITERATIONS_MAX, Keys, Mechanism};
 
 use super::{EVERY, check_text, invalid};
 use crate::limits::{ACCESS_NAME_BYTES_MAX, SALT_BYTES_MAX, SUBJECT_BYTES_MAX, SUBJECTS_PER_USER_MAX};
-use crate::refusal::Refusal;
-use crate::rights::UserId;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {

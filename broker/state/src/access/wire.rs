@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::rights::{Operation, ResourceType, UserId};
 use caudal_proto::scram::{Keys, Mechanism};
 use prost::Message;
 
@@ -11,10 +12,9 @@ use super::{
     Access, AccessChange, Credential, NewCredential, Password, Quota, Rule, SaltKey, SubjectKind, User,
     UserChange,
 };
-use crate::rights::{Operation, ResourceType, UserId};
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::state) struct WireAccess {
+pub(crate) struct WireAccess {
     #[prost(message, repeated, tag = "1")]
     users: Vec<WireUser>,
     #[prost(message, repeated, tag = "2")]
@@ -24,7 +24,7 @@ pub(in crate::state) struct WireAccess {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::state) struct WireAccessChange {
+pub(crate) struct WireAccessChange {
     #[prost(uint32, tag = "1")]
     kind: u32,
     #[prost(message, required, tag = "2")]
@@ -112,7 +112,7 @@ struct WireRule {
 
 impl WireAccess {
     /// `None` if there never was a user and is no rule: the snapshot is then one that older releases write too.
-    pub(in crate::state) fn new(access: &Access) -> Option<WireAccess> {
+    pub(crate) fn new(access: &Access) -> Option<WireAccess> {
         (*access != Access::default()).then(|| WireAccess {
             users: access.users().map(|user| write_user(user)).collect(),
             rules: access.rules.all().map(write_rule).collect(),
@@ -120,7 +120,7 @@ impl WireAccess {
         })
     }
 
-    pub(in crate::state) fn read(self) -> Option<Access> {
+    pub(crate) fn read(self) -> Option<Access> {
         let salt_key = self.salt_key.map(TryInto::try_into).transpose().ok()?.map(SaltKey);
         let mut access = Access { salt_key, ..Access::default() };
         for user in self.users {
@@ -134,7 +134,7 @@ impl WireAccess {
 }
 
 impl WireAccessChange {
-    pub(in crate::state) fn new(change: &AccessChange) -> WireAccessChange {
+    pub(crate) fn new(change: &AccessChange) -> WireAccessChange {
         let of_user = |kind, id, name: &String, change: &UserChange| WireAccessChange {
             kind,
             user: WireUser { id, name: name.clone(), ..write_change(change.clone()) },
@@ -156,7 +156,7 @@ impl WireAccessChange {
         }
     }
 
-    pub(in crate::state) fn read(self) -> Option<AccessChange> {
+    pub(crate) fn read(self) -> Option<AccessChange> {
         let (id, name) = (UserId(self.user.id), self.user.name.clone());
         let change = UserChange { old_until_ms: self.old_until_ms, ..read_change(self.user)? };
         let rules = |wire: Vec<WireRule>| wire.into_iter().map(read_rule).collect::<Option<_>>();

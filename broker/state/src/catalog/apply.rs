@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::ids::{NodeId, TopicId};
-use crate::refusal::Refusal;
-use crate::state::command::{Alteration, Command, Growth, TopicSpec};
-use crate::state::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
-use crate::state::topic::{PartitionPlacement, Topic};
-use crate::state::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas};
+use caudal_broker_base::ids::{NodeId, TopicId};
+use caudal_broker_base::refusal::Refusal;
 
 use super::bounds::{ReplicaLimit, check_growth, check_room};
 use super::{Catalog, Delta};
+use crate::command::{Alteration, Command, Growth, TopicSpec};
+use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
+use crate::topic::{PartitionPlacement, Topic};
+use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas};
 
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::ids::NodeId;
-use crate::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_BROKER_MAX};
-use crate::refusal::Refusal;
-use crate::state::command::NewPartitions;
-use crate::state::member::Member;
-use crate::state::placement::{Site, place};
+use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::refusal::Refusal;
 
 use super::Catalog;
+use crate::command::NewPartitions;
+use crate::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_BROKER_MAX};
+use crate::member::Member;
+use crate::placement::{Site, place};
 
 /// Allowed numbers of replicas. An even number costs one more replica without surviving more failures.
 pub(super) const REPLICA_COUNTS: [i32; 3] = [1, 3, 5];

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ids::{NodeId, PartitionId, ReplicaId, TopicId};
-use crate::refusal::Refusal;
-use crate::state::member::{Member, NewMember};
-use crate::state::placement::{Rack, Site};
-use crate::state::request::Registered;
-use crate::state::topic::{PartitionPlacement, Topic};
-use crate::state::topic_config::Values;
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::refusal::Refusal;
 
 use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta, FIRST_CONTROL_REPLICA};
+use crate::member::{Member, NewMember};
+use crate::placement::{Rack, Site};
+use crate::request::Registered;
+use crate::topic::{PartitionPlacement, Topic};
+use crate::topic_config::Values;
 
 /// The name of the control partition's topic.
 const CONTROL: &str = "__control";

@@ -1,12 +1,12 @@
 //! The topic whose partitions hold consumer groups. The cluster creates it by itself, and gives it more replicas when there are
 //! more brokers.
 
-use crate::ids::{NodeId, PartitionId, TopicId};
-use crate::state::command::{Command, TopicSpec};
-use crate::state::placement::{Site, place};
-use crate::state::topic_config::Values;
+use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 
 use super::Catalog;
+use crate::command::{Command, TopicSpec};
+use crate::placement::{Site, place};
+use crate::topic_config::Values;
 
 /// Its name.
 pub(super) const GROUPS: &str = "__groups";

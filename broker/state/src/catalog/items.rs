@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_base::refusal::Refusal;
+
+use crate::command::Command;
 use crate::limits::{COMMAND_BYTES_MAX, TOPICS_PER_REQUEST_MAX};
-use crate::refusal::Refusal;
-use crate::state::command::Command;
-use crate::state::request::{Answered, Plan, Reply};
+use crate::request::{Answered, Plan, Reply};
 
 /// The outcome of one item of a request: its answer, or its part of the command.
 pub(super) enum Item<Answer, Part> {

@@ -1,9 +1,9 @@
 //! The command level that the cluster uses, and checks against it.
 
-use crate::refusal::Refusal;
-use crate::state::topic_config::{self, ConfigSource, ConfigValue};
+use caudal_broker_base::refusal::Refusal;
 
 use super::{Catalog, Delta};
+use crate::topic_config::{self, ConfigSource, ConfigValue};
 
 impl Catalog {
     /// The newest level that every broker supports; 0 without any broker.

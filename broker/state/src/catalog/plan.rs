@@ -2,24 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::refusal::Refusal;
 use caudal_proto::name::TopicName;
-
-use crate::ids::{NodeId, PartitionId, ReplicaId, TopicId};
-use crate::refusal::Refusal;
-use crate::state::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
-use crate::state::member::NewMember;
-use crate::state::request::{
-    Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,
-    TopicAlteration,
-};
-use crate::state::topic::Topic;
-use crate::state::topic_config::{self, ConfigSource, ConfigValue, TopicConfig};
-use crate::state::topic_defaults::TopicDefaults;
 
 use super::Catalog;
 use super::apply::{altered, changes, existing};
 use super::bounds::{Room, Takers, check_growth, check_partitions, check_replicas};
 use super::items::{Item, Items, cut, gather, too_many, twice};
+use crate::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
+use crate::member::NewMember;
+use crate::request::{
+    Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,
+    TopicAlteration,
+};
+use crate::topic::Topic;
+use crate::topic_config::{self, ConfigSource, ConfigValue, TopicConfig};
+use crate::topic_defaults::TopicDefaults;
 
 impl Catalog {
     /// Checks a request against the current catalog, and resolves every default into the command. `defaults` are those of the

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::ids::{NodeId, PartitionId, ReplicaId, TopicId};
-use crate::log::PartitionMeta;
-use crate::state::member::NewMember;
-use crate::state::topic::{PartitionPlacement, Topic};
-use crate::state::topic_config::{ConfigSource, ConfigValue, TopicConfig, Values};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_log::PartitionMeta;
 
 use super::Catalog;
 use super::groups::GROUPS;
+use crate::member::NewMember;
+use crate::topic::{PartitionPlacement, Topic};
+use crate::topic_config::{ConfigSource, ConfigValue, TopicConfig, Values};
 
 impl Catalog {
     /// The catalog of a cluster with one broker and no topics.
@@ -101,8 +101,8 @@ fn keep_records(topic: &mut Topic) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::command::{Command, TopicSpec};
-    use crate::state::{FIRST_NODE, LEVEL};
+    use crate::command::{Command, TopicSpec};
+    use crate::{FIRST_NODE, LEVEL};
 
     fn own() -> NewMember {
         let (address, peer_address) = ("h:7171".to_owned(), "h:7172".to_owned());

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{NodeId, Offset, PartitionId, ReplicaId, Term};
-use crate::limits::RECOVERY_OFFSETS_LEFT_OUT;
-use crate::log::Voters;
-use crate::refusal::Refusal;
-use crate::state::recovery::{Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
-use crate::state::topic::PartitionPlacement;
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::Voters;
 
 use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta};
+use crate::limits::RECOVERY_OFFSETS_LEFT_OUT;
+use crate::recovery::{Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
+use crate::topic::PartitionPlacement;
 
 impl Catalog {
     /// Gives a partition a new replica in place of a lost one, on the same broker. The partition's leader makes it a voter, as

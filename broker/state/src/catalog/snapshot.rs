@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{NodeId, Offset, ReplicaId, Term, TopicId};
 use prost::Message;
 
-use crate::ids::{NodeId, Offset, ReplicaId, Term, TopicId};
-use crate::state::access::wire::WireAccess;
-use crate::state::level::{FIRST_LEVEL, LEVEL};
-use crate::state::member::Member;
-use crate::state::recovery::SuccessorReplica;
-use crate::state::topic::{PartitionPlacement, Topic};
-use crate::state::topic_config::TopicConfig;
-use crate::state::topic_wire::{WireValue, read_id, read_uuid, read_values, write_id, write_values};
-
 use super::Catalog;
+use crate::access::wire::WireAccess;
+use crate::level::{FIRST_LEVEL, LEVEL};
+use crate::member::Member;
+use crate::recovery::SuccessorReplica;
+use crate::topic::{PartitionPlacement, Topic};
+use crate::topic_config::TopicConfig;
+use crate::topic_wire::{WireValue, read_id, read_uuid, read_values, write_id, write_values};
 
 /// Why bytes are not a valid snapshot of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

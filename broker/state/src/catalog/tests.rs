@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::refusal::Refusal;
 use uuid::Uuid;
 
 use super::*;
-use crate::refusal::Refusal;
-use crate::state::LEVEL;
-use crate::state::command::Command;
-use crate::state::member::NewMember;
-use crate::state::request::{
+use crate::LEVEL;
+use crate::command::Command;
+use crate::member::NewMember;
+use crate::request::{
     CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request, TopicAlteration,
 };
-use crate::state::topic_defaults::TopicDefaults;
+use crate::topic_defaults::TopicDefaults;
 
 mod bad_input;
 mod cluster;

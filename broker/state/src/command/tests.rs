@@ -1,12 +1,12 @@
 //! Encoding and decoding commands, and bytes that must be refused.
 
+use caudal_broker_base::ids::{Offset, Term};
 use prost::Message;
 use uuid::Uuid;
 
 use super::*;
-use crate::ids::{Offset, Term};
-use crate::state::level::fields::Fields;
-use crate::state::topic_config::ConfigSource;
+use crate::level::fields::Fields;
+use crate::topic_config::ConfigSource;
 
 fn id(n: u128) -> TopicId {
     TopicId(Uuid::from_u128(n))
@@ -116,7 +116,7 @@ fn the_use_of_a_level_is_nothing_to_a_release_that_does_not_know_it() {
     // Without the field that it does not know.
     let read = Command::decode(&[8, 1, 66, 0]).unwrap();
     assert_eq!(read, Command::Found { members: Vec::new() });
-    let mut catalog = crate::state::Catalog::default();
+    let mut catalog = crate::Catalog::default();
     catalog.apply(Command::Found { members: vec![member()] });
     let before = catalog.clone();
     assert!(catalog.apply(read).1.is_empty() && catalog == before);

@@ -1,18 +1,16 @@
 //! Encodes commands: a protobuf message that begins with the level. Field numbers are never used again.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, Term};
 use prost::Message;
 
-use crate::state::topic_wire::{
+use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, TopicSpec};
+use crate::access::wire::WireAccessChange;
+use crate::member::NewMember;
+use crate::recovery::RecoverySpec;
+use crate::topic_wire::{
     WireNodes, WireValue, read_id, read_nodes, read_uuid, read_values, write_id, write_nodes, write_values,
 };
-
-use crate::ids::{NodeId, Offset, PartitionId, ReplicaId, Term};
-use crate::state::access::wire::WireAccessChange;
-use crate::state::member::NewMember;
-use crate::state::recovery::RecoverySpec;
-
-use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, TopicSpec};
 
 #[derive(Clone, PartialEq, Message)]
 struct WireCommand {

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::ids::PartitionId;
-use crate::refusal::GroupRefusal;
 
 use super::command::{GroupCommand, GroupRound, MemberUpdate};
 use super::group::Group;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ids::{PartitionId, TopicId};
+use caudal_broker_base::ids::{PartitionId, TopicId};
 
 use super::request::Assignor;
 use super::subscription::TopicShape;

@@ -5,14 +5,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_proto::name::GroupName;
-
-use crate::ids::{PartitionId, TopicId};
-use crate::state::level::{ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, LEVEL};
 
 use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, NewOffset, Subscription};
 use super::subscription::Resolution;
 use super::wire;
+use crate::level::{ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, LEVEL};
 
 /// Commands that are replicated together, as one entry. The results of assignors are part of the commands' level.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::ids::PartitionId;
-use crate::limits::GROUP_HEARTBEAT_MS_MAX;
-use crate::refusal::GroupRefusal;
 
 use super::Groups;
 use super::group::Group;
 use super::membership::Member;
 use super::request::{Assignor, GroupDescription, GroupSummary, MemberDescription, MemberView};
+use crate::limits::GROUP_HEARTBEAT_MS_MAX;
 
 /// What the coordinator's timers need to know of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]

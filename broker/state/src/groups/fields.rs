@@ -4,11 +4,10 @@ use core::net::{IpAddr, Ipv6Addr};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{Offset, PartitionId, TopicId};
+use caudal_broker_base::rights::UserId;
 use prost::Message;
 use uuid::Uuid;
-
-use crate::ids::{Offset, PartitionId, TopicId};
-use crate::rights::UserId;
 
 use super::request::{Assignor, NewOffset, Subscription};
 use super::subscription::TopicShape;

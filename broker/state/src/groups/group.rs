@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::ids::{PartitionId, TopicId};
-use crate::refusal::GroupRefusal;
 
 use super::classic::{Classic, Phase};
 use super::membership::Member;

@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_proto::name::GroupName;
-
-use crate::ids::{PartitionId, TopicId};
-use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_IDLE_MS, GROUP_PARTITIONS_MAX};
 
 use super::command::GroupCommand;
 use super::group::{Group, ResolvedSubscription};
 use super::subscription::{Reader, Resolution, ResolvedTopic};
 use super::{Groups, GroupsContext};
+use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_IDLE_MS, GROUP_PARTITIONS_MAX};
 
 /// The work of one call, in looked-up names: it takes a few milliseconds.
 const WORK_AT_ONCE: usize = 5_000;

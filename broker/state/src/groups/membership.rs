@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::ids::PartitionId;
+use caudal_broker_base::ids::PartitionId;
 
 use super::command::MemberUpdate;
 use super::request::{Assignor, Beat};

@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::ids::{PartitionId, TopicId};
-use crate::limits::GROUPS_BYTES_MAX;
-use crate::refusal::GroupRefusal;
 
 use super::Groups;
 use super::apply::Change;
 use super::group::Group;
 use super::request::{Commit, CommittedOffset, GroupReply, NewOffset};
 use super::room::full_of_bytes;
+use crate::limits::GROUPS_BYTES_MAX;
 
 /// The size of a committed offset in a snapshot besides its metadata, at most: its numbers, and its topic's id if no other
 /// offset shares that.

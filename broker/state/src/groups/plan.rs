@@ -2,14 +2,9 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::ids::PartitionId;
-use crate::limits::{
-    GROUP_METADATA_BYTES_MAX, GROUP_OFFSETS_PER_REQUEST_MAX, GROUP_PARTITIONS_MAX, GROUP_REBALANCE_MS,
-    GROUP_SESSION_MS, GROUP_TEXT_BYTES_MAX,
-};
-use crate::refusal::GroupRefusal;
 
 use super::command::{GroupCommand, MemberUpdate};
 use super::group::Group;
@@ -17,6 +12,10 @@ use super::membership::Member;
 use super::request::{Beat, Commit, GroupReply, GroupRequest, NewOffset, Subscription};
 use super::subscription::{Resolution, resolve};
 use super::{GroupPlan, Groups, GroupsContext};
+use crate::limits::{
+    GROUP_METADATA_BYTES_MAX, GROUP_OFFSETS_PER_REQUEST_MAX, GROUP_PARTITIONS_MAX, GROUP_REBALANCE_MS,
+    GROUP_SESSION_MS, GROUP_TEXT_BYTES_MAX,
+};
 
 impl Groups {
     /// Checks a request against the applied state, and resolves everything that its command needs. A refusal changes nothing.

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_base::refusal::GroupRefusal;
+use caudal_broker_base::rights::UserId;
 use caudal_proto::name::GroupName;
-
-use crate::ids::{Offset, PartitionId};
-use crate::refusal::GroupRefusal;
-use crate::rights::UserId;
 
 /// A request to the coordinator of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]

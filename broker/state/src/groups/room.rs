@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
-
-use crate::limits::{GROUP_MEMBERS_MAX, GROUP_PATTERNS_MAX, GROUPS_BYTES_MAX, GROUPS_MAX};
-use crate::refusal::GroupRefusal;
 
 use super::Groups;
 use super::group::Group;
 use super::subscription::{Resolution, check_partitions};
+use crate::limits::{GROUP_MEMBERS_MAX, GROUP_PATTERNS_MAX, GROUPS_BYTES_MAX, GROUPS_MAX};
 
 impl Groups {
     /// Errors: this member, its group or their bytes would exceed a limit. An empty `member` stands for a group without

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ids::PartitionId;
+use caudal_broker_base::ids::PartitionId;
 
 use super::apply::Change;
 use super::command::MemberUpdate;

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_proto::name::GroupName;
-
-use crate::ids::PartitionId;
 
 use super::Groups;
 use super::apply::Change;

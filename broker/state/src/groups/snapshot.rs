@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_proto::name::GroupName;
 use prost::Message;
-
-use crate::ids::{Offset, PartitionId};
-use crate::state::level::LEVEL;
 
 use super::Groups;
 use super::classic::Classic;
@@ -21,6 +19,7 @@ use super::fields::{
 use super::group::{EMPTY_GROUP_BYTES, Group, Instance, ResolvedSubscription};
 use super::membership::{Hold, Member};
 use super::request::{CommittedOffset, GroupKind};
+use crate::level::LEVEL;
 
 const WHAT: &str = "snapshot";
 

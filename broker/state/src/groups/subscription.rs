@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, TopicId};
+use caudal_broker_base::refusal::GroupRefusal;
+use caudal_broker_base::rights::{Operation, Right};
 use caudal_proto::name::TopicName;
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::ids::{NodeId, TopicId};
+use super::request::Subscription;
+use crate::access::AUDIT_TOPIC;
+use crate::catalog::Catalog;
 use crate::limits::{
     GROUP_PARTITIONS_MAX, GROUP_PATTERN_BYTES_MAX, GROUP_PATTERN_COMPILED_BYTES_MAX,
     GROUP_SUBSCRIPTION_BYTES_MAX,
 };
-use crate::refusal::GroupRefusal;
-use crate::rights::{Operation, Right};
-use crate::state::access::AUDIT_TOPIC;
-use crate::state::catalog::Catalog;
-use crate::state::topic::{PartitionPlacement, Topic};
-
-use super::request::Subscription;
+use crate::topic::{PartitionPlacement, Topic};
 
 /// Characters of a name or pattern that a refusal repeats.
 const TEXT_SHOWN: usize = 300;

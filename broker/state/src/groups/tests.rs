@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, TopicId};
 use caudal_proto::name::GroupName;
 use uuid::Uuid;
 
 use super::*;
-use crate::ids::{NodeId, Offset, PartitionId, TopicId};
-use crate::state::{Command, Growth, NewMember, TopicSpec, TopicValues};
+use crate::{Command, Growth, NewMember, TopicSpec, TopicValues};
 
 mod bad_input;
 mod classic;

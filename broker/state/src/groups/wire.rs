@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::TopicId;
 use caudal_proto::name::GroupName;
 use prost::Message;
-
-use crate::ids::TopicId;
-use crate::state::level::LEVEL;
 
 use super::classic::wire::{WireJoining, WireSync, read_joining, read_sync, write_joining, write_sync};
 use super::command::{GroupCommand, GroupRound, GroupsError, MemberUpdate};
@@ -18,6 +16,7 @@ use super::fields::{
 };
 use super::request::{Commit, ConvertedMember, Subscription};
 use super::subscription::{Resolution, ResolvedTopic};
+use crate::level::LEVEL;
 
 const WHAT: &str = "round";
 

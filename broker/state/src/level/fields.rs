@@ -6,11 +6,11 @@ use prost::bytes::Buf;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 /// The fields of a message by number. A field that is a message has its own fields; any other has `None`.
-pub(in crate::state) struct Fields(BTreeMap<u32, Option<Fields>>);
+pub(crate) struct Fields(BTreeMap<u32, Option<Fields>>);
 
 impl Fields {
     /// Parses a text like `1 2[ 1 2 ] 3`: field 2 is a message with two fields.
-    pub(in crate::state) fn new(text: &str) -> Fields {
+    pub(crate) fn new(text: &str) -> Fields {
         Fields::read(&mut text.split_whitespace())
     }
 
@@ -27,7 +27,7 @@ impl Fields {
     }
 
     /// The first field of a message that is not among these, as `2.1.5`.
-    pub(in crate::state) fn unknown_in(&self, mut message: &[u8]) -> Option<String> {
+    pub(crate) fn unknown_in(&self, mut message: &[u8]) -> Option<String> {
         while message.has_remaining() {
             let (number, kind) = decode_key(&mut message).expect("a field");
             let Some(known) = self.0.get(&number) else { return Some(number.to_string()) };

@@ -4,9 +4,8 @@
 //! and its coordinator's epoch.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{Index, Offset, Term};
 use prost::Message;
-
-use crate::ids::{Index, Offset, Term};
 
 use super::{ProducerBatches, ProducerFrame, Producers, sequence};
 

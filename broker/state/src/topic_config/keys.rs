@@ -2,10 +2,9 @@
 
 use caudal_proto::batch::Codec;
 
-use crate::limits::{BATCH_BYTES_CEILING, SEGMENT_BYTES_MIN};
-
 use super::{Durability, TopicConfig};
-use crate::state::level::{BATCHES_CHANGED_LEVEL, FIRST_LEVEL, LEVEL, PACED_SYNCS_LEVEL};
+use crate::level::{BATCHES_CHANGED_LEVEL, FIRST_LEVEL, LEVEL, PACED_SYNCS_LEVEL};
+use crate::limits::{BATCH_BYTES_CEILING, SEGMENT_BYTES_MIN};
 
 /// A key of a topic's configuration.
 pub struct TopicKey {
@@ -96,7 +95,7 @@ impl Accepts {
 
 pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-pub(in crate::state) const MEMORY_SYNC: &str = "memory.sync";
+pub(crate) const MEMORY_SYNC: &str = "memory.sync";
 pub(super) const PACED: &str = "paced";
 const IMMEDIATE: &str = "immediate";
 const COMPRESSION_TYPE: &str = "compression.type";
@@ -117,7 +116,7 @@ const NO_THROTTLE: &str = "replication is not throttled by topic";
 
 /// The lowest level whose brokers support this value of a key. Values from later releases must be listed here: an older broker
 /// would refuse them, or act differently.
-pub(in crate::state) fn level(key: &str, value: &str) -> u32 {
+pub(crate) fn level(key: &str, value: &str) -> u32 {
     match (key, value) {
         // A value for tests that is always newer than this release.
         ("segment.jitter.ms", "7") if cfg!(test) => LEVEL + 1,

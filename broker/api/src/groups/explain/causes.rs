@@ -1,11 +1,11 @@
 //! The possible causes, the most important first: a pure function of two descriptions of a group.
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_proto::v1;
 
 use super::Before;
 use super::pace::judge;
 use super::words::{count, list, number, time};
-use crate::ids::PartitionId;
 
 /// An application that has taken no records for this long, although there are some, is stuck.
 const NOT_POLLING_MS: u64 = 20_000;

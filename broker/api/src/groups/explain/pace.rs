@@ -1,8 +1,9 @@
 //! Whether a group keeps up: compares what it has handled with what was written between two descriptions.
 
+use caudal_broker_base::ids::PartitionId;
+
 use super::causes::GroupHistory;
 use super::words::{count, number, time};
-use crate::ids::PartitionId;
 
 /// Uncommitted records that are no older than this are normal: clients commit every few seconds.
 const UNDER_WAY_MS: i64 = 10_000;

@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use caudal_broker_node::ShardStats;
+use caudal_broker_runtime::meters::Meters;
 use caudal_proto::peer::Class;
 
 use super::{Relaxed, Sums, Writer, f, labelled};
-use crate::http::state::RunningBroker;
 use crate::limits;
-use crate::node::ShardStats;
-use crate::runtime::meters::Meters;
+use crate::monitoring::monitor::RunningBroker;
 
 pub(super) fn write(
     broker: &RunningBroker,

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
+use caudal_broker_node::{Led, ShardStats};
+use caudal_broker_runtime::problems::ProblemKind;
 use caudal_proto::peer::Class;
 
 use super::{Sums, Writer, f, labelled};
-use crate::http::state::RunningBroker;
-use crate::node::{Led, ShardStats};
-use crate::runtime::problems::ProblemKind;
+use crate::monitoring::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, stats: &[ShardStats], writer: &mut Writer<'_>) -> fmt::Result {
     let views = &broker.views;
@@ -57,7 +57,7 @@ fn replicas(stats: &[ShardStats], writer: &mut Writer<'_>) -> fmt::Result {
 
 fn peers(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {
     let queues = broker.transport.queues();
-    let by_class = |read: &dyn Fn(&crate::runtime::peers::QueueReading) -> usize| {
+    let by_class = |read: &dyn Fn(&caudal_broker_runtime::peers::QueueReading) -> usize| {
         let each = queues.iter().flat_map(|peer| {
             peer.classes.iter().map(|(class, reading)| (peer.node.to_string(), name(*class), read(reading)))
         });

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_runtime::meters::groups::{GroupLook, GroupsMeter, PartitionLook};
+
 use super::{Writer, f};
-use crate::http::families::Family;
-use crate::http::state::RunningBroker;
-use crate::runtime::meters::groups::{GroupLook, GroupsMeter, PartitionLook};
+use crate::monitoring::families::Family;
+use crate::monitoring::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Writer<'_>) -> fmt::Result {
     let look = meter.newest().unwrap_or_default();

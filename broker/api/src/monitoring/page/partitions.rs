@@ -3,13 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_node::{Lag, ShardStats};
+use caudal_broker_runtime::meters::traffic::TrafficReading;
+use caudal_broker_runtime::partition_view::PartitionView;
+
 use super::{Detail, Writer, f};
-use crate::http::families::Family;
-use crate::http::state::RunningBroker;
-use crate::ids::PartitionId;
-use crate::node::{Lag, ShardStats};
-use crate::runtime::meters::traffic::TrafficReading;
-use crate::runtime::partition_view::PartitionView;
+use crate::monitoring::families::Family;
+use crate::monitoring::monitor::RunningBroker;
 
 /// Records and bytes that were written and read, by topic.
 pub(super) fn traffic(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use caudal_broker_runtime::meters::histogram::Reading;
+use caudal_broker_runtime::meters::requests::{OK, OTHER, OUTCOMES};
+use caudal_broker_runtime::meters::{Meters, ShardMeter};
 use caudal_kafka::Api;
 use caudal_proto::v1::Reason;
 
 use super::{Relaxed, Writer, expected, f};
-use crate::http::writer::{NONE, Samples};
-use crate::runtime::meters::histogram::Reading;
-use crate::runtime::meters::requests::{OK, OTHER, OUTCOMES};
-use crate::runtime::meters::{Meters, ShardMeter};
+use crate::monitoring::writer::{NONE, Samples};
 
 pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     let methods = meters.shards.first().map_or(&[][..], |shard| shard.requests.methods());

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::groups::Beat;
 use caudal_proto::name::GroupName;
 use tonic::Request;
-
-use crate::grpc::guard::Client;
-use crate::state::Beat;
 
 /// Characters of a client's name that are kept.
 const CLIENT_CHARS_MAX: usize = 100;
@@ -24,7 +23,7 @@ impl Caller {
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
         // The gRPC library appends its own name: that does not identify the client.
         let name = agent.unwrap_or_default().split(" tonic/").next().unwrap_or_default();
-        let host = request.extensions().get::<Client>().map(|client| client.peer().ip().to_string());
+        let host = request.extensions().get::<RequestContext>().map(|context| context.address().to_string());
         Caller {
             client: name.chars().take(CLIENT_CHARS_MAX).collect::<String>().into(),
             host: host.unwrap_or_default().into(),

@@ -10,6 +10,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{Refusal, invalid, partition_error};
+use caudal_broker_api::groups::{Beat, MemberView, assignor, group_name, not_committed};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 use caudal_proto::v1::consumer_session_request::Message as Asked;
@@ -18,15 +21,10 @@ use tokio::time::{Sleep, sleep};
 use tonic::{Status, Streaming};
 
 use super::caller::{Caller, member_id};
-use super::{asked, commit, told};
-use crate::api::reasons::partition_error;
-use crate::api::{RequestContext, conversion, coordinator, locate, mismatched_reply, subscribing};
-use crate::grpc::answers::Outlet;
-use crate::grpc::status::status;
+use crate::answers::Outlet;
+use crate::groups::{assignment, requests};
 use crate::limits;
-use crate::refusal::Refusal;
-use crate::runtime::lifecycle::Phase;
-use crate::state::{Beat, GroupReply, GroupRequest, MemberView};
+use crate::status::status;
 
 /// The time in which a stream reads at most [`limits::SESSION_MESSAGES`].
 const TENTH: Duration = Duration::from_millis(100);
@@ -41,8 +39,7 @@ pub(super) async fn serve(
     mut requests: Streaming<v1::ConsumerSessionRequest>,
     outlet: Outlet<v1::ConsumerSessionResponse>,
 ) -> Result<(), Status> {
-    let life = Arc::clone(&context.life);
-    let stopping = life.reached(Phase::Stopping);
+    let stopping = context.stopping();
     tokio::pin!(stopping);
     let first = requests.message().await?;
     let Some(mut session) = Session::join(context, caller, first, outlet).await? else { return Ok(()) };
@@ -86,7 +83,7 @@ struct Session {
     /// The epoch of the last assignment that was sent.
     epoch: i32,
     /// Waits for the next change of the member.
-    watching: Waiting<Result<GroupReply, Refusal>>,
+    watching: Waiting<Result<MemberView, Refusal>>,
     /// The current commit, while `is_committing` is set; later ones wait for it.
     committing: Waiting<Committed>,
     is_committing: bool,
@@ -106,7 +103,7 @@ impl Session {
         outlet: Outlet<v1::ConsumerSessionResponse>,
     ) -> Result<Option<Session>, Status> {
         let Some(Asked::Join(join)) = first.and_then(|request| request.message) else {
-            return Err(status(&locate::invalid("message", "the first one is `join`")));
+            return Err(status(&invalid("message", "the first one is `join`")));
         };
         let beat = beat(&context, &caller, join).map_err(|refusal| status(&refusal))?;
         let (group, member) = (beat.group.clone(), Arc::clone(&beat.member));
@@ -152,10 +149,10 @@ impl Session {
                 self.say(Beat { epoch: ack.member_epoch, owned: Some(Vec::new()), ..empty }).await
             }
             Some(Asked::Ack(_)) => {
-                Err(status(&locate::invalid("member_epoch", "an assignment has an epoch above 0")))
+                Err(status(&invalid("member_epoch", "an assignment has an epoch above 0")))
             }
             Some(Asked::Subscribe(v1::SessionSubscribe { subscription })) => {
-                let subscription = asked::subscription(subscription.unwrap_or_default());
+                let subscription = requests::subscription(subscription.unwrap_or_default());
                 let subscription = Some(subscription.map_err(|refusal| status(&refusal))?);
                 self.say(Beat { subscription, ..empty }).await
             }
@@ -175,23 +172,18 @@ impl Session {
                 self.ended = !self.commits();
                 Ok(())
             }
-            Some(Asked::Join(_)) => Err(status(&locate::invalid("message", "`join` comes once, first"))),
-            None => Err(status(&locate::invalid("message", "it is empty"))),
+            Some(Asked::Join(_)) => Err(status(&invalid("message", "`join` comes once, first"))),
+            None => Err(status(&invalid("message", "it is empty"))),
         }
     }
 
     /// Sends a heartbeat to the coordinator, and the new assignment, if there is one, to the member.
     async fn say(&mut self, beat: Beat) -> Result<(), Status> {
-        let view = conversion::beat(&self.context, beat).await;
+        let view = self.context.heartbeat(beat).await;
         self.tell_view(view)
     }
 
-    fn hear_of(&mut self, news: Result<GroupReply, Refusal>) -> Result<(), Status> {
-        let view = match news {
-            Ok(GroupReply::Member(view)) => Ok(view),
-            Ok(_) => Err(mismatched_reply()),
-            Err(refusal) => Err(refusal),
-        };
+    fn hear_of(&mut self, view: Result<MemberView, Refusal>) -> Result<(), Status> {
         self.watching = Box::pin(std::future::pending());
         let known = self.epoch;
         self.tell_view(view)?;
@@ -209,7 +201,7 @@ impl Session {
                     member_id: view.member.to_string(),
                     member_epoch: view.epoch,
                     heartbeat_interval_ms: view.heartbeat_ms,
-                    topics: told::assigned(&self.context.views, &view),
+                    topics: assignment::assigned(&self.context, &view),
                 }));
                 self.watch();
                 Ok(())
@@ -228,10 +220,7 @@ impl Session {
     fn watch(&mut self) {
         let (context, group) = (self.context.clone(), self.group.clone());
         let (member, epoch) = (Arc::clone(&self.member), self.epoch);
-        self.watching = Box::pin(async move {
-            let watch = GroupRequest::Watch { group: group.clone(), member, epoch };
-            context.coordinate(&group, watch).await
-        });
+        self.watching = Box::pin(async move { context.watch_member(&group, member, epoch).await });
     }
 
     /// Begins the next waiting commit. One runs at a time, so that a later one never overtakes an earlier one.
@@ -244,7 +233,7 @@ impl Session {
         self.is_committing = true;
         self.committing = Box::pin(async move {
             let by = Some((member, next.member_epoch));
-            let done = commit::commit(&context, &group, by, &next.offsets).await;
+            let done = context.commit_offsets(&group, by, &next.offsets).await;
             (next.sequence, done.map_err(|refusal| (refusal, next.offsets)))
         });
     }
@@ -254,7 +243,7 @@ impl Session {
         self.committing = Box::pin(std::future::pending());
         let errors = done.unwrap_or_else(|(refusal, offsets)| {
             let error = partition_error(&refusal);
-            offsets.iter().map(|offset| commit::not_committed(offset, error.clone())).collect()
+            offsets.iter().map(|offset| not_committed(offset, error.clone())).collect()
         });
         self.tell(Told::CommitResult(v1::SessionCommitResult { sequence, errors }));
         self.ended |= self.leaving.is_some() && !self.commits();
@@ -263,8 +252,7 @@ impl Session {
     /// Tells the coordinator that the member leaves, if it wants to.
     async fn leave(self) -> Result<(), Status> {
         let Some(returns) = self.leaving else { return Ok(()) };
-        let leave = GroupRequest::Leave { group: self.group.clone(), member: self.member, returns };
-        match self.context.coordinate(&self.group, leave).await {
+        match self.context.leave_group(&self.group, self.member, returns).await {
             Err(refusal) if !ends_membership(&refusal) => Err(status(&refusal)),
             _ => Ok(()),
         }
@@ -278,21 +266,21 @@ fn ends_membership(refusal: &Refusal) -> bool {
 
 /// The heartbeat with which a member joins.
 fn beat(context: &RequestContext, caller: &Caller, join: v1::SessionJoin) -> Result<Beat, Refusal> {
-    let group = coordinator::group(&join.group_id)?;
+    let group = group_name(&join.group_id)?;
     let member = member_id(&join.member_id);
     if join.member_epoch < 0 {
         let why = format!("{} is below 0, which joins", join.member_epoch);
-        return Err(locate::invalid("member_epoch", why));
+        return Err(invalid("member_epoch", why));
     }
-    let subscription = join.subscription.map(asked::subscription).transpose()?;
-    let owned = asked::owned(&context.views, &join.owned)?;
+    let subscription = join.subscription.map(requests::subscription).transpose()?;
+    let owned = requests::owned(context, &join.owned)?;
     // An empty list does not mean that the member released everything: it says so when it acknowledges its first assignment.
     let owned = Some(owned).filter(|owned| join.member_epoch > 0 && !owned.is_empty());
     Ok(Beat {
-        instance: asked::text(&join.instance_id),
-        rack: asked::text(&join.rack_id),
+        instance: requests::text(&join.instance_id),
+        rack: requests::text(&join.rack_id),
         subscription,
-        assignor: subscribing::assignor(&join.assignor)?,
+        assignor: assignor(&join.assignor)?,
         owned,
         session_timeout_ms: Some(join.session_timeout_ms).filter(|ms| *ms != 0),
         rebalance_timeout_ms: Some(join.rebalance_timeout_ms).filter(|ms| *ms != 0),

@@ -3,19 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytestring::ByteString;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{EVERY, ResourceType, Rule, parse_host, parse_rule, rule_message};
+use caudal_broker_api::errors::{Failed, Refusal, invalid};
 use caudal_kafka::RequestHeader;
 use caudal_kafka::messages::delete_acls::Filter;
 use caudal_kafka::messages::{create_acls, delete_acls, describe_acls};
 use caudal_proto::v1;
 
 use super::outcome;
-use crate::api::forward::{Failed, ForwardHeaders};
-use crate::api::{RequestContext, locate, rules, users};
-use crate::kafka::Kafka;
+use crate::Kafka;
 use crate::limits::RULES_PER_REQUEST_MAX;
-use crate::refusal::Refusal;
-use crate::rights::ResourceType;
-use crate::state::{EVERY, Rule};
 
 /// In a filter, for each of its numbers.
 const ANY: i8 = 1;
@@ -28,7 +26,7 @@ const ALLOW: i8 = 3;
 const CLUSTER_NAME: &str = "kafka-cluster";
 const USER: &str = "User:";
 
-pub(in crate::kafka) async fn describe(
+pub(crate) async fn describe(
     kafka: &Kafka,
     _: &RequestHeader,
     request: describe_acls::Request,
@@ -64,17 +62,17 @@ pub(in crate::kafka) async fn describe(
 }
 
 /// Each rule is refused on its own; the others are added together.
-pub(in crate::kafka) async fn create(
+pub(crate) async fn create(
     kafka: &Kafka,
     _: &RequestHeader,
     request: create_acls::Request,
 ) -> create_acls::Response {
     let (context, mut results) = (&kafka.context, Vec::new());
-    let access = users::access(context);
+    let access = context.users_and_acls();
     for some in request.creations.chunks(RULES_PER_REQUEST_MAX) {
         let valid = |acl| {
             let (access, rule) = (access.clone()?, rule(acl)?);
-            access.check_rule(&rule).map(|()| rules::message(&rule))
+            access.check_rule(&rule).map(|()| rule_message(&rule))
         };
         let checked: Vec<Result<_, Refusal>> = some.iter().map(valid).collect();
         let add: Vec<_> = checked.iter().flatten().cloned().collect();
@@ -89,7 +87,7 @@ pub(in crate::kafka) async fn create(
     create_acls::Response { results, ..Default::default() }
 }
 
-pub(in crate::kafka) async fn delete(
+pub(crate) async fn delete(
     kafka: &Kafka,
     _: &RequestHeader,
     request: delete_acls::Request,
@@ -108,7 +106,7 @@ async fn deleted(context: &RequestContext, filter: &Filter) -> Result<Vec<delete
     // Denials go last: between two commands nothing is allowed that is not allowed before or after.
     found.sort_by_key(|rule| rule.deny);
     for some in found.chunks(RULES_PER_REQUEST_MAX) {
-        alter(context, some.iter().map(rules::message).collect(), Vec::new()).await?;
+        alter(context, some.iter().map(rule_message).collect(), Vec::new()).await?;
     }
     Ok(found.iter().map(acl).collect())
 }
@@ -121,14 +119,12 @@ async fn alter(
     if remove.is_empty() && add.is_empty() {
         return Ok(());
     }
-    rules::alter(context, ForwardHeaders::new(&context.caller), v1::AlterRulesRequest { remove, add })
-        .await
-        .map(drop)
+    context.alter_rules(v1::AlterRulesRequest { remove, add }).await.map(drop)
 }
 
 fn matching(context: &RequestContext, filter: &Filter) -> Result<Vec<Rule>, Refusal> {
-    let access = users::access(context)?;
-    let host = filter.host_filter.as_deref().map(rules::host).transpose()?;
+    let access = context.users_and_acls()?;
+    let host = filter.host_filter.as_deref().map(parse_host).transpose()?;
     let is = |wanted: i8, number: i8| wanted == ANY || wanted == number;
     let is_wanted = |rule: &&Rule| {
         let (name, pattern, permission) = in_kafkas_words(rule);
@@ -174,12 +170,11 @@ fn rule(acl: &create_acls::Acl) -> Result<Rule, Refusal> {
     if ![LITERAL, PREFIXED].contains(&acl.resource_pattern_type)
         || ![ALLOW, DENY].contains(&acl.permission_type)
     {
-        return Err(locate::invalid("creations", "a rule is literal or prefixed, and allows or denies"));
+        return Err(invalid("creations", "a rule is literal or prefixed, and allows or denies"));
     }
-    let user =
-        acl.principal.strip_prefix(USER).ok_or_else(|| locate::invalid("principal", "it is User:NAME"))?;
+    let user = acl.principal.strip_prefix(USER).ok_or_else(|| invalid("principal", "it is User:NAME"))?;
     let is_cluster = acl.resource_type == ResourceType::Cluster as i8 && acl.resource_name == CLUSTER_NAME;
-    rules::parse(&v1::AccessRule {
+    parse_rule(&v1::AccessRule {
         user: user.to_owned(),
         resource_type: acl.resource_type.into(),
         name: if is_cluster { String::new() } else { acl.resource_name.to_string() },

@@ -2,13 +2,12 @@
 //! change it.
 
 use bytestring::ByteString;
+use caudal_broker_api::topics::{ConfigSource, TOPIC_KEYS};
 use caudal_kafka::PRODUCE_FRAME_MAX;
 
 use super::configs::Entry;
-use crate::kafka::Kafka;
-use crate::kafka::limits::{IDLE_MS, SESSION_MS};
-use crate::limits::{GROUP_IDLE_MS, GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX};
-use crate::state::{ConfigSource, TOPIC_KEYS};
+use crate::Kafka;
+use crate::limits::{GROUP_IDLE_MS, GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX, IDLE_MS, SESSION_MS};
 
 /// The Kafka release that this broker claims to be: some tools only send requests that it supports.
 const LIKE_RELEASE: &str = "3.9";
@@ -32,17 +31,17 @@ const OF_TOPICS: &[(&str, &str)] = &[
 /// All entries.
 pub(super) fn entries(kafka: &Kafka) -> Vec<Entry> {
     let node = kafka.context.node();
-    let own = kafka.brokers.all().into_iter().find(|broker| broker.node_id == node);
+    let own = kafka.brokers().into_iter().find(|broker| broker.node_id == node);
     let rack = own.as_ref().and_then(|broker| broker.rack.clone()).unwrap_or_default();
     let address = own.map(|broker| format!("PLAINTEXT://{}:{}", broker.host, broker.port));
     let set: [(&'static str, ByteString); 7] = [
         ("advertised.listeners", address.unwrap_or_default().into()),
-        ("auto.create.topics.enable", kafka.new_topics.create.to_string().into()),
+        ("auto.create.topics.enable", kafka.settings.new_topics.create.to_string().into()),
         ("broker.id", node.to_string().into()),
         ("broker.rack", rack),
-        ("log.dirs", kafka.settings.data_dir.display().to_string().into()),
+        ("log.dirs", kafka.context.data_dir().display().to_string().into()),
         ("node.id", node.to_string().into()),
-        ("num.partitions", kafka.new_topics.partitions.to_string().into()),
+        ("num.partitions", kafka.settings.new_topics.partitions.to_string().into()),
     ];
     let built_in: [(&'static str, ByteString); 9] = [
         ("connections.max.idle.ms", IDLE_MS.to_string().into()),

@@ -1,13 +1,12 @@
 //! `DescribeCluster` and `DescribeQuorum`: the brokers, and the control partition.
 
+use caudal_broker_api::cluster::{NodeId, Quorum};
+use caudal_broker_api::errors::reason;
 use caudal_kafka::messages::describe_cluster::{Broker, Request, Response};
 use caudal_kafka::messages::describe_quorum::{self, Listener, Node, PartitionResult, Replica};
 use caudal_kafka::{ErrorCode, RequestHeader};
-use caudal_proto::peer::{PartitionStatus, Voters};
 
-use crate::api::locate;
-use crate::ids::PartitionId;
-use crate::kafka::{Kafka, allowed};
+use crate::{Kafka, allowed, codes};
 
 /// The endpoint type of brokers; the other type is controllers.
 const BROKERS: i8 = 1;
@@ -16,7 +15,7 @@ const BROKERS: i8 = 1;
 const CONTROL: &str = "__cluster_metadata";
 
 /// Describes the brokers that can be reached.
-pub(in crate::kafka) async fn describe(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn describe(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     if header.version > 0 && request.endpoint_type != BROKERS {
         let why = "the brokers decide among themselves: there are no controllers beside them";
         return Response {
@@ -27,9 +26,9 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, header: &RequestHeader, re
         };
     }
     kafka.redirect_if_isolated();
-    let brokers = kafka.brokers.all();
+    let brokers = kafka.brokers();
     Response {
-        cluster_id: kafka.context.about.cluster.as_str().into(),
+        cluster_id: kafka.context.cluster_id().into(),
         controller_id: kafka.controller(&brokers),
         cluster_authorized_operations: allowed::on_cluster(
             kafka,
@@ -50,16 +49,18 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, header: &RequestHeader, re
 }
 
 /// Describes the control partition: its leader and its voters.
-pub(in crate::kafka) async fn describe_quorum(
+pub(crate) async fn describe_quorum(
     kafka: &Kafka,
     _: &RequestHeader,
     request: describe_quorum::Request,
 ) -> describe_quorum::Response {
     use describe_quorum::{Response, TopicResult};
-    if let Some(error_code) = super::denied(kafka) {
-        return Response { error_code, ..Response::default() };
-    }
-    let quorum = quorum(kafka);
+    let quorum = match kafka.context.quorum() {
+        Ok(quorum) => quorum.as_ref().map(partition_result),
+        Err(refusal) => {
+            return Response { error_code: codes::of_cluster(reason(&refusal)), ..Response::default() };
+        }
+    };
     let topics = request.topics.into_iter().map(|topic| {
         let partition = |partition: describe_quorum::Partition| {
             let partition_index = partition.partition_index;
@@ -85,43 +86,22 @@ pub(in crate::kafka) async fn describe_quorum(
             port: u16::try_from(broker.port).unwrap_or(0),
         }],
     };
-    Response { topics, nodes: kafka.brokers.all().into_iter().map(node).collect(), ..Response::default() }
+    Response { topics, nodes: kafka.brokers().into_iter().map(node).collect(), ..Response::default() }
 }
 
-/// The state of the control partition's replicas; `None` if it has no leader, or the leader has not reported yet.
-fn quorum(kafka: &Kafka) -> Option<PartitionResult> {
-    let views = &kafka.context.views;
-    let (leader, term) = views.leader(PartitionId::CONTROL);
-    let catalog = views.catalog();
-    let control = catalog.topic_by_id(PartitionId::CONTROL.topic)?;
-    let homes: Vec<_> = control.partitions.iter().flat_map(|at| at.all()).collect();
-    let status = match (views.status(PartitionId::CONTROL), &homes[..]) {
-        (Some(status), _) => status,
-        // A single replica sends no status.
-        (None, [(_, only)]) => PartitionStatus {
-            high_watermark: views.partition(PartitionId::CONTROL)?.high_watermark().0,
-            voters: Some(Voters { voters: vec![only.0], ..Voters::default() }),
-            ..PartitionStatus::default()
-        },
-        (None, _) => return None,
+fn partition_result(quorum: &Quorum) -> PartitionResult {
+    let replica = |&(node, is_in_sync): &(NodeId, bool)| Replica {
+        replica_id: node.0,
+        // The leader does not report how far a replica is behind.
+        log_end_offset: if is_in_sync { quorum.high_watermark } else { -1 },
+        ..Replica::default()
     };
-    let replicas = |ids: &[u64]| -> Vec<Replica> {
-        let known = homes.iter().filter(|(_, replica)| ids.contains(&replica.0));
-        let told = known.map(|(node, replica)| Replica {
-            replica_id: node.0,
-            // The leader does not report how far a replica is behind.
-            log_end_offset: if status.behind.contains(&replica.0) { -1 } else { status.high_watermark },
-            ..Replica::default()
-        });
-        told.collect()
-    };
-    let voters = status.voters.clone().unwrap_or_default();
-    Some(PartitionResult {
-        leader_id: leader?.0,
-        leader_epoch: locate::epoch(term),
-        high_watermark: status.high_watermark,
-        current_voters: replicas(&voters.voters),
-        observers: replicas(&voters.learners),
+    PartitionResult {
+        leader_id: quorum.leader.0,
+        leader_epoch: quorum.leader_epoch,
+        high_watermark: quorum.high_watermark,
+        current_voters: quorum.voters.iter().map(replica).collect(),
+        observers: quorum.learners.iter().map(replica).collect(),
         ..PartitionResult::default()
-    })
+    }
 }

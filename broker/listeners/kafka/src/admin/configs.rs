@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use caudal_broker_api::access::{self, Right};
+use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
+use caudal_broker_api::topics::{Accepts, ConfigSource, ConfigValue, TOPIC_KEYS, Topic, TopicKey, topic_ref};
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
 };
@@ -14,13 +17,8 @@ use caudal_proto::v1;
 use uuid::Uuid;
 
 use super::broker_configs;
-use crate::api::forward::ForwardHeaders;
-use crate::api::{locate, missing, topics};
-use crate::kafka::{Kafka, codes, named};
 use crate::limits::TOPICS_PER_REQUEST_MAX;
-use crate::refusal::Refusal;
-use crate::rights::{self, Right};
-use crate::state::{Accepts, ConfigSource, ConfigValue, TOPIC_KEYS, Topic, TopicKey};
+use crate::{Kafka, codes, topic_lookup};
 
 /// The kinds of resources that have a configuration here.
 const TOPIC: i8 = 2;
@@ -117,27 +115,23 @@ fn type_of(accepts: &Accepts) -> i8 {
 fn only_topics() -> Refusal {
     let why = "only topics have a configuration that requests change: a broker's is its file and its command line, \
                and groups have none";
-    locate::invalid("resource_type", why)
+    invalid("resource_type", why)
 }
 
 /// Describes the configuration of each resource once, even if it is named several times.
-pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let mut asked = request.resources;
     let mut named_before = BTreeSet::new();
     asked.retain(|of| named_before.insert((of.resource_type, of.resource_name.clone())));
-    let too_many = locate::check_count("resources", asked.len(), TOPICS_PER_REQUEST_MAX).err();
+    let too_many = check_count("resources", asked.len(), TOPICS_PER_REQUEST_MAX).err();
     let find = |of: &Resource| match (&too_many, of.resource_type) {
         (Some(refusal), _) => Err(refusal.clone()),
-        (None, TOPIC) => named::topic(&kafka.context, &of.resource_name, Uuid::nil()),
-        (None, kind) => {
-            Err(locate::invalid("resource_type", format!("nothing of kind {kind} is configured here")))
-        }
+        (None, TOPIC) => topic_lookup::topic(&kafka.context, &of.resource_name, Uuid::nil()),
+        (None, kind) => Err(invalid("resource_type", format!("nothing of kind {kind} is configured here"))),
     };
     let found: Vec<_> = asked.iter().map(find).collect();
-    let named = |at: usize| locate::named(&asked[at].resource_name);
-    let doubt = missing::confirm(&kafka.context, ForwardHeaders::new(&kafka.context.caller), &found, named)
-        .await
-        .err();
+    let named = |at: usize| topic_ref(&asked[at].resource_name);
+    let doubt = kafka.context.confirm_missing(&found, named).await.err();
     let mut results = Vec::with_capacity(asked.len());
     for (of, topic) in asked.iter().zip(found) {
         let entries = match (topic, of.resource_type, &doubt) {
@@ -169,20 +163,20 @@ fn of_topic(topic: &Topic) -> Vec<Entry> {
 
 /// Errors: it is another broker, which must be asked itself.
 fn of_broker(kafka: &Kafka, name: &str) -> Result<Vec<Entry>, Refusal> {
-    kafka.context.check(Right::cluster(rights::Operation::DescribeConfigs))?;
+    kafka.context.check(Right::cluster(access::Operation::DescribeConfigs))?;
     match name {
         // Values that requests have set for all brokers: there are none.
         "" => Ok(Vec::new()),
         name if name == kafka.context.node().to_string() => Ok(broker_configs::entries(kafka)),
         _ => {
             let why = format!("this is broker {}: each tells its own configuration", kafka.context.node());
-            Err(locate::invalid("resource_name", why))
+            Err(invalid("resource_name", why))
         }
     }
 }
 
 /// Lists topics and brokers.
-pub(in crate::kafka) async fn list(
+pub(crate) async fn list(
     kafka: &Kafka,
     header: &RequestHeader,
     request: list_config_resources::Request,
@@ -197,14 +191,13 @@ pub(in crate::kafka) async fn list(
     };
     let mut config_resources = Vec::new();
     if is_wanted(TOPIC) {
-        let catalog = kafka.context.views.catalog();
-        let topics = catalog.topics().filter(|topic| !topic.internal);
+        let topics = kafka.context.topics(false).into_iter();
         let told =
             topics.map(|topic| ConfigResource { resource_name: (&*topic.name).into(), resource_type: TOPIC });
         config_resources.extend(told);
     }
     if is_wanted(BROKER) {
-        let brokers = kafka.brokers.all().into_iter();
+        let brokers = kafka.brokers().into_iter();
         config_resources.extend(brokers.map(|broker| ConfigResource {
             resource_name: broker.node_id.to_string().into(),
             resource_type: BROKER,
@@ -224,9 +217,7 @@ async fn change(
 ) -> Vec<(ErrorCode, Option<ByteString>)> {
     let topics: Vec<_> = wanted.iter().filter_map(|wanted| wanted.clone().ok().flatten()).collect();
     let asked = v1::AlterTopicsRequest { topics, validate_only };
-    let answer = topics::alter(&kafka.context, ForwardHeaders::new(&kafka.context.caller), asked)
-        .await
-        .map_err(|failed| failed.error());
+    let answer = kafka.context.alter_topics(asked).await.map_err(|failed| failed.error());
     let mut answered = answer.map(|answer| answer.results.into_iter());
     let mut told = |wanted: Wanted| {
         let error = match (wanted, &mut answered) {
@@ -256,17 +247,17 @@ fn changeable<'a>(
     }
     let mut known = BTreeSet::new();
     if let Some(twice) = keys.find(|key| !known.insert(&***key)) {
-        return Err(locate::invalid("configs", format!("{:?} is named twice", locate::shown(twice))));
+        return Err(invalid("configs", format!("{:?} is named twice", shown(twice))));
     }
-    named::topic(&kafka.context, name, Uuid::nil())
+    topic_lookup::topic(&kafka.context, name, Uuid::nil())
 }
 
 fn no_value(key: &str) -> Refusal {
-    locate::invalid("configs", format!("{:?} has no value", locate::shown(key)))
+    invalid("configs", format!("{:?} has no value", shown(key)))
 }
 
 /// Sets the named keys, and resets all others of the topic.
-pub(in crate::kafka) async fn alter(
+pub(crate) async fn alter(
     kafka: &Kafka,
     _: &RequestHeader,
     request: alter_configs::Request,
@@ -296,7 +287,7 @@ pub(in crate::kafka) async fn alter(
 }
 
 /// Changes single keys, or single elements of lists.
-pub(in crate::kafka) async fn alter_some(
+pub(crate) async fn alter_some(
     kafka: &Kafka,
     _: &RequestHeader,
     request: incremental_alter_configs::Request,
@@ -358,7 +349,7 @@ impl Operation {
             1 => Ok(Operation::Delete),
             2 => Ok(Operation::Append),
             3 => Ok(Operation::Subtract),
-            _ => Err(locate::invalid("config_operation", format!("there is no operation {number}"))),
+            _ => Err(invalid("config_operation", format!("there is no operation {number}"))),
         }
     }
 }
@@ -367,8 +358,8 @@ impl Operation {
 fn edited(topic: &Topic, name: &str, operation: Operation, elements: &str) -> Result<String, Refusal> {
     let key = TOPIC_KEYS.iter().find(|key| key.name == name);
     let Some(key) = key.filter(|key| matches!(key.accepts, Accepts::Several(_) | Accepts::Replicas)) else {
-        let why = format!("{:?} is no list: it can be set and deleted", locate::shown(name));
-        return Err(locate::invalid("config_operation", why));
+        let why = format!("{:?} is no list: it can be set and deleted", shown(name));
+        return Err(invalid("config_operation", why));
     };
     let before = topic.values.get(name).map_or(key.default, |value| &value.value);
     let split = |text: &str| -> BTreeSet<String> {

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::topics::partition_id;
 use caudal_kafka::messages::elect_leaders::{PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 use tokio::time::timeout;
 
 use super::each;
-use crate::api::forward::ForwardHeaders;
-use crate::api::{RequestContext, locate, moves};
-use crate::ids::{NodeId, PartitionId};
-use crate::kafka::{Kafka, codes};
 use crate::limits::CREATE_WAIT_MS;
-use crate::refusal::Refusal;
+use crate::{Kafka, codes};
 
 /// Elects the first replica. Kafka's other type elects any replica, even one that lacks records.
 const PREFERRED: i8 = 0;
@@ -22,22 +21,22 @@ const PREFERRED: i8 = 0;
 type Elected = Result<(), (ErrorCode, String)>;
 
 /// Hands leaderships to the first replicas, and waits until these lead.
-pub(in crate::kafka) async fn elect(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn elect(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     if let Some(error_code) = super::denied(kafka) {
         return Response { error_code, ..Response::default() };
     }
     let is_preferred = request.election_type == PREFERRED;
     let all = request.topic_partitions.is_none();
-    let catalog = kafka.context.views.catalog();
+
     let wanted = request.topic_partitions.map_or_else(
         || {
-            let topics = catalog.topics().filter(|topic| !topic.internal);
+            let topics = kafka.context.topics(false).into_iter();
             topics.map(|topic| ((&*topic.name).into(), (0..topic.partition_count()).collect())).collect()
         },
         |named| named.into_iter().map(|topic| (topic.topic, topic.partitions)).collect::<Vec<_>>(),
     );
     let patience = u64::try_from(request.timeout_ms).unwrap_or(0).min(CREATE_WAIT_MS);
-    let until_ms = kafka.context.clock.now().mono_ms + patience;
+    let until_ms = kafka.context.clock().now().mono_ms + patience;
     let mut topics = Vec::with_capacity(wanted.len());
     for (topic, partitions) in wanted {
         let elect = |partition: i32| {
@@ -71,9 +70,9 @@ async fn one(
     until_ms: u64,
 ) -> Elected {
     let refused = |refusal: Refusal| (codes::by_name(codes::data(&refusal)), refusal.to_string());
-    let known = locate::topic_by_name(context, &topic).map_err(refused)?;
-    let id = locate::partition(&known, Some(partition)).map_err(refused)?;
-    let leader = context.views.leader(id).0;
+    let known = context.topic_by_name(&topic).map_err(refused)?;
+    let id = partition_id(&known, Some(partition)).map_err(refused)?;
+    let leader = context.leader(id).0;
     if !is_preferred {
         return Err(match leader {
             Some(_) => (ErrorCode::ELECTION_NOT_NEEDED, "the partition has a leader".to_owned()),
@@ -88,28 +87,18 @@ async fn one(
     if leader == Some(*preferred) {
         return Err((ErrorCode::ELECTION_NOT_NEEDED, "its first replica leads the partition".to_owned()));
     }
-    if !context.views.is_up(*preferred) {
+    if !context.is_up(*preferred) {
         let why = format!("broker {preferred}, which has the first replica, does not answer");
         return Err((ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why));
     }
     let request = v1::TransferLeaderRequest { topic, partition, node_id: preferred.0 };
-    moves::transfer(context, ForwardHeaders::new(&context.caller), request).await.map_err(|failed| {
+    context.transfer_leader(request).await.map_err(|failed| {
         let error = failed.error();
         (codes::of_data(error.reason()), error.message)
     })?;
-    let left = Duration::from_millis(until_ms.saturating_sub(context.clock.now().mono_ms));
-    match timeout(left, leads(context, id, *preferred)).await {
+    let left = Duration::from_millis(until_ms.saturating_sub(context.clock().now().mono_ms));
+    match timeout(left, context.wait_for_leader(id, *preferred)).await {
         Ok(()) => Ok(()),
         Err(_) => Err((ErrorCode::REQUEST_TIMED_OUT, format!("broker {preferred} does not lead it yet"))),
-    }
-}
-
-/// Waits until a broker leads a partition.
-async fn leads(context: &RequestContext, id: PartitionId, node: NodeId) {
-    let mut changes = context.views.changes();
-    while context.views.leader(id).0 != Some(node) {
-        if changes.changed().await.is_err() {
-            return;
-        }
     }
 }

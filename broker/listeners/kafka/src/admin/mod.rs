@@ -15,12 +15,11 @@ pub(super) mod quotas;
 pub(super) mod reassignments;
 
 use bytestring::ByteString;
+use caudal_broker_api::errors::{Failed, reason};
 use caudal_kafka::ErrorCode;
 use tokio::task::JoinSet;
 
 use super::{Kafka, codes};
-use crate::api::forward::Failed;
-use crate::api::reasons::reason;
 
 /// Parts of one request that are carried out at the same time.
 const TOGETHER: usize = 64;

@@ -1,5 +1,8 @@
 //! `CreatePartitions` and `DeleteRecords`.
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::Failed;
+use caudal_broker_api::records::Offset;
 use caudal_kafka::messages::create_partitions::{Request, Response, Topic, TopicResult};
 use caudal_kafka::messages::delete_records;
 use caudal_kafka::{ErrorCode, RequestHeader};
@@ -7,16 +10,13 @@ use caudal_proto::v1;
 use uuid::Uuid;
 
 use super::each;
-use crate::api::forward::{Failed, ForwardHeaders};
-use crate::api::{RequestContext, list_offsets, topics, trim};
-use crate::ids::Offset;
-use crate::kafka::{Kafka, codes, named};
+use crate::{Kafka, codes, topic_lookup};
 
 /// This offset stands for the high watermark: deletes all committed records.
 const ALL: i64 = -1;
 
 /// Adds partitions to topics, up to the requested number.
-pub(in crate::kafka) async fn create(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn create(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let validate_only = request.validate_only;
     let grow = |topic: Topic| {
         let context = kafka.context.clone();
@@ -47,7 +47,7 @@ async fn grown(
             from,
             placements: placements.map(|of| v1::Placement { to: of.broker_ids.clone() }).collect(),
         };
-        let added = topics::add_partitions(context, ForwardHeaders::new(&context.caller), request).await;
+        let added = context.add_partitions(request).await;
         let why = |failed: Failed| {
             let error = failed.error();
             let code = match chosen.is_empty() {
@@ -69,7 +69,7 @@ async fn grown(
 }
 
 /// Deletes the records before an offset, in partitions that this broker leads.
-pub(in crate::kafka) async fn delete_records(
+pub(crate) async fn delete_records(
     kafka: &Kafka,
     _: &RequestHeader,
     request: delete_records::Request,
@@ -77,18 +77,18 @@ pub(in crate::kafka) async fn delete_records(
     use delete_records::{Partition, PartitionResult, Response, TopicResult};
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = named::topic(&kafka.context, &topic.name, Uuid::nil());
+        let found = topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
         let delete = |partition: Partition| {
             let (context, found) = (kafka.context.clone(), found.clone());
             async move {
                 let start = async {
-                    let view = named::view(&context.views, &found, partition.partition_index)?;
-                    list_offsets::check_ready(&context, &view)?;
+                    let view = topic_lookup::view(&context, &found, partition.partition_index)?;
+                    context.check_leader(&view)?;
                     let before = match partition.offset {
                         ALL => view.high_watermark(),
                         offset => Offset(offset),
                     };
-                    trim::partition(&context, view, before, false).await.map(|(_, start)| start)
+                    context.trim_partition(view, before, false).await.map(|(_, start)| start)
                 };
                 let (low_watermark, error_code) = match start.await {
                     Ok(start) => (start.0, ErrorCode::NONE),

@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytestring::ByteString;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{NewCredential, scram_credential, scram_mechanism};
+use caudal_broker_api::errors::{Failed, Refusal, check_count, invalid};
 use caudal_kafka::messages::alter_user_scram_credentials::{self as alter, Upsertion};
 use caudal_kafka::messages::describe_user_scram_credentials::{Credential, Request, Response, UserResult};
 use caudal_kafka::{ErrorCode, RequestHeader};
@@ -11,11 +14,7 @@ use caudal_proto::scram::{Keys, Mechanism};
 use caudal_proto::v1;
 
 use super::outcome;
-use crate::api::forward::{Failed, ForwardHeaders};
-use crate::api::{RequestContext, locate, users};
-use crate::kafka::Kafka;
-use crate::refusal::Refusal;
-use crate::state::NewCredential;
+use crate::Kafka;
 
 fn number(mechanism: Mechanism) -> i8 {
     match mechanism {
@@ -24,8 +23,8 @@ fn number(mechanism: Mechanism) -> i8 {
     }
 }
 
-pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
-    let (access, error_code, error_message) = outcome(users::access(&kafka.context));
+pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+    let (access, error_code, error_message) = outcome(kafka.context.users_and_acls());
     let mut names: BTreeSet<ByteString> = request.users.into_iter().flatten().map(|user| user.name).collect();
     if names.is_empty() || error_code != ErrorCode::NONE {
         names = access
@@ -61,11 +60,7 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request
 type Change = (i8, Option<Upsertion>);
 
 /// The changes of one user are made together or not at all.
-pub(in crate::kafka) async fn alter(
-    kafka: &Kafka,
-    _: &RequestHeader,
-    request: alter::Request,
-) -> alter::Response {
+pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: alter::Request) -> alter::Response {
     let mut by_user: BTreeMap<ByteString, Vec<Change>> = BTreeMap::new();
     for deletion in request.deletions {
         by_user.entry(deletion.name).or_default().push((deletion.mechanism, None));
@@ -86,31 +81,27 @@ pub(in crate::kafka) async fn alter(
 
 async fn alter_one(context: &RequestContext, name: String, changes: Vec<Change>) -> Result<(), Failed> {
     let is_new =
-        users::access(context)?.named(&name).is_err() && changes.iter().all(|(_, new)| new.is_some());
-    locate::check_count("changes of one user", changes.len(), Mechanism::ALL.len())?;
+        context.users_and_acls()?.named(&name).is_err() && changes.iter().all(|(_, new)| new.is_some());
+    check_count("changes of one user", changes.len(), Mechanism::ALL.len())?;
     let credentials = changes.into_iter().map(credential).collect::<Result<_, _>>()?;
-    let (change, headers) =
-        (Some(v1::UserChange { credentials, ..Default::default() }), ForwardHeaders::new(&context.caller));
+    let change = Some(v1::UserChange { credentials, ..Default::default() });
     match is_new {
-        true => users::create(context, headers, v1::CreateUserRequest { name, change }).await.map(drop),
-        false => users::alter(context, headers, v1::AlterUserRequest { name, change }).await.map(drop),
+        true => context.create_user(v1::CreateUserRequest { name, change }).await.map(drop),
+        false => context.alter_user(v1::AlterUserRequest { name, change }).await.map(drop),
     }
 }
 
 fn credential((mechanism, new): Change) -> Result<v1::ScramCredential, Refusal> {
     let known = Mechanism::ALL.into_iter().find(|known| number(*known) == mechanism);
-    let mechanism = users::mechanism(known.map_or("", Mechanism::name))?;
+    let mechanism = scram_mechanism(known.map_or("", Mechanism::name))?;
     let Some(new) = new else {
         return Ok(v1::ScramCredential { mechanism: mechanism.name().to_owned(), ..Default::default() });
     };
     if new.iterations <= 0 || new.salted_password.len() != mechanism.key_bytes() {
-        return Err(locate::invalid(
-            "upsertions",
-            format!("that is no password as {} derives it", mechanism.name()),
-        ));
+        return Err(invalid("upsertions", format!("that is no password as {} derives it", mechanism.name())));
     }
     let keys = Keys::of_salted(mechanism, &new.salted_password);
-    Ok(users::credential(
+    Ok(scram_credential(
         mechanism,
         NewCredential { salt: new.salt.to_vec(), iterations: new.iterations.unsigned_abs(), keys },
     ))

@@ -1,16 +1,17 @@
 //! `DescribeClientQuotas` and `AlterClientQuotas`: the byte rates of users. Client ids and addresses have no quotas.
 
+use std::sync::Arc;
+
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{Access, Quota, User};
+use caudal_broker_api::errors::{AccessRefusal, Failed, Refusal, invalid};
 use caudal_kafka::RequestHeader;
 use caudal_kafka::messages::alter_client_quotas as alter;
 use caudal_kafka::messages::describe_client_quotas::{Entity, Entry, Request, Response, Value};
 use caudal_proto::v1;
 
 use super::outcome;
-use crate::api::forward::{Failed, ForwardHeaders};
-use crate::api::{RequestContext, locate, users};
-use crate::kafka::Kafka;
-use crate::refusal::Refusal;
-use crate::state::{Quota, User};
+use crate::Kafka;
 
 const USER: &str = "user";
 const PRODUCED: &str = "producer_byte_rate";
@@ -20,7 +21,7 @@ const EXACT: i8 = 0;
 const ANY: i8 = 2;
 
 /// A broker without a key answers with an empty list, as Kafka does where no quota is set.
-pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let is_wanted = |user: &User| match &request.components[..] {
         [] => !request.strict,
         [of] if of.entity_type == USER => {
@@ -28,9 +29,13 @@ pub(in crate::kafka) async fn describe(kafka: &Kafka, _: &RequestHeader, request
         }
         _ => false,
     };
-    let catalog = kafka.context.views.catalog();
-    let wanted = catalog.access().users().filter(|user| is_wanted(user)).filter_map(|user| entry(user));
-    let (entries, error_code, error_message) = outcome(kafka.context.on_cluster().map(|_| wanted.collect()));
+    let entries = |access: Arc<Access>| {
+        access.users().filter(|user| is_wanted(user)).filter_map(|user| entry(user)).collect()
+    };
+    let (entries, error_code, error_message) = outcome(match kafka.context.users_and_acls() {
+        Err(Refusal::Access(AccessRefusal::SecurityDisabled)) => Ok(Vec::new()),
+        access => access.map(entries),
+    });
     Response { entries: Some(entries), error_code, error_message, ..Response::default() }
 }
 
@@ -46,11 +51,7 @@ fn entry(user: &User) -> Option<Entry> {
     (!values.is_empty()).then_some(Entry { entity, values })
 }
 
-pub(in crate::kafka) async fn alter(
-    kafka: &Kafka,
-    _: &RequestHeader,
-    request: alter::Request,
-) -> alter::Response {
+pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: alter::Request) -> alter::Response {
     let mut entries = Vec::with_capacity(request.entries.len());
     for entry in request.entries {
         let ((), error_code, error_message) =
@@ -66,10 +67,10 @@ async fn alter_one(
     entry: &alter::Entry,
     validate_only: bool,
 ) -> Result<(), Failed> {
-    let access = users::access(context)?;
+    let access = context.users_and_acls()?;
     let name = match &entry.entity[..] {
         [Entity { entity_type, entity_name: Some(name) }] if entity_type == USER => name.to_string(),
-        _ => return Err(locate::invalid("entity", "only a user has quotas, by its name").into()),
+        _ => return Err(invalid("entity", "only a user has quotas, by its name").into()),
     };
     access.named(&name).map_err(Refusal::from)?;
     let mut change = v1::UserChange::default();
@@ -77,12 +78,12 @@ async fn alter_one(
         let limit = if op.remove { 0 } else { op.value as u64 };
         match &*op.key {
             _ if limit == 0 && !op.remove => {
-                return Err(locate::invalid("value", "a rate is 1 or more").into());
+                return Err(invalid("value", "a rate is 1 or more").into());
             }
             PRODUCED => change.produce_bytes_per_second = Some(limit),
             FETCHED => change.fetch_bytes_per_second = Some(limit),
             _ => {
-                return Err(locate::invalid(
+                return Err(invalid(
                     "key",
                     format!("it is {PRODUCED} or {FETCHED}; `caudal user alter` has more"),
                 )
@@ -91,12 +92,7 @@ async fn alter_one(
         }
     }
     if !validate_only {
-        users::alter(
-            context,
-            ForwardHeaders::new(&context.caller),
-            v1::AlterUserRequest { name, change: Some(change) },
-        )
-        .await?;
+        context.alter_user(v1::AlterUserRequest { name, change: Some(change) }).await?;
     }
     Ok(())
 }

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::cluster::NodeId;
+use caudal_broker_api::topics::{PartitionPlacement, Topic};
 use caudal_kafka::messages::alter_partition_reassignments::{
     Partition, PartitionResult, Request, Response, TopicResult,
 };
@@ -11,14 +14,10 @@ use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 
 use super::each;
-use crate::api::forward::ForwardHeaders;
-use crate::api::{RequestContext, moves};
-use crate::ids::NodeId;
-use crate::kafka::{Kafka, codes};
-use crate::state::{PartitionPlacement, Topic};
+use crate::{Kafka, codes};
 
 /// Begins to move partitions, or cancels their moves.
-pub(in crate::kafka) async fn alter(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     if let Some(error_code) = super::denied(kafka) {
         return Response { error_code, ..Response::default() };
     }
@@ -45,11 +44,11 @@ async fn moved(context: &RequestContext, topic: &ByteString, partition: Partitio
         Some(to) => {
             let request =
                 v1::MovePartitionRequest { topic: name, partition: number, to, validate_only: false };
-            moves::begin(context, ForwardHeaders::new(&context.caller), request).await
+            context.move_partition(request).await
         }
         None => {
             let request = v1::CancelMoveRequest { topic: name, partition: number };
-            moves::cancel(context, ForwardHeaders::new(&context.caller), request).await
+            context.cancel_move(request).await
         }
     };
     let error = result.err().map(|failed| failed.error());
@@ -62,7 +61,7 @@ async fn moved(context: &RequestContext, topic: &ByteString, partition: Partitio
 
 /// Whether the replicas are on these brokers already, and no move is under way.
 fn is_there(context: &RequestContext, topic: &str, partition: i32, to: &[i32]) -> bool {
-    let topic = context.views.topic_by_name(topic);
+    let topic = context.any_topic(topic).ok();
     let placement = usize::try_from(partition).ok().and_then(|at| topic.as_ref()?.partitions.get(at));
     let is_there = |it: &PartitionPlacement| {
         it.moving.is_none() && it.replicas.iter().map(|(node, _)| node.0).eq(to.iter().copied())
@@ -71,7 +70,7 @@ fn is_there(context: &RequestContext, topic: &str, partition: i32, to: &[i32]) -
 }
 
 /// The partitions that are being moved, all or only the named ones.
-pub(in crate::kafka) async fn list(
+pub(crate) async fn list(
     kafka: &Kafka,
     _: &RequestHeader,
     request: list_partition_reassignments::Request,
@@ -80,7 +79,7 @@ pub(in crate::kafka) async fn list(
     if let Some(error_code) = super::denied(kafka) {
         return Response { error_code, ..Response::default() };
     }
-    let catalog = kafka.context.views.catalog();
+
     let told = |topic: &Arc<Topic>, wanted: Option<&[i32]>| {
         let is_wanted = |number: i32| wanted.is_none_or(|wanted| wanted.contains(&number));
         let moving = topic.placements().filter(|(id, placement)| {
@@ -91,13 +90,12 @@ pub(in crate::kafka) async fn list(
         (!partitions.is_empty()).then(|| TopicResult { name: (&*topic.name).into(), partitions })
     };
     let topics = match &request.topics {
-        None => {
-            let topics = catalog.topics().filter(|topic| !topic.internal);
-            topics.filter_map(|topic| told(topic, None)).collect()
-        }
+        None => kafka.context.topics(false).iter().filter_map(|topic| told(topic, None)).collect(),
         Some(named) => named
             .iter()
-            .filter_map(|wanted| told(catalog.topic(&wanted.name)?, Some(&wanted.partition_indexes)))
+            .filter_map(|wanted| {
+                told(&kafka.context.any_topic(&wanted.name).ok()?, Some(&wanted.partition_indexes))
+            })
             .collect(),
     };
     Response { topics, ..Response::default() }
@@ -122,7 +120,7 @@ fn reassignment(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::ReplicaId;
+    use caudal_broker_api::cluster::ReplicaId;
 
     #[test]
     fn a_move_is_told_by_who_comes_and_who_goes() {

@@ -5,6 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{Refusal, check_count, invalid, reason};
+use caudal_broker_api::groups::{
+    Beat, GroupKind, GroupState, MemberDescription, MemberView, Subscription, assignor, group_name,
+    unquoted_pattern,
+};
+use caudal_broker_api::topics::{PartitionId, TopicId};
 use caudal_kafka::messages::consumer_group_describe;
 use caudal_kafka::messages::consumer_group_heartbeat::{Assignment, Request, Response, Topic};
 use caudal_kafka::{ErrorCode, RequestHeader};
@@ -12,14 +19,8 @@ use caudal_proto::v1::Reason;
 use uuid::Uuid;
 
 use super::members::client_name;
-use crate::api::reasons::reason;
-use crate::api::{conversion, coordinator, locate, subscribing};
-use crate::ids::{PartitionId, TopicId};
-use crate::kafka::{Kafka, allowed, codes};
 use crate::limits::{GROUP_PARTITIONS_MAX, GROUP_REBALANCE_MS, TOPICS_PER_REQUEST_MAX};
-use crate::refusal::Refusal;
-use crate::runtime::views::Views;
-use crate::state::{Beat, GroupKind, GroupRequest, GroupState, MemberDescription, MemberView, Subscription};
+use crate::{Kafka, allowed, codes};
 
 /// The epochs with which a member leaves for good, and with which a static member leaves for a while.
 const LEAVES: i32 = -1;
@@ -33,7 +34,7 @@ const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
 /// Handles a member's heartbeat, and returns its assignment.
-pub(in crate::kafka) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     match heard(kafka, header, request).await {
         Ok(response) => response,
         Err(refusal) => Response {
@@ -45,7 +46,7 @@ pub(in crate::kafka) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, r
 }
 
 async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Result<Response, Refusal> {
-    let (group, epoch) = (coordinator::group(&request.group_id)?, request.member_epoch);
+    let (group, epoch) = (group_name(&request.group_id)?, request.member_epoch);
     let member: Arc<str> = match request.member_id.is_empty() && epoch == 0 {
         // In the first version the broker chooses the member's id.
         true => Uuid::new_v4().to_string().into(),
@@ -53,15 +54,12 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
     };
     if matches!(epoch, LEAVES | LEAVES_AND_RETURNS) {
         let returns = epoch == LEAVES_AND_RETURNS;
-        kafka
-            .context
-            .coordinate(&group, GroupRequest::Leave { group: group.clone(), member, returns })
-            .await?;
+        kafka.context.leave_group(&group, member, returns).await?;
         let member_id = Some(request.member_id);
         return Ok(Response { member_id, member_epoch: epoch, ..Response::default() });
     }
     if epoch < 0 {
-        return Err(locate::invalid("member_epoch", format!("{epoch} is below {LEAVES_AND_RETURNS}")));
+        return Err(invalid("member_epoch", format!("{epoch} is below {LEAVES_AND_RETURNS}")));
     }
     let text = |text: &Option<ByteString>| text.as_deref().filter(|text| !text.is_empty()).map(Arc::from);
     // A member that sends its full state wants its full assignment.
@@ -75,9 +73,9 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
         instance: text(&request.instance_id),
         rack: text(&request.rack_id),
         client: client_name(header).into(),
-        host: kafka.context.caller.address.to_string().into(),
+        host: kafka.context.address().to_string().into(),
         subscription: subscription(&request)?,
-        assignor: subscribing::assignor(request.server_assignor.as_deref().unwrap_or_default())?,
+        assignor: assignor(request.server_assignor.as_deref().unwrap_or_default())?,
         owned,
         session_timeout_ms: (epoch == 0).then_some(SESSION_MS),
         rebalance_timeout_ms: u32::try_from(request.rebalance_timeout_ms)
@@ -85,7 +83,7 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
             .map(|ms| ms.clamp(*GROUP_REBALANCE_MS.start(), *GROUP_REBALANCE_MS.end())),
         polled_ms_ago: None,
     };
-    let view = conversion::beat(&kafka.context, beat).await?;
+    let view = kafka.context.heartbeat(beat).await?;
     kafka.holdings.answered(&group, epoch, said, &view);
     Ok(Response {
         member_id: Some((&*view.member).into()),
@@ -103,8 +101,8 @@ fn subscription(request: &Request) -> Result<Option<Subscription>, Refusal> {
         return Ok(None);
     }
     let names = names.as_deref().unwrap_or_default();
-    locate::check_count("subscribed_topic_names", names.len(), TOPICS_PER_REQUEST_MAX)?;
-    let pattern = subscribing::unquoted(pattern.as_deref().unwrap_or_default());
+    check_count("subscribed_topic_names", names.len(), TOPICS_PER_REQUEST_MAX)?;
+    let pattern = unquoted_pattern(pattern.as_deref().unwrap_or_default());
     Ok(Some(Subscription {
         topics: names.iter().map(|name| Arc::from(&**name)).collect(),
         pattern: (!pattern.is_empty()).then(|| Arc::from(&*pattern)),
@@ -114,7 +112,7 @@ fn subscription(request: &Request) -> Result<Option<Subscription>, Refusal> {
 
 fn owned(topics: &[Topic]) -> Result<Vec<PartitionId>, Refusal> {
     let count = topics.iter().map(|topic| topic.partitions.len()).sum();
-    locate::check_count("topic_partitions", count, GROUP_PARTITIONS_MAX)?;
+    check_count("topic_partitions", count, GROUP_PARTITIONS_MAX)?;
     let of_topic = |topic: &Topic| {
         let id = TopicId(topic.topic_id);
         topic
@@ -152,7 +150,7 @@ fn code(reason: Reason) -> ErrorCode {
 }
 
 /// Describes each group with its members once, even if it is named several times.
-pub(in crate::kafka) async fn describe(
+pub(crate) async fn describe(
     kafka: &Kafka,
     _: &RequestHeader,
     request: consumer_group_describe::Request,
@@ -160,7 +158,6 @@ pub(in crate::kafka) async fn describe(
     use consumer_group_describe::{Group, Response};
     let mut groups = Vec::new();
     for group_id in BTreeSet::from_iter(request.group_ids) {
-        let _turn = kafka.context.describing.take(kafka.context.caller.address).await;
         groups.push(match described(kafka, &group_id).await {
             Ok(group) => Group {
                 authorized_operations: allowed::on_group(
@@ -180,20 +177,20 @@ pub(in crate::kafka) async fn describe(
 
 async fn described(kafka: &Kafka, name: &str) -> Result<consumer_group_describe::Group, (ErrorCode, String)> {
     let refused = |refusal: Refusal| (codes::group(&refusal), refusal.to_string());
-    let group = coordinator::group(name).map_err(refused)?;
-    let told = match coordinator::describe(&kafka.context, &group).await.map_err(refused)? {
+    let group = group_name(name).map_err(refused)?;
+    let told = match kafka.context.group_description(&group).await.map_err(refused)? {
         told if told.summary.kind == GroupKind::Consumer => told,
         // With this code, tools ask again for a classic group.
         _ => return Err((ErrorCode::GROUP_ID_NOT_FOUND, format!("{name:?} is no group of this protocol"))),
     };
-    let views = &kafka.context.views;
+    let context = &kafka.context;
     Ok(consumer_group_describe::Group {
         group_id: name.into(),
         group_state: state(told.summary.state).into(),
         group_epoch: told.epoch,
         assignment_epoch: told.epoch,
         assignor_name: told.assignor.into(),
-        members: told.members.into_iter().map(|member| self::member(views, member)).collect(),
+        members: told.members.into_iter().map(|member| self::member(context, member)).collect(),
         ..Default::default()
     })
 }
@@ -207,12 +204,12 @@ pub(super) fn state(state: GroupState) -> &'static str {
     }
 }
 
-fn member(views: &Views, member: MemberDescription) -> consumer_group_describe::Member {
+fn member(context: &RequestContext, member: MemberDescription) -> consumer_group_describe::Member {
     use consumer_group_describe::{Assignment, Member, Topic};
     let assignment = |partitions: &mut dyn Iterator<Item = PartitionId>| {
         let known = by_topic(partitions).into_iter();
         let topics = known.filter_map(|(id, partitions)| {
-            let topic_name = (&*views.topic_by_id(id)?.name).into();
+            let topic_name = (&*context.topic_name(id)?).into();
             Some(Topic { topic_id: id.0, topic_name, partitions })
         });
         Assignment { topic_partitions: topics.collect() }

@@ -4,14 +4,13 @@ use bytestring::ByteString;
 use caudal_kafka::messages::find_coordinator::{Coordinator, Request, Response};
 use caudal_kafka::{ErrorCode, RequestHeader};
 
-use crate::api::coordinator;
-use crate::kafka::{Kafka, codes};
+use crate::{Kafka, codes};
 
 /// The key type of groups; the other one is transactions.
 const GROUP: i8 = 0;
 
 /// Finds the coordinator of each group, with the address that `Metadata` has for it.
-pub(in crate::kafka) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
+pub(crate) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     let is_group = request.key_type == GROUP;
     if header.version > 3 {
         let coordinators = request.coordinator_keys.into_iter().map(|key| one(kafka, key, is_group));
@@ -42,16 +41,14 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
         // With this code both Java and librdkafka give up and show the sentence. With INVALID_REQUEST librdkafka asks again.
         return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, why);
     }
-    let group = kafka.context.on_group(&key).and_then(|_| coordinator::group(&key));
-    let home = group.and_then(|group| coordinator::home(&kafka.context.views, &group));
-    let leader = match home {
-        Ok(home) => kafka.context.views.leader(home).0,
+    let leader = match kafka.context.coordinator(&key) {
+        Ok(leader) => leader,
         Err(refusal) => return refused(codes::group(&refusal), &refusal.to_string()),
     };
-    if leader != kafka.context.views.node() {
+    if leader.map(|node| node.0) != Some(kafka.context.node()) {
         kafka.redirect_if_isolated();
     }
-    match leader.and_then(|node| kafka.brokers.endpoint(node)) {
+    match leader.and_then(|node| kafka.endpoint(node)) {
         Some(broker) => Coordinator {
             key,
             node_id: broker.node_id,

@@ -5,17 +5,18 @@
 //! Otherwise the partition's next owner would wait for the whole rebalance timeout.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use caudal_broker_api::groups::MemberView;
+use caudal_broker_api::topics::PartitionId;
 use caudal_proto::name::GroupName;
+use parking_lot::Mutex;
 
-use crate::ids::PartitionId;
 use crate::limits::GROUP_PARTITIONS_MAX;
-use crate::state::MemberView;
 
 /// The partitions of the member that sent the last heartbeat on a connection.
 #[derive(Debug, Default)]
-pub struct Holdings(Mutex<Option<Holding>>);
+pub(crate) struct Holdings(Mutex<Option<Holding>>);
 
 #[derive(Debug)]
 struct Holding {
@@ -38,7 +39,7 @@ impl Holding {
 impl Holdings {
     /// All partitions that a member can have at this epoch; `None` if that is not known here.
     pub(super) fn most(&self, group: &GroupName, member: &str, epoch: i32) -> Option<Vec<PartitionId>> {
-        let last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.0.lock();
         let known = last.as_ref().filter(|known| known.is_of(group, member, epoch))?;
         (known.most.len() <= GROUP_PARTITIONS_MAX).then(|| known.most.iter().copied().collect())
     }
@@ -51,7 +52,7 @@ impl Holdings {
         owned: Option<Vec<PartitionId>>,
         view: &MemberView,
     ) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         let before = last.take().filter(|known| known.is_of(group, &view.member, epoch));
         let mut most: BTreeSet<PartitionId> = match (owned, before) {
             // It may still be about to take what it was assigned before.

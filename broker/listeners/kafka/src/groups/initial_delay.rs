@@ -3,35 +3,35 @@
 //! members would learn of it only with their next heartbeat.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use caudal_broker_api::errors::{GroupRefusal, Refusal};
+use caudal_broker_api::groups::Joining;
 use caudal_proto::name::GroupName;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::members::ask_to_join;
-use crate::kafka::Kafka;
-use crate::kafka::limits::{BEGINNINGS_MAX, GROUP_BEGINS_MS};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{GroupReply, GroupRequest, Joining};
+use crate::Kafka;
+use crate::limits::{BEGINNINGS_MAX, GROUP_BEGINS_MS};
 
 /// How long a group's start is remembered, so that later members need not ask the coordinator.
 const KNOWN_MS: u64 = 60_000;
 
 /// Groups that members have joined recently, and when their first members may go on, in ms of the broker's clock.
 #[derive(Debug, Default)]
-pub struct Beginnings(Mutex<BTreeMap<GroupName, u64>>);
+pub(crate) struct Beginnings(Mutex<BTreeMap<GroupName, u64>>);
 
 impl Beginnings {
     fn due(&self, group: &GroupName, now_ms: u64) -> Option<u64> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         known.retain(|_, due| *due + KNOWN_MS > now_ms);
         known.get(group).copied()
     }
 
     /// Remembers when the first members of a group may go on. If several begin at once, the first one's time counts.
     fn begin(&self, group: &GroupName, due: u64) -> u64 {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         if known.len() >= BEGINNINGS_MAX {
             return 0;
         }
@@ -41,7 +41,7 @@ impl Beginnings {
 
 /// Waits if the group that a member joins is new. Then all of its members join again at the same time.
 pub(super) async fn wait(kafka: &Kafka, joining: &Joining) {
-    let (now_ms, group) = (kafka.context.clock.now().mono_ms, &joining.group);
+    let (now_ms, group) = (kafka.context.clock().now().mono_ms, &joining.group);
     let due = match kafka.beginnings.due(group, now_ms) {
         Some(due) => due,
         None if has_members(kafka, group).await => kafka.beginnings.begin(group, now_ms),
@@ -56,9 +56,8 @@ pub(super) async fn wait(kafka: &Kafka, joining: &Joining) {
 
 /// Whether the group has members; `true` also if that cannot be found out.
 async fn has_members(kafka: &Kafka, group: &GroupName) -> bool {
-    let _turn = kafka.context.describing.take(kafka.context.caller.address).await;
-    match kafka.context.coordinate(group, GroupRequest::Describe(group.clone())).await {
-        Ok(GroupReply::Group(told)) => !told.members.is_empty(),
+    match kafka.context.member_ids(group).await {
+        Ok(members) => !members.is_empty(),
         Err(Refusal::Group(GroupRefusal::Unknown { .. })) => false,
         _ => true,
     }

@@ -5,20 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_api::errors::{GroupRefusal, Refusal};
+use caudal_broker_api::groups::{Assignment, ClassicPhase, ClassicRequest, ClassicView, Joining, group_name};
 use caudal_kafka::messages::{heartbeat, join_group, leave_group, sync_group};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::name::GroupName;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::{beginnings, restarts, shared_out};
-use crate::api::coordinator;
-use crate::kafka::limits::{CLIENT_CHARS_MAX, SESSION_MS};
-use crate::kafka::{Kafka, codes};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{
-    Assignment, ClassicPhase, ClassicRequest, ClassicView, GroupReply, GroupRequest, Joining,
-};
+use super::restarts;
+use crate::groups::{initial_delay, mixed_protocol};
+use crate::limits::{CLIENT_CHARS_MAX, SESSION_MS};
+use crate::{Kafka, codes};
 
 /// From this version on a client joins twice: the first time it only gets an id, so that a retry adds no second member.
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
@@ -27,7 +25,7 @@ const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 const SKIPS_ASSIGNMENT_FROM: i16 = 9;
 
 /// Joins the next generation, and waits until it begins.
-pub(in crate::kafka) async fn join(
+pub(crate) async fn join(
     kafka: &Kafka,
     header: &RequestHeader,
     request: join_group::Request,
@@ -53,7 +51,7 @@ pub(in crate::kafka) async fn join(
     if is_new && request.group_instance_id.is_none() && header.version >= MEMBER_ID_REQUIRED_FROM {
         return refused(ErrorCode::MEMBER_ID_REQUIRED, &member);
     }
-    let group = match coordinator::group(&request.group_id) {
+    let group = match group_name(&request.group_id) {
         Ok(group) => group,
         Err(refusal) => return refused(codes::group(&refusal), &member),
     };
@@ -66,7 +64,7 @@ pub(in crate::kafka) async fn join(
         member: Arc::clone(&member),
         instance: request.group_instance_id.as_deref().map(Arc::from),
         client: client.into(),
-        host: kafka.context.caller.address.to_string().into(),
+        host: kafka.context.address().to_string().into(),
         session_timeout_ms: session_ms,
         // Version 0 has no such field.
         rebalance_timeout_ms: u32::try_from(request.rebalance_timeout_ms).unwrap_or(session_ms),
@@ -76,7 +74,7 @@ pub(in crate::kafka) async fn join(
     if is_new && let Some(view) = restarts::resumed(kafka, &joining).await {
         return told(view, header.version);
     }
-    beginnings::wait(kafka, &joining).await;
+    initial_delay::wait(kafka, &joining).await;
     match joined(kafka, &joining).await {
         Ok(view) => told(view, header.version),
         // It has partitions that its generation did not give it: it must join again without them.
@@ -113,15 +111,17 @@ async fn joined(kafka: &Kafka, joining: &Joining) -> Result<ClassicView, Refusal
 
 /// Joins the group, whatever its protocol is.
 pub(super) async fn ask_to_join(kafka: &Kafka, joining: &Joining) -> Result<ClassicView, Refusal> {
-    let mut reads = shared_out::reads(kafka, joining);
+    let mut reads = mixed_protocol::reads(kafka, joining);
     if let Some(reads) = &mut reads {
         // The join has no code for a forbidden topic: the client hears of it when it asks for the metadata.
         reads.subscription.topics.retain(|topic| kafka.context.shows_topic(topic));
     }
     let join = || ClassicRequest::Join { joining: joining.clone(), reads: reads.clone() };
-    match ask(kafka, &joining.group, join()).await {
+    match kafka.context.classic_request(&joining.group, join()).await {
         // The group may have changed its protocol at this moment.
-        Err(Refusal::Group(GroupRefusal::Inconsistent { .. })) => ask(kafka, &joining.group, join()).await,
+        Err(Refusal::Group(GroupRefusal::Inconsistent { .. })) => {
+            kafka.context.classic_request(&joining.group, join()).await
+        }
         told => told,
     }
 }
@@ -150,7 +150,7 @@ fn told(view: ClassicView, version: i16) -> join_group::Response {
 }
 
 /// Takes the leader's assignments, and waits for the member's own.
-pub(in crate::kafka) async fn sync(
+pub(crate) async fn sync(
     kafka: &Kafka,
     _: &RequestHeader,
     request: sync_group::Request,
@@ -169,7 +169,7 @@ pub(in crate::kafka) async fn sync(
 }
 
 async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<ClassicView, Refusal> {
-    let group = coordinator::group(&request.group_id)?;
+    let group = group_name(&request.group_id)?;
     let member: Arc<str> = (&*request.member_id).into();
     let (generation, mut synced) = (request.generation_id, false);
     let protocol = request.protocol_name.as_deref().map(Arc::from);
@@ -179,7 +179,7 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
     let mut assignments: Vec<Assignment> = request.assignments.into_iter().map(copy).collect();
     if !assignments.is_empty() {
         let look = ClassicRequest::Look { group: group.clone(), member: Arc::clone(&member) };
-        let all = ask(kafka, &group, look).await?.members;
+        let all = kafka.context.classic_request(&group, look).await?.members;
         // Members that the leader leaves out have no partitions from now on.
         let given: BTreeSet<_> = assignments.iter().map(|(id, _)| Arc::clone(id)).collect();
         let left_out = all.into_iter().filter(|(id, ..)| !given.contains(id));
@@ -190,7 +190,7 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
         let (group, member, assignments) =
             (group.clone(), Arc::clone(&member), std::mem::take(&mut assignments));
         let sync = ClassicRequest::Sync { group: group.clone(), member, generation, assignments };
-        let view = match ask(kafka, &group, sync).await {
+        let view = match kafka.context.classic_request(&group, sync).await {
             // While it waited, the next generation has begun.
             Err(Refusal::Group(GroupRefusal::FencedEpoch { .. })) if synced => {
                 return Err(GroupRefusal::Rebalancing { group: group.to_string() }.into());
@@ -201,7 +201,7 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
             if view.generation != generation {
                 return Err(GroupRefusal::Rebalancing { group: group.to_string() }.into());
             }
-            let assignment = shared_out::assignment(&kafka.context.views.catalog(), partitions)?;
+            let assignment = mixed_protocol::assignment(&kafka.context, partitions)?;
             kafka.generations.told(&group, &view.member, generation);
             return Ok(ClassicView { assignment, protocol: protocol.unwrap_or_default(), ..view });
         }
@@ -217,15 +217,18 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
 }
 
 /// Handles a heartbeat. The answer tells the member to join again if the group rebalances.
-pub(in crate::kafka) async fn heartbeat(
+pub(crate) async fn heartbeat(
     kafka: &Kafka,
     _: &RequestHeader,
     request: heartbeat::Request,
 ) -> heartbeat::Response {
     let beat = async {
-        let group = coordinator::group(&request.group_id)?;
+        let group = group_name(&request.group_id)?;
         let (member, generation) = ((&*request.member_id).into(), request.generation_id);
-        ask(kafka, &group, ClassicRequest::Beat { group: group.clone(), member, generation }).await
+        kafka
+            .context
+            .classic_request(&group, ClassicRequest::Beat { group: group.clone(), member, generation })
+            .await
     };
     let error_code = match beat.await {
         Ok(view) if view.phase == ClassicPhase::Joining || view.generation != request.generation_id => {
@@ -238,21 +241,20 @@ pub(in crate::kafka) async fn heartbeat(
 }
 
 /// Removes members, and the others share their partitions.
-pub(in crate::kafka) async fn leave(
+pub(crate) async fn leave(
     kafka: &Kafka,
     header: &RequestHeader,
     request: leave_group::Request,
 ) -> leave_group::Response {
-    let group =
-        match kafka.context.on_group(&request.group_id).and_then(|_| coordinator::group(&request.group_id)) {
-            Ok(group) => group,
-            Err(refusal) => {
-                return leave_group::Response {
-                    error_code: codes::group(&refusal),
-                    ..leave_group::Response::default()
-                };
-            }
-        };
+    let group = match kafka.context.on_group(&request.group_id).and_then(|_| group_name(&request.group_id)) {
+        Ok(group) => group,
+        Err(refusal) => {
+            return leave_group::Response {
+                error_code: codes::group(&refusal),
+                ..leave_group::Response::default()
+            };
+        }
+    };
     if header.version < 3 {
         let error_code = leave_one(kafka, &group, &request.member_id, None).await;
         return leave_group::Response { error_code, ..leave_group::Response::default() };
@@ -271,32 +273,17 @@ async fn leave_one(kafka: &Kafka, group: &GroupName, member: &str, instance: Opt
     let mut member: Arc<str> = member.into();
     if member.is_empty() {
         // An administrator names only the instance.
-        let described = kafka.context.coordinate(group, GroupRequest::Describe(group.clone())).await;
-        let members = match described {
-            Ok(GroupReply::Group(described)) => described.members,
-            Ok(_) => Vec::new(),
+        let members = match kafka.context.member_ids(group).await {
+            Ok(members) => members,
             Err(refusal) => return codes::group(&refusal),
         };
-        let named =
-            members.into_iter().find(|known| instance.is_some() && known.instance.as_deref() == instance);
-        let Some(named) = named else { return ErrorCode::UNKNOWN_MEMBER_ID };
-        member = named.member;
+        let named = members.into_iter().find(|(_, known)| instance.is_some() && known.as_deref() == instance);
+        let Some((named, _)) = named else { return ErrorCode::UNKNOWN_MEMBER_ID };
+        member = named;
     }
-    let leave = GroupRequest::Leave { group: group.clone(), member, returns: false };
-    match kafka.context.coordinate(group, leave).await {
-        Ok(_) => ErrorCode::NONE,
+    match kafka.context.leave_group(group, member, false).await {
+        Ok(()) => ErrorCode::NONE,
         Err(refusal) => codes::group(&refusal),
-    }
-}
-
-pub(super) async fn ask(
-    kafka: &Kafka,
-    group: &GroupName,
-    request: ClassicRequest,
-) -> Result<ClassicView, Refusal> {
-    match kafka.context.coordinate(group, GroupRequest::Classic(request)).await? {
-        GroupReply::Classic(view) => Ok(*view),
-        _ => Err(crate::api::mismatched_reply()),
     }
 }
 
@@ -305,8 +292,7 @@ pub(super) async fn ask(
 /// # Errors
 /// It is not a member any more, this broker does not coordinate the group any more, or the member waits on another connection.
 async fn news(kafka: &Kafka, group: &GroupName, view: &ClassicView, session_ms: u32) -> Result<(), Refusal> {
-    let (member, epoch) = (Arc::clone(&view.member), view.epoch);
-    let watch = GroupRequest::Watch { group: group.clone(), member, epoch };
+    let watch = kafka.context.watch_classic_member(group, Arc::clone(&view.member), view.epoch);
     let patience = Duration::from_millis(u64::from(session_ms / 3));
-    timeout(patience, kafka.context.coordinate(group, watch)).await.map_or(Ok(()), |news| news.map(drop))
+    timeout(patience, watch).await.unwrap_or(Ok(()))
 }

@@ -5,15 +5,15 @@
 //! here. `state/groups/` decides what a request means; this module keeps the members' long waits.
 
 pub(super) mod admin;
-mod beginnings;
 pub(super) mod consumer;
 pub(super) mod coordinator;
 mod holdings;
+mod initial_delay;
 pub(super) mod members;
+mod mixed_protocol;
 pub(super) mod offsets;
 mod restarts;
-mod shared_out;
 
-pub use self::beginnings::Beginnings;
-pub use self::holdings::Holdings;
-pub use self::shared_out::Generations;
+pub(crate) use self::holdings::Holdings;
+pub(crate) use self::initial_delay::Beginnings;
+pub(crate) use self::mixed_protocol::Generations;

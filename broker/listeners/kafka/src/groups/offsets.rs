@@ -6,23 +6,23 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{GroupRefusal, Refusal};
+use caudal_broker_api::groups::{ClassicRequest, CommittedOffset, NewOffset, group_name};
+use caudal_broker_api::records::Offset;
+use caudal_broker_api::topics::{PartitionId, partition_id};
 use caudal_kafka::messages::{offset_commit, offset_delete, offset_fetch};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use uuid::Uuid;
 
-use super::members;
-use crate::api::{classic, coordinator, locate};
-use crate::ids::{Offset, PartitionId};
-use crate::kafka::{Kafka, codes, named};
 use crate::limits::{GROUP_METADATA_BYTES_MAX, GROUP_OFFSETS_PER_REQUEST_MAX};
-use crate::refusal::{GroupRefusal, Refusal};
-use crate::state::{Catalog, ClassicRequest, Commit, CommittedOffset, GroupReply, GroupRequest, NewOffset};
+use crate::{Kafka, codes, topic_lookup};
 
 /// From this version on clients know that an offset may be unstable, and ask for it again.
 const UNSTABLE_FROM: i16 = 7;
 
 /// Commits each offset, or says why it cannot.
-pub(in crate::kafka) async fn commit(
+pub(crate) async fn commit(
     kafka: &Kafka,
     _: &RequestHeader,
     request: offset_commit::Request,
@@ -31,10 +31,10 @@ pub(in crate::kafka) async fn commit(
     let (mut offsets, mut topics) = (Vec::new(), Vec::with_capacity(request.topics.len()));
     let mut places: BTreeMap<PartitionId, (usize, usize)> = BTreeMap::new();
     for topic in request.topics {
-        let found = named::topic(&kafka.context, &topic.name, Uuid::nil());
+        let found = topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
         let mut results = Vec::with_capacity(topic.partitions.len());
         for asked in topic.partitions {
-            let id = found.clone().and_then(|topic| locate::partition(&topic, Some(asked.partition_index)));
+            let id = found.clone().and_then(|topic| partition_id(&topic, Some(asked.partition_index)));
             let metadata = asked.committed_metadata.as_deref().unwrap_or_default();
             let error_code = match id {
                 Err(refusal) => codes::by_name(codes::group(&refusal)),
@@ -87,9 +87,9 @@ fn uncommitted(refusal: &Refusal) -> ErrorCode {
 /// The code for a member that commits with an old epoch, or for a partition that it does not have any more. Each protocol has
 /// its own code, which clients of the other one do not know.
 async fn outdated_by(kafka: &Kafka, group: &str, member: &str) -> ErrorCode {
-    let Ok(group) = coordinator::group(group) else { return ErrorCode::ILLEGAL_GENERATION };
+    let Ok(group) = group_name(group) else { return ErrorCode::ILLEGAL_GENERATION };
     let look = ClassicRequest::Look { group: group.clone(), member: member.into() };
-    match members::ask(kafka, &group, look).await {
+    match kafka.context.classic_request(&group, look).await {
         Err(Refusal::Group(GroupRefusal::Inconsistent { .. })) => ErrorCode::STALE_MEMBER_EPOCH,
         _ => ErrorCode::ILLEGAL_GENERATION,
     }
@@ -102,22 +102,15 @@ async fn refused(
     member: Option<(Arc<str>, i32)>,
     offsets: &[NewOffset],
 ) -> Vec<(PartitionId, Refusal)> {
-    let commit = async {
-        let group = coordinator::group(group)?;
-        let commit = Commit { group: group.clone(), member, offsets: offsets.to_vec() };
-        kafka.context.coordinate(&group, GroupRequest::Commit(commit)).await
-    };
+    let commit = async { kafka.context.store_offsets(&group_name(group)?, member, offsets.to_vec()).await };
     match commit.await {
-        Ok(GroupReply::Committed(refused)) => {
-            refused.into_iter().map(|(id, refusal)| (id, refusal.into())).collect()
-        }
-        Ok(_) => Vec::new(),
+        Ok(refused) => refused.into_iter().map(|(id, refusal)| (id, refusal.into())).collect(),
         Err(refusal) => offsets.iter().map(|new| (new.partition, refusal.clone())).collect(),
     }
 }
 
 /// Returns the offsets that groups have committed, for the named partitions or for all.
-pub(in crate::kafka) async fn fetch(
+pub(crate) async fn fetch(
     kafka: &Kafka,
     header: &RequestHeader,
     request: offset_fetch::Request,
@@ -181,20 +174,17 @@ async fn committed(
     group: &str,
     topics: Option<&[offset_fetch::Topic]>,
 ) -> Result<Vec<offset_fetch::TopicResult>, Refusal> {
-    let group = coordinator::group(group)?;
+    let group = group_name(group)?;
     // Asks for all offsets, because a named topic may not exist any more.
-    let asked = GroupRequest::Offsets { group: group.clone(), partitions: Vec::new() };
-    let offsets: BTreeMap<PartitionId, CommittedOffset> = match kafka.context.coordinate(&group, asked).await
-    {
-        Ok(GroupReply::Offsets(offsets)) => offsets.into_iter().collect(),
-        Ok(_) => return Err(crate::api::mismatched_reply()),
+    let offsets: BTreeMap<_, _> = match kafka.context.committed_offsets(&group, Vec::new()).await {
+        Ok(offsets) => offsets.into_iter().collect(),
         Err(Refusal::Group(GroupRefusal::Unknown { .. })) => BTreeMap::new(),
         Err(refusal) => return Err(refusal),
     };
-    let is_behind = LazyCell::new(|| is_behind(&kafka.context.views.catalog(), &offsets));
+    let is_behind = LazyCell::new(|| is_behind(&kafka.context, &offsets));
     let Some(topics) = topics else { return Ok(all(kafka, &offsets)) };
     let one = |topic: &offset_fetch::Topic| {
-        let known = match named::topic(&kafka.context, &topic.name, Uuid::nil()) {
+        let known = match topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil()) {
             Err(refusal) if codes::not_allowed(&refusal).is_some() => {
                 return Ok(with_error(topic, codes::data(&refusal)));
             }
@@ -215,17 +205,17 @@ async fn committed(
 }
 
 /// Whether there are offsets of a topic that this broker does not know yet.
-fn is_behind(catalog: &Catalog, offsets: &BTreeMap<PartitionId, CommittedOffset>) -> bool {
+fn is_behind(context: &RequestContext, offsets: &BTreeMap<PartitionId, CommittedOffset>) -> bool {
     let mut topics = offsets.keys().map(|id| id.topic);
-    topics.any(|id| catalog.topic_by_id(id).is_none() && !catalog.is_deleted(id))
+    topics.any(|id| context.topic_name(id).is_none() && !context.is_deleted(id))
 }
 
 fn all(kafka: &Kafka, offsets: &BTreeMap<PartitionId, CommittedOffset>) -> Vec<offset_fetch::TopicResult> {
     let mut topics: Vec<offset_fetch::TopicResult> = Vec::new();
     for (id, committed) in offsets {
-        let Some(topic) = kafka.context.views.topic_by_id(id.topic) else { continue };
-        if topics.last().is_none_or(|last| *last.name != *topic.name) {
-            let name = (&*topic.name).into();
+        let Some(topic) = kafka.context.topic_name(id.topic) else { continue };
+        if topics.last().is_none_or(|last| *last.name != *topic) {
+            let name = (&*topic).into();
             topics.push(offset_fetch::TopicResult { name, ..offset_fetch::TopicResult::default() });
         }
         if let Some(last) = topics.last_mut() {
@@ -247,15 +237,15 @@ fn told(partition_index: i32, committed: Option<&CommittedOffset>) -> offset_fet
 }
 
 /// Deletes committed offsets of topics that the group's members do not read.
-pub(in crate::kafka) async fn delete(
+pub(crate) async fn delete(
     kafka: &Kafka,
     _: &RequestHeader,
     request: offset_delete::Request,
 ) -> offset_delete::Response {
     use offset_delete::{PartitionResult, Response, TopicResult};
     let known = async {
-        let group = coordinator::group(&request.group_id)?;
-        classic::read_by(&kafka.context, &group).await.map(|read| (group, read))
+        let group = group_name(&request.group_id)?;
+        kafka.context.topics_read_by(&group).await.map(|read| (group, read))
     };
     let (group, read) = match known.await {
         Ok(known) => known,
@@ -263,16 +253,14 @@ pub(in crate::kafka) async fn delete(
     };
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = named::topic(&kafka.context, &topic.name, Uuid::nil());
+        let found = topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
         let number = |asked: &offset_delete::Partition| asked.partition_index;
         let deleted = async {
             let id = found?.id;
             read.check(&topic.name)?;
             let partitions = topic.partitions.iter().map(number);
             let partitions = partitions.map(|partition| PartitionId { topic: id, partition }).collect();
-            let (group, validate_only) = (group.clone(), false);
-            let delete = GroupRequest::DeleteOffsets { group: group.clone(), partitions, validate_only };
-            kafka.context.coordinate(&group, delete).await
+            kafka.context.delete_committed(&group, partitions, false).await
         };
         let error_code = match deleted.await.map_err(|refusal| codes::by_name(codes::group(&refusal))) {
             Ok(_) => ErrorCode::NONE,
@@ -289,7 +277,7 @@ pub(in crate::kafka) async fn delete(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::TopicId;
+    use caudal_broker_api::topics::TopicId;
 
     #[test]
     fn where_offsets_are_not_told_each_partition_says_so_and_clients_ask_again() {
@@ -314,7 +302,7 @@ mod tests {
         let id = PartitionId { topic: TopicId(Uuid::from_u128(7)), partition: 0 };
         let metadata = Arc::default();
         let committed = CommittedOffset { offset: Offset(1), leader_epoch: -1, metadata, committed_ms: 0 };
-        assert!(is_behind(&Catalog::default(), &[(id, committed)].into()));
-        assert!(!is_behind(&Catalog::default(), &BTreeMap::new()));
+        assert!(is_behind(&caudal_broker_api::server::detached().unwrap(), &[(id, committed)].into()));
+        assert!(!is_behind(&caudal_broker_api::server::detached().unwrap(), &BTreeMap::new()));
     }
 }

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use bytestring::ByteString;
+use caudal_broker_api::groups::{CONSUMER, ClassicPhase, ClassicRequest, ClassicView, Joining};
 use caudal_kafka::messages::consumer_protocol::{self, Subscription};
 use caudal_proto::name::GroupName;
 
-use super::members::{ask, ask_to_join};
-use crate::kafka::Kafka;
-use crate::state::{CONSUMER, ClassicPhase, ClassicRequest, ClassicView, GroupReply, GroupRequest, Joining};
+use super::members::ask_to_join;
+use crate::Kafka;
 
 /// A protocol, and a member's metadata for it.
 type Said = (Arc<str>, Bytes);
@@ -27,7 +27,7 @@ pub(super) async fn resumed(kafka: &Kafka, joining: &Joining) -> Option<ClassicV
     let instance = joining.instance.as_ref().filter(|_| *joining.protocol_type == *CONSUMER)?;
     let before = holder(kafka, &joining.group, instance).await.filter(|before| *before != joining.member)?;
     let look = ClassicRequest::Look { group: joining.group.clone(), member: before };
-    let before = ask(kafka, &joining.group, look).await.ok().filter(is_stable)?;
+    let before = kafka.context.classic_request(&joining.group, look).await.ok().filter(is_stable)?;
     if !is_same(&before.protocols, &joining.protocols) {
         return None;
     }
@@ -43,11 +43,8 @@ fn is_stable(view: &ClassicView) -> bool {
 
 /// The member that has an instance id.
 async fn holder(kafka: &Kafka, group: &GroupName, instance: &Arc<str>) -> Option<Arc<str>> {
-    let _turn = kafka.context.describing.take(kafka.context.caller.address).await;
-    let told = kafka.context.coordinate(group, GroupRequest::Describe(group.clone())).await;
-    let Ok(GroupReply::Group(told)) = told else { return None };
-    let holder = told.members.into_iter().find(|member| member.instance.as_ref() == Some(instance));
-    holder.map(|member| member.member)
+    let members = kafka.context.member_ids(group).await.ok()?;
+    members.into_iter().find(|(_, known)| known.as_ref() == Some(instance)).map(|(member, _)| member)
 }
 
 /// Whether both subscribe to the same topics, with the same protocols.

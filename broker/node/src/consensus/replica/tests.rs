@@ -4,11 +4,12 @@ mod guarded;
 
 use std::collections::BTreeMap;
 
+use caudal_broker_base::ids::{PartitionId, ReplicaId};
+use caudal_broker_log::{EntryEnd, LogStart};
+
 use super::*;
 use crate::consensus::{FIRST_INDEX, FOUNDING_TERM};
-use crate::ids::{PartitionId, ReplicaId};
 use crate::limits::RECENT_ENTRIES_BYTES;
-use crate::log::{EntryEnd, LogStart};
 
 fn raft_start(replica: u64, voters: &[u64]) -> RaftStart {
     RaftStart {
@@ -267,7 +268,7 @@ fn a_follower_whose_log_differs_stops_before_it_takes_an_entry() {
         .collect();
     let mut chain = 7;
     let expected = group.logs[&leader].values().map(|entry| {
-        chain = crate::log::chain_of(entry, chain);
+        chain = caudal_broker_log::chain_of(entry, chain);
         Some(chain)
     });
     assert_eq!(chains, expected.take(3).collect::<Vec<_>>(), "of the first entry and of two batches");

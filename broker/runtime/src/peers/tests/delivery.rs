@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_proto::peer::{Class, Entry, Envelope, Hello, Message, PartitionStatus};
 use tokio::net::TcpListener;
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, contact, membership, message, numbers, partition_on};
-use crate::ids::{NodeId, PartitionId, ReplicaId};
 use crate::limits;
-use crate::runtime::peers::{Contact, PeerEvent, Undelivered};
+use crate::peers::{Contact, PeerEvent, Undelivered};
 
 async fn two_brokers(shards: usize) -> (Broker, Broker) {
     let mut first = Broker::start(1);

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_proto::peer::{Class, Hello, HelloAnswer, Purpose, Question, Who, answer, question};
 use tokio::net::TcpListener;
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, LONG, contact, membership, message, numbers};
-use crate::ids::{NodeId, PartitionId};
-use crate::runtime::peers::{Contact, GreetError, Membership, PeerEvent, QuestionConnection};
+use crate::peers::{Contact, GreetError, Membership, PeerEvent, QuestionConnection};
 
 /// A broker of the cluster is accepted.
 async fn others_are_served(broker: &mut Broker) {

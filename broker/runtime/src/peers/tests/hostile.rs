@@ -1,6 +1,7 @@
 //! Invalid bytes end their connection, take no memory, and do not disturb other brokers.
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 use caudal_proto::peer::{
     Class, Entry, Envelope, Hello, Message, PartitionStatus, Purpose, Snapshot, Voters,
 };
@@ -9,9 +10,8 @@ use prost::Message as _;
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, message, numbers};
-use crate::ids::PartitionId;
 use crate::limits;
-use crate::runtime::peers::envelope;
+use crate::peers::envelope;
 
 async fn others_are_served(broker: &mut Broker) {
     let mut good = Puppet::admitted(broker.address, &hello(3, 33, Class::Appends)).await;
@@ -74,7 +74,7 @@ async fn a_frame_that_ends_too_early_is_not_delivered() {
     puppet.say_raw(&bytes[..bytes.len() - 1]).await;
     drop(puppet);
     others_are_served(&mut broker).await;
-    let delivered = |event: &_| matches!(event, crate::runtime::peers::PeerEvent::Messages { .. });
+    let delivered = |event: &_| matches!(event, crate::peers::PeerEvent::Messages { .. });
     assert!(!broker.seen(0).iter().any(delivered));
 }
 

@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 use caudal_proto::peer::{Beat, Class, Entry, Envelope, Hello, Message, PartitionStatus, Purpose};
 use prost::Message as _;
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, message, numbers};
-use crate::ids::PartitionId;
 use crate::limits;
-use crate::runtime::mailbox::Mail;
-use crate::runtime::peers::{PeerEvent, envelope};
+use crate::mailbox::Mail;
+use crate::peers::{PeerEvent, envelope};
 
 fn append(number: u64, bytes: usize) -> Message {
     let entry = Entry { data: Bytes::from(vec![7; bytes]), ..Entry::default() };

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_proto::peer::{Class, Envelope};
 use tokio::net::TcpListener;
 use uuid::Uuid;
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, message};
-use crate::ids::{NodeId, PartitionId};
 use crate::limits::{PEER_CALM_MS, PEER_CHECK_MS, PEER_SILENCE_MS, PEER_SILENCE_MS_MAX, PEER_TWIN_MS};
-use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::runtime::peers::PeerEvent::{self, Down, Up};
-use crate::runtime::peers::liveness::Liveness;
+use crate::mailbox::{Mail, Mailbox};
+use crate::peers::PeerEvent::{self, Down, Up};
+use crate::peers::liveness::Liveness;
 
 const NODE: NodeId = NodeId(2);
 const FIRST: Uuid = Uuid::from_u128(1);
@@ -43,7 +43,7 @@ impl Watch {
         }
     }
 
-    fn enter(&self, boot: Uuid, class: Class) -> Option<crate::runtime::peers::liveness::Stream> {
+    fn enter(&self, boot: Uuid, class: Class) -> Option<crate::peers::liveness::Stream> {
         self.liveness.enter(NODE, boot, class, "127.0.0.1:1", self.now).ok()
     }
 

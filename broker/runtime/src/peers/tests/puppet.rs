@@ -12,8 +12,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::rig::{CLUSTER, LONG, uuid_of};
-use crate::runtime::peers::PROTOCOL;
-use crate::runtime::peers::frame;
+use crate::peers::{PROTOCOL, frame};
 
 fn bytes_of(uuid: Uuid) -> Bytes {
     Bytes::copy_from_slice(uuid.as_bytes())

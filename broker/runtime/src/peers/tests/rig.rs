@@ -7,21 +7,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::{NodeId, PartitionId, ShardId, TopicId};
+use caudal_broker_node::shard_of;
 use caudal_proto::peer::{Answer, Me as MeAnswer, Message, Question, answer::Kind};
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::puppet::Puppet;
-use crate::ids::{NodeId, PartitionId, ShardId, TopicId};
-use crate::node::shard_of;
-use crate::runtime::clock::Clock;
-use crate::runtime::listener;
-use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::runtime::peers::{
+use crate::clock::Clock;
+use crate::listener;
+use crate::mailbox::{Mail, Mailbox};
+use crate::peers::{
     Answering, Contact, Directory, Me, Membership, Newcomers, PeerEvent, PeerThread, Peers, Questions,
     Transport,
 };
-use crate::runtime::tls::Tls;
+use crate::tls::Tls;
 
 /// Longer than anything that works can take.
 pub(super) const LONG: Duration = Duration::from_secs(60);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use caudal_broker_base::ids::NodeId;
 use caudal_proto::authority::Authority;
 use caudal_proto::peer::{Class, HelloAnswer, Join, Question, answer, question};
 use tokio::io::BufWriter;
@@ -11,10 +12,9 @@ use tokio::time::{sleep, timeout};
 
 use super::puppet::{Puppet, hello};
 use super::rig::{Broker, LONG, message, partition_on, uuid_of};
-use crate::ids::NodeId;
-use crate::runtime::peers::{PeerEvent, QuestionConnection, frame};
-use crate::runtime::tls::Mode;
-use crate::runtime::tls::tests::{Keyed, key};
+use crate::peers::{PeerEvent, QuestionConnection, frame};
+use crate::tls::Mode;
+use crate::tls::tests::{Keyed, key};
 
 fn start(node: i32, keyed: &Keyed) -> Broker {
     Broker::start_with(node, "127.0.0.1:0".parse().unwrap(), 1, Arc::clone(&keyed.tls))

@@ -1,8 +1,8 @@
 //! Requests that are refused, with the right refusal and without any change.
 
 use super::*;
+use crate::TOPIC_KEYS;
 use crate::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_BROKER_MAX, TOPICS_PER_REQUEST_MAX};
-use crate::state::TOPIC_KEYS;
 
 fn refused(control: &mut Control, name: &str, change: impl FnOnce(&mut NewTopic)) -> Refusal {
     let before = control.catalog.clone();

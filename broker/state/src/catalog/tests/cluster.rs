@@ -1,7 +1,8 @@
 //! Adding and removing brokers, and moving replicas between them.
 
+use caudal_broker_base::ids::PartitionId;
+
 use super::*;
-use crate::ids::PartitionId;
 
 fn ids(pairs: &[(i32, u64)]) -> Vec<(NodeId, ReplicaId)> {
     pairs.iter().map(|(node, replica)| (NodeId(*node), ReplicaId(*replica))).collect()

@@ -1,8 +1,8 @@
 //! Changes of a topic's configuration, and the sources of its values.
 
 use super::*;
-use crate::state::request::ConfigChange;
-use crate::state::topic_config::{ConfigSource, Durability};
+use crate::request::ConfigChange;
+use crate::topic_config::{ConfigSource, Durability};
 
 fn change(key: &str, before: &str, after: &str) -> ConfigChange {
     ConfigChange { key: key.into(), before: before.into(), after: after.into() }

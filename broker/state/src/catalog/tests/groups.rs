@@ -1,7 +1,8 @@
 //! The internal topic that holds consumer groups, on as many brokers as it can use.
 
+use caudal_broker_base::ids::PartitionId;
+
 use super::*;
-use crate::ids::PartitionId;
 
 /// Does what the leader of the control partition does by itself, until there is nothing left.
 fn lead(catalog: &mut Catalog) {
@@ -27,9 +28,8 @@ fn lead(catalog: &mut Catalog) {
 fn placed(catalog: &Catalog) -> Vec<Vec<i32>> {
     let topic = catalog.topic_by_id(TopicId::GROUPS).unwrap();
     assert_eq!((&*topic.name, topic.internal, topic.partition_count()), ("__groups", true, 16));
-    let nodes = |placement: &crate::state::PartitionPlacement| {
-        placement.replicas.iter().map(|(node, _)| node.0).collect()
-    };
+    let nodes =
+        |placement: &crate::PartitionPlacement| placement.replicas.iter().map(|(node, _)| node.0).collect();
     topic.partitions.iter().map(nodes).collect()
 }
 

@@ -1,9 +1,9 @@
 //! Releases that support different command levels, and the content of the first level.
 
 use super::*;
-use crate::state::catalog::SnapshotError;
-use crate::state::command::CommandError;
-use crate::state::{ConfigValue, LEVEL};
+use crate::catalog::SnapshotError;
+use crate::command::CommandError;
+use crate::{ConfigValue, LEVEL};
 
 /// Commands as release 3830496 wrote them, each with the checksum of the snapshot after it.
 const RECORDED: &str = include_str!("first_level.txt");

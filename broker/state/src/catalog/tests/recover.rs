@@ -1,9 +1,10 @@
 //! Replicas that lost synced entries.
 
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+use caudal_broker_log::Voters;
+
 use super::*;
-use crate::ids::{Index, Offset, PartitionId, Term};
-use crate::log::Voters;
-use crate::state::recovery::{Condition, Evidence, Recovery, RecoverySpec, ReplicaReport};
+use crate::recovery::{Condition, Evidence, Recovery, RecoverySpec, ReplicaReport};
 
 /// A topic with one partition: its replicas 5, 6 and 7 are on the nodes 2, 3 and 4 of four.
 fn with_topic() -> (Control, PartitionId) {

@@ -6,19 +6,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
 
 use super::{CONSUMER, Classic, Part};
-use crate::refusal::GroupRefusal;
-use crate::state::groups::apply::{Change, Changes};
-use crate::state::groups::group::{Group, ResolvedSubscription};
-use crate::state::groups::membership::Hold;
-use crate::state::groups::request::{Conversion, ConvertedMember, GroupKind, GroupReply};
-use crate::state::groups::subscription::{Resolution, check_partitions, resolve};
-use crate::state::groups::{GroupCommand, GroupPlan, Groups, GroupsContext};
+use crate::groups::apply::{Change, Changes};
+use crate::groups::group::{Group, ResolvedSubscription};
+use crate::groups::membership::Hold;
+use crate::groups::request::{Conversion, ConvertedMember, GroupKind, GroupReply};
+use crate::groups::subscription::{Resolution, check_partitions, resolve};
+use crate::groups::{GroupCommand, GroupPlan, Groups, GroupsContext};
 
 impl Groups {
-    pub(in crate::state::groups) fn plan_conversion(
+    pub(in crate::groups) fn plan_conversion(
         &self,
         conversion: Conversion,
         context: &GroupsContext<'_>,
@@ -33,7 +33,7 @@ impl Groups {
         Ok(GroupPlan::Propose(GroupCommand::Convert { group, epoch, resolution, members }))
     }
 
-    pub(in crate::state::groups) fn convert(
+    pub(in crate::groups) fn convert(
         &mut self,
         name: &GroupName,
         epoch: i32,
@@ -80,7 +80,7 @@ impl Group {
     }
 
     /// If only classic members are left, they make the assignment themselves again.
-    pub(in crate::state::groups) fn convert_back(&mut self, next: i32, told: &mut BTreeSet<Arc<str>>) {
+    pub(in crate::groups) fn convert_back(&mut self, next: i32, told: &mut BTreeSet<Arc<str>>) {
         let left = self.classic.is_none() && !self.members.is_empty();
         if !left || self.members.values().any(|member| !member.classic) {
             return;
@@ -97,12 +97,12 @@ impl Group {
     }
 
     /// Whether a classic member still has the partitions from the coordinator, because it has not joined the others yet.
-    pub(in crate::state::groups) fn is_yet_to_join(&self, member: &str) -> bool {
+    pub(in crate::groups) fn is_yet_to_join(&self, member: &str) -> bool {
         self.part(member).is_some_and(Part::is_yet_to_join)
     }
 
     /// Whether any member is in that state.
-    pub(in crate::state::groups) fn waits_for_converted(&self) -> bool {
+    pub(in crate::groups) fn waits_for_converted(&self) -> bool {
         self.classic.as_ref().is_some_and(|classic| classic.parts.values().any(Part::is_yet_to_join))
     }
 }

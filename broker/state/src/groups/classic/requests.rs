@@ -3,21 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
 
 use super::shared_out::shared_view;
 use super::{Classic, Part, Phase, of_another_kind};
+use crate::groups::apply::Changes;
+use crate::groups::plan::check_lengths;
+use crate::groups::request::{Assignment, ClassicPhase, ClassicRequest, ClassicView, GroupReply, Joining};
+use crate::groups::{GroupCommand, GroupPlan, Groups, GroupsContext};
 use crate::limits::{GROUP_CLASSIC_BYTES_MAX, GROUP_PROTOCOLS_MAX};
-use crate::refusal::GroupRefusal;
-use crate::state::groups::apply::Changes;
-use crate::state::groups::plan::check_lengths;
-use crate::state::groups::request::{
-    Assignment, ClassicPhase, ClassicRequest, ClassicView, GroupReply, Joining,
-};
-use crate::state::groups::{GroupCommand, GroupPlan, Groups, GroupsContext};
 
 impl Groups {
-    pub(in crate::state::groups) fn plan_classic(
+    pub(in crate::groups) fn plan_classic(
         &self,
         request: ClassicRequest,
         context: &GroupsContext<'_>,
@@ -56,7 +54,7 @@ impl Groups {
     }
 
     /// Errors: the sender is not a member, or not of the newest generation. Any client may join.
-    pub(in crate::state::groups) fn check_classic_sender(
+    pub(in crate::groups) fn check_classic_sender(
         &self,
         request: &ClassicRequest,
     ) -> Result<(), GroupRefusal> {
@@ -77,7 +75,7 @@ impl Groups {
         }
     }
 
-    pub(in crate::state::groups) fn tell_classic(
+    pub(in crate::groups) fn tell_classic(
         &self,
         group: &GroupName,
         member: &str,
@@ -87,7 +85,7 @@ impl Groups {
     }
 
     /// The view of a member of a classic group. Errors: there is no such member, or the group has another protocol.
-    pub(in crate::state::groups) fn classic_view(
+    pub(in crate::groups) fn classic_view(
         &self,
         name: &GroupName,
         member: &str,
@@ -150,7 +148,7 @@ impl Groups {
     }
 
     /// Errors: the sender is not a member of the newest generation, or the leader has not made the assignment yet.
-    pub(in crate::state::groups) fn check_classic_committer(
+    pub(in crate::groups) fn check_classic_committer(
         &self,
         name: &GroupName,
         member: &str,
@@ -163,11 +161,7 @@ impl Groups {
     }
 
     /// Errors: the group has other members, who make the assignment themselves.
-    pub(in crate::state::groups) fn check_kind(
-        &self,
-        name: &GroupName,
-        member: &str,
-    ) -> Result<(), GroupRefusal> {
+    pub(in crate::groups) fn check_kind(&self, name: &GroupName, member: &str) -> Result<(), GroupRefusal> {
         let Some(group) = self.groups.get(name).filter(|group| group.classic.is_some()) else {
             return Ok(());
         };
@@ -181,7 +175,7 @@ impl Groups {
         self.groups.get(&joining.group).map_or(Ok(()), |group| group.check_joiner(joining))
     }
 
-    pub(in crate::state::groups) fn join_classic(
+    pub(in crate::groups) fn join_classic(
         &mut self,
         joining: Joining,
         time_ms: i64,
@@ -193,7 +187,7 @@ impl Groups {
         Ok(())
     }
 
-    pub(in crate::state::groups) fn sync_classic(
+    pub(in crate::groups) fn sync_classic(
         &mut self,
         name: &GroupName,
         member: &Arc<str>,

@@ -7,14 +7,14 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
 
 use super::{CONSUMER, of_another_kind};
+use crate::groups::membership::Member;
+use crate::groups::request::{Beat, ClassicPhase, ClassicView, ConsumerMetadata, Joining};
+use crate::groups::{GroupPlan, Groups, GroupsContext};
 use crate::limits::{GROUP_REBALANCE_MS, GROUP_SESSION_MS};
-use crate::refusal::GroupRefusal;
-use crate::state::groups::membership::Member;
-use crate::state::groups::request::{Beat, ClassicPhase, ClassicView, ConsumerMetadata, Joining};
-use crate::state::groups::{GroupPlan, Groups, GroupsContext};
 
 impl Groups {
     /// Whether the coordinator makes the assignment in the group that a member joins.

@@ -7,11 +7,11 @@ use caudal_proto::name::GroupName;
 use prost::Message;
 
 use super::{Classic, Part, Phase};
-use crate::state::groups::command::GroupCommand;
-use crate::state::groups::request::{Assignment, Joining};
+use crate::groups::command::GroupCommand;
+use crate::groups::request::{Assignment, Joining};
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::state::groups) struct WireJoining {
+pub(in crate::groups) struct WireJoining {
     #[prost(string, tag = "1")]
     member: String,
     #[prost(string, optional, tag = "2")]
@@ -31,7 +31,7 @@ pub(in crate::state::groups) struct WireJoining {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::state::groups) struct WireSync {
+pub(in crate::groups) struct WireSync {
     #[prost(string, tag = "1")]
     member: String,
     #[prost(int32, tag = "2")]
@@ -50,7 +50,7 @@ struct WireNamed {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::state::groups) struct WireClassic {
+pub(in crate::groups) struct WireClassic {
     #[prost(string, tag = "1")]
     protocol_type: String,
     #[prost(string, tag = "2")]
@@ -80,7 +80,7 @@ struct WirePart {
     joined: bool,
 }
 
-pub(in crate::state::groups) fn write_joining(joining: &Joining) -> WireJoining {
+pub(in crate::groups) fn write_joining(joining: &Joining) -> WireJoining {
     WireJoining {
         member: joining.member.to_string(),
         instance: joining.instance.as_deref().map(str::to_owned),
@@ -93,7 +93,7 @@ pub(in crate::state::groups) fn write_joining(joining: &Joining) -> WireJoining 
     }
 }
 
-pub(in crate::state::groups) fn read_joining(group: GroupName, wire: WireJoining) -> Joining {
+pub(in crate::groups) fn read_joining(group: GroupName, wire: WireJoining) -> Joining {
     Joining {
         group,
         member: wire.member.into(),
@@ -116,7 +116,7 @@ fn read_named(wire: Vec<WireNamed>) -> Vec<(Arc<str>, Bytes)> {
     wire.into_iter().map(|wire| (wire.name.into(), Bytes::copy_from_slice(&wire.bytes))).collect()
 }
 
-pub(in crate::state::groups) fn write_sync(
+pub(in crate::groups) fn write_sync(
     member: &Arc<str>,
     generation: i32,
     assignments: &[Assignment],
@@ -124,7 +124,7 @@ pub(in crate::state::groups) fn write_sync(
     WireSync { member: member.to_string(), generation, assignments: write_named(assignments) }
 }
 
-pub(in crate::state::groups) fn read_sync(group: GroupName, wire: WireSync) -> GroupCommand {
+pub(in crate::groups) fn read_sync(group: GroupName, wire: WireSync) -> GroupCommand {
     let WireSync { member, generation, assignments } = wire;
     GroupCommand::ClassicSync {
         group,
@@ -134,7 +134,7 @@ pub(in crate::state::groups) fn read_sync(group: GroupName, wire: WireSync) -> G
     }
 }
 
-pub(in crate::state::groups) fn write_classic(classic: &Classic) -> WireClassic {
+pub(in crate::groups) fn write_classic(classic: &Classic) -> WireClassic {
     let write = |(member, part): (&Arc<str>, &Part)| WirePart {
         member: member.to_string(),
         protocols: write_named(&part.protocols),
@@ -155,7 +155,7 @@ pub(in crate::state::groups) fn write_classic(classic: &Classic) -> WireClassic 
     }
 }
 
-pub(in crate::state::groups) fn read_classic(wire: WireClassic) -> Classic {
+pub(in crate::groups) fn read_classic(wire: WireClassic) -> Classic {
     let read = |wire: WirePart| {
         let assignment = Bytes::copy_from_slice(&wire.assignment);
         (wire.member.into(), Part { protocols: read_named(wire.protocols), assignment, joined: wire.joined })

@@ -3,8 +3,8 @@
 use prost::Message;
 
 use super::*;
-use crate::state::level::fields::Fields;
-use crate::state::{FIRST_LEVEL, LEVEL};
+use crate::level::fields::Fields;
+use crate::{FIRST_LEVEL, LEVEL};
 
 /// An update with every field set.
 fn full_update(wanted: Arc<Subscription>, resolution: &Resolution) -> MemberUpdate {

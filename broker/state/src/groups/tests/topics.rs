@@ -1,8 +1,9 @@
 //! Subscriptions follow topics that are created, grown and deleted.
 
+use caudal_broker_base::rights::{Operation, Right, UserId};
+
 use super::*;
-use crate::rights::{Operation, Right, UserId};
-use crate::state::{AccessChange, Rule};
+use crate::{AccessChange, Rule};
 
 fn matching(member: &str, pattern: &str) -> Beat {
     let subscription = Subscription { pattern: Some(pattern.into()), ..Subscription::default() };

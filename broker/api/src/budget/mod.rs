@@ -1,0 +1,76 @@
+//! Bounds what clients make the broker hold in memory, and how long one of them may use a shard's thread.
+//!
+//! The values are in `limits.rs`, and for users in `docs/LIMITS.md`.
+
+pub(crate) mod clients;
+pub(crate) mod inflating;
+pub(crate) mod permits;
+pub(crate) mod sent_ahead;
+pub(crate) mod slots;
+pub(crate) mod steps;
+pub(crate) mod turns;
+
+use std::sync::Arc;
+
+use caudal_broker_base::refusal::Refusal;
+pub use caudal_broker_runtime::stalls::Progress;
+
+pub use self::sent_ahead::LOOK;
+pub use self::slots::RequestSlot;
+pub use self::steps::Next;
+pub use self::turns::{Steps, Turns};
+use crate::RequestContext;
+use crate::access::ClientConnection;
+
+impl RequestContext {
+    /// Takes a slot for the next request of a connection.
+    ///
+    /// # Errors
+    /// `Throttled`: the client or the shard has too many requests.
+    pub fn take_slot(&self, client: &ClientConnection) -> Result<RequestSlot, Refusal> {
+        self.slots.take(&client.origin)
+    }
+
+    /// The slot that [`RequestContext::begin_request`] has taken.
+    pub fn slot(&self) -> Option<&Arc<RequestSlot>> {
+        self.slot.as_ref()
+    }
+
+    /// Closes the connection if the client stops sending a request, or stops reading a response. `is_bulk` is for responses
+    /// with records.
+    pub fn watch_progress(
+        &self,
+        client: &ClientConnection,
+        slot: &RequestSlot,
+        is_bulk: bool,
+    ) -> Arc<Progress> {
+        let outstanding = [Arc::clone(&client.outstanding), slot.answers()];
+        self.meter.stalls.watch(outstanding, is_bulk, Arc::clone(&client.closer))
+    }
+
+    pub fn turns(&self) -> &Turns {
+        &self.turns
+    }
+
+    /// Runs slow work on the reader pool when it is the caller's turn.
+    ///
+    /// # Errors
+    /// The work panicked.
+    pub async fn offload<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        self.inflating.run(self.caller.address, work).await
+    }
+
+    /// Runs a request on the shard's thread, except for the steps that `next` marks as slow.
+    ///
+    /// # Errors
+    /// A slow step panicked.
+    pub async fn run_in_steps<F>(&self, request: F, next: &Next) -> Result<F::Output, Refusal>
+    where
+        F: Future<Output: Send + 'static> + Send + Unpin + 'static,
+    {
+        steps::carry_out(request, next, self.caller.address, &self.inflating).await
+    }
+}

@@ -1,0 +1,72 @@
+//! The brokers of the cluster, the leaders of partitions, and the operations that change them.
+
+pub(crate) mod channels;
+pub(crate) mod control;
+mod describe;
+pub(crate) mod forward;
+pub(crate) mod members;
+mod moves;
+mod problems;
+mod recover;
+mod scrub;
+pub(crate) mod shards;
+
+use caudal_broker_base::ids::PartitionId;
+pub use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_runtime::isolation::is_isolated;
+pub use caudal_broker_state::Member;
+
+pub use self::describe::{LocalReplica, Quorum};
+use crate::RequestContext;
+use crate::topics::locate;
+
+impl RequestContext {
+    /// All brokers, including those that are down.
+    pub fn brokers(&self) -> Vec<Member> {
+        self.views.catalog().members().cloned().collect()
+    }
+
+    pub fn rack(&self, node: NodeId) -> Option<String> {
+        self.views.catalog().member(node)?.rack.clone()
+    }
+
+    /// Whether this broker is in contact with another one.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        self.views.is_up(node)
+    }
+
+    /// Whether this broker cannot reach a majority of the cluster.
+    pub fn is_isolated(&self) -> bool {
+        is_isolated(&self.views)
+    }
+
+    /// HOST:PORT of a broker's Kafka endpoint at this position; `None` if it is down or has no Kafka listener. An isolated broker
+    /// cannot tell which brokers are down, and its clients may well reach them: it reports their last known addresses.
+    pub fn kafka_address(&self, node: NodeId, endpoint: usize) -> Option<String> {
+        let own = self.about.endpoints.get("kafka")?.get(endpoint)?;
+        if Some(node) == self.views.node() {
+            return Some(own.clone());
+        }
+        let all =
+            self.about.directory.kafka_address(node).filter(|_| self.is_up(node) || self.is_isolated())?;
+        // A broker with fewer endpoints: its last one.
+        all.split(',').nth(endpoint).or_else(|| all.split(',').next_back()).map(str::to_owned)
+    }
+
+    /// The leader of a partition, if it has one, and its leader epoch.
+    pub fn leader(&self, id: PartitionId) -> (Option<NodeId>, i32) {
+        let (leader, term) = self.views.leader(id);
+        (leader, locate::epoch(term))
+    }
+
+    /// The ids of a partition's replicas that its leader reports as not in sync.
+    pub fn lagging_replicas(&self, id: PartitionId) -> Vec<u64> {
+        self.views.status(id).map(|status| status.behind).unwrap_or_default()
+    }
+
+    /// Waits until this broker knows that `node` leads a partition.
+    pub async fn wait_for_leader(&self, id: PartitionId, node: NodeId) {
+        let mut changes = self.views.changes();
+        while self.views.leader(id).0 != Some(node) && changes.changed().await.is_ok() {}
+    }
+}

@@ -1,0 +1,100 @@
+//! The handle through which a listener uses the broker. Its calls are in the modules that they concern.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use caudal_broker_base::ids::ShardId;
+use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::lifecycle::{Lifecycle, Phase};
+use caudal_broker_runtime::meters::ShardMeter;
+use caudal_broker_runtime::meters::groups::GroupsMeter;
+use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::views::Views;
+
+use crate::access::Security;
+use crate::access::caller::Caller;
+use crate::budget::inflating::Inflating;
+use crate::budget::permits::Permits;
+use crate::budget::slots::{RequestSlot, RequestSlots};
+use crate::budget::turns::Turns;
+use crate::cluster::channels::Channels;
+use crate::cluster::forward::ForwardHeaders;
+use crate::cluster::shards::Shards;
+use crate::groups::ends::Ends;
+use crate::server::About;
+
+/// The broker, as one caller may use it. A listener gets one without a caller, and binds copies of it to its clients.
+#[derive(Clone)]
+pub struct RequestContext {
+    pub(crate) shards: Shards,
+    pub(crate) security: Arc<Security>,
+    /// What the shards publish.
+    pub(crate) views: Arc<Views>,
+    /// Reads records that are not in memory.
+    pub(crate) readers: Readers,
+    pub(crate) inflating: Inflating,
+    /// Limits how many groups are described at a time for this shard's connections.
+    pub(crate) describing: Arc<Permits>,
+    pub(crate) slots: Arc<RequestSlots>,
+    pub(crate) turns: Turns,
+    pub(crate) clock: Clock,
+    pub(crate) life: Arc<Lifecycle>,
+    pub(crate) shard: ShardId,
+    pub(crate) about: Arc<About>,
+    pub(crate) channels: Arc<Channels>,
+    /// The ends of partitions, to check committed offsets.
+    pub(crate) ends: Arc<Ends>,
+    /// The last survey of the groups that this broker coordinates.
+    pub(crate) groups: Arc<GroupsMeter>,
+    pub(crate) meter: Arc<ShardMeter>,
+    /// The client, or [`Caller::NOBODY`].
+    pub(crate) caller: Caller,
+    /// Counts the memory of the response; `None` if the listener holds the request's slot, or there is no request.
+    pub(crate) slot: Option<Arc<RequestSlot>>,
+    pub(crate) forwarding: ForwardHeaders,
+}
+
+impl RequestContext {
+    /// This broker's id; 0 until it is registered.
+    pub fn node(&self) -> i32 {
+        self.views.node().map_or(0, |node| node.0)
+    }
+
+    pub fn cluster_id(&self) -> &str {
+        &self.about.cluster
+    }
+
+    pub fn data_dir(&self) -> &Path {
+        &self.about.data_dir
+    }
+
+    /// The shard that serves the connection.
+    pub fn shard(&self) -> u32 {
+        self.shard.0
+    }
+
+    pub fn shard_count(&self) -> u32 {
+        self.shards.count()
+    }
+
+    /// The caller's address.
+    pub fn address(&self) -> IpAddr {
+        self.caller.address
+    }
+
+    pub fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    /// The shard's counters.
+    pub fn meter(&self) -> &Arc<ShardMeter> {
+        &self.meter
+    }
+
+    /// Completes when the broker begins to shut down.
+    pub fn stopping(&self) -> impl Future<Output = ()> + Send + use<> {
+        let life = Arc::clone(&self.life);
+        async move { life.reached(Phase::Stopping).await }
+    }
+}

@@ -1,0 +1,80 @@
+//! The calls of group members, apart from the heartbeat in `conversion.rs`. Each fails if the caller lacks its permission on the
+//! group, or another broker coordinates it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_state::{
+    ClassicRequest, ClassicView, ConsumerMetadata, GroupReply, GroupRequest, MemberView,
+};
+use caudal_proto::name::GroupName;
+
+use super::conversion;
+use crate::RequestContext;
+use crate::errors::mismatched_reply;
+
+/// A member, and its instance id if it is static.
+type MemberId = (Arc<str>, Option<Arc<str>>);
+
+impl RequestContext {
+    /// Waits until a member's epoch differs from `epoch`, which may be never. Does not count as a heartbeat.
+    pub async fn watch_member(
+        &self,
+        group: &GroupName,
+        member: Arc<str>,
+        epoch: i32,
+    ) -> Result<MemberView, Refusal> {
+        match self.coordinate(group, GroupRequest::Watch { group: group.clone(), member, epoch }).await? {
+            GroupReply::Member(view) => Ok(view),
+            _ => Err(mismatched_reply()),
+        }
+    }
+
+    /// The same for a member of the classic protocol, which then asks for its state again.
+    pub async fn watch_classic_member(
+        &self,
+        group: &GroupName,
+        member: Arc<str>,
+        epoch: i32,
+    ) -> Result<(), Refusal> {
+        self.coordinate(group, GroupRequest::Watch { group: group.clone(), member, epoch }).await.map(drop)
+    }
+
+    /// Removes a member. A static one that `returns` keeps its partitions until its session expires.
+    pub async fn leave_group(
+        &self,
+        group: &GroupName,
+        member: Arc<str>,
+        returns: bool,
+    ) -> Result<(), Refusal> {
+        self.coordinate(group, GroupRequest::Leave { group: group.clone(), member, returns }).await.map(drop)
+    }
+
+    /// Carries out a request of the classic protocol, which must name the same group.
+    pub async fn classic_request(
+        &self,
+        group: &GroupName,
+        request: ClassicRequest,
+    ) -> Result<ClassicView, Refusal> {
+        match self.coordinate(group, GroupRequest::Classic(request)).await? {
+            GroupReply::Classic(view) => Ok(*view),
+            _ => Err(mismatched_reply()),
+        }
+    }
+
+    pub async fn member_ids(&self, group: &GroupName) -> Result<Vec<MemberId>, Refusal> {
+        let _turn = self.describing.take(self.caller.address).await;
+        match self.coordinate(group, GroupRequest::Describe(group.clone())).await? {
+            GroupReply::Group(group) => {
+                Ok(group.members.into_iter().map(|member| (member.member, member.instance)).collect())
+            }
+            _ => Err(mismatched_reply()),
+        }
+    }
+
+    /// Decodes the metadata of a classic consumer; `None` if these bytes are something else.
+    pub fn consumer_metadata(&self, metadata: Bytes) -> Option<ConsumerMetadata> {
+        conversion::reads(&self.views.catalog(), metadata)
+    }
+}

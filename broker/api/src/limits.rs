@@ -1,0 +1,218 @@
+//! The limits that all listeners share, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_runtime::limits::*;
+
+/// The largest gRPC message that the broker accepts or sends.
+pub const GRPC_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Partitions named in one produce or fetch request.
+pub const ITEMS_PER_REQUEST_MAX: usize = 10_000;
+
+/// Batch bytes that one produce stream may have sent and that the broker has not answered yet.
+pub const PRODUCE_WINDOW_BYTES: u64 = BATCH_BYTES_CEILING as u64 + PRODUCE_GRANT_BYTES;
+
+/// The same for all producers on one shard's connections, whatever protocol they speak, since these batches lie in memory. When
+/// a few producers use it up, each of the others may still send its equal share.
+pub const STREAMED_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// A produce stream grants bytes in steps of this size. Steps are large enough to cost nothing, and small enough that a batch
+/// of [`BATCH_BYTES_CEILING`] always fits once the stream's earlier ones are answered.
+pub const PRODUCE_GRANT_BYTES: u64 = 2 * 1024 * 1024;
+
+/// Batches that one produce stream may have in flight; until some are answered, the broker reads no more of them.
+pub const PRODUCE_IN_FLIGHT_MAX: usize = 4096;
+
+/// A smaller batch is copied out of the receive buffer: a slice of it would keep the whole buffer in memory.
+pub const COPY_BELOW_BYTES: usize = 4 * 1024;
+
+/// Bytes of batches in one fetch response.
+pub const FETCH_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// After a read of this size, the next one of the same partition is begun before the client asks. So a fetch begins 64 at most.
+pub const READ_AHEAD_FROM_BYTES: usize = FETCH_BYTES_MAX / 64;
+
+/// How long the result of such a read waits for its fetch.
+pub const READ_AHEAD_KEPT_MS: u64 = 1_000;
+
+/// The longest wait of a unary fetch.
+pub const FETCH_WAIT_MS_MAX: u32 = 60_000;
+
+/// How long the creation of a topic waits for the leaders of its partitions.
+pub const CREATE_WAIT_MS: u64 = 5_000;
+
+/// How long a change of topics waits for the cluster to use the command level that it needs.
+pub const LEVEL_WAIT_MS: u64 = 1_000;
+
+/// Threads of the reader pool that may inflate at a time: the others stay free for reads.
+pub const INFLATING_AT_ONCE: usize = READER_THREADS / 2;
+
+/// How long one request may look up timestamps on a thread of the reader pool: each may inflate a batch. Clients wait for five
+/// seconds, and then ask again for what is left.
+pub const TIMES_MS_MAX: u64 = 2_000;
+
+/// Longer ones are no safer: SCRAM hashes them first.
+pub const PASSWORD_BYTES_MAX: usize = 1024;
+
+/// Salts that a broker draws, and those that it shows for unknown users.
+pub const SALT_BYTES: usize = 24;
+
+/// How long a token from `Authenticate` opens requests.
+pub const TOKEN_MS: u64 = 60 * 60 * 1000;
+
+/// How far the clock of an OpenID provider may differ from the cluster's time.
+pub const OIDC_LEEWAY_MS: i64 = 30_000;
+
+/// A connection that has proven no user for this long is closed.
+pub const LOGIN_MS: u64 = 10_000;
+
+/// A message of SCRAM: a name, nonces and a proof. The broker keeps several copies of the first until the second comes.
+pub const SCRAM_MESSAGE_BYTES_MAX: usize = 1024;
+
+/// Passwords that are derived at a time: each takes a core for a millisecond.
+pub const DERIVATIONS_AT_ONCE: usize = 4;
+
+/// The pause after the first wrong password from one address for one name; it doubles with each further one.
+pub const GUESS_PAUSE_FIRST_MS: u64 = 50;
+
+/// The longest such pause: a client with the right password still logs in within [`LOGIN_MS`].
+pub const GUESS_PAUSE_MS_MAX: u64 = 2_000;
+
+/// Attempts that would wait longer for their turn are told to try again: the SDK takes a silent broker for dead.
+pub const GUESS_WAIT_MS_MAX: u64 = 400;
+
+/// Pairs of address and name whose wrong passwords are remembered.
+pub const GUESSERS_MAX: usize = 10_000;
+
+/// How often ended logins, overdue connections and events for the audit trail are looked for.
+pub const ACCESS_TICK_MS: u64 = 250;
+
+/// How long the answer to a change of users or rules waits for brokers that have not applied it.
+pub const ACCESS_APPLIED_WAIT_MS: u64 = 2_000;
+
+/// A user may use at once what its quota allows in this time.
+pub const QUOTA_BURST_MS: u64 = 1_000;
+
+/// A fetch above its quota is answered without records after this time, well before clients give up.
+pub const QUOTA_FETCH_WAIT_MS: u64 = 1_000;
+
+/// Equal logins and refusals within this time become one event with a count.
+pub const AUDIT_FOLD_MS: u64 = 10_000;
+
+/// Different logins and refusals within that time; further ones are counted as lost.
+pub const AUDIT_FOLDED_MAX: usize = 2_000;
+
+/// Events that wait for the audit topic. Half of the room is kept for changes.
+pub const AUDIT_WAITING_MAX: usize = 20_000;
+
+/// Events in one batch, in bytes: well below the default of `max.message.bytes`.
+pub const AUDIT_BATCH_BYTES: usize = 256 * 1024;
+
+/// Characters of what an event says.
+pub const AUDIT_TEXT_CHARS_MAX: usize = 2_000;
+
+/// Clients that are listed as served only because `security.require` is false.
+pub const TOLERATED_MAX: usize = 1_000;
+
+/// How long such a client stays in the list after its last request.
+pub const TOLERATED_MS: u64 = 10 * 60 * 1000;
+
+/// Bytes of incompletely received gRPC messages of one shard: they lie in memory.
+pub const INCOMPLETE_BYTES_MAX: usize = 512 * 1024 * 1024;
+
+/// The same for one client (one address), on all shards and listeners. The largest Kafka request has 100 MiB, and others may
+/// arrive beside it.
+pub const INCOMPLETE_BYTES_PER_CLIENT_MAX: usize = 160 * 1024 * 1024;
+
+/// Above this, a client's requests to the Kafka listener are read one at a time, so that the largest one still fits.
+pub const INCOMPLETE_BYTES_TOGETHER: usize = 60 * 1024 * 1024;
+
+/// A reserve for messages of which at most [`SHORT_MESSAGE_BYTES`] have arrived. Other clients at the same address may have
+/// used up the rest, and heartbeats of group members must get through.
+pub const INCOMPLETE_BYTES_FOR_SHORT: usize = 16 * 1024 * 1024;
+
+/// See [`INCOMPLETE_BYTES_FOR_SHORT`].
+pub const SHORT_MESSAGE_BYTES: usize = 64 * 1024;
+
+/// Requests and streams that one shard serves at a time.
+pub const REQUESTS_PER_SHARD_MAX: usize = 32 * 1024;
+
+/// The same for one client: an idle stream takes some 30 KB.
+pub const REQUESTS_PER_CLIENT_MAX: usize = REQUESTS_PER_SHARD_MAX / 4;
+
+/// How long a shard works on long requests before it serves others, in µs.
+pub const TURN_MICROS: u64 = 200;
+
+/// How often it then looks at its sockets and runs what is ready: a short request passes about as many tasks.
+pub const REST_ROUNDS: usize = 12;
+
+/// A busy shard ends that rest after this many µs, so that long requests go on.
+pub const REST_MICROS: u64 = 3 * TURN_MICROS;
+
+/// The same for partitions that are read or described.
+pub const STEP_ITEMS: usize = 64;
+
+/// Offsets that one call asks a leader for; more are split into several calls, which run at the same time.
+pub const GROUP_PLACES_PER_CALL: usize = 250;
+
+/// How long listing and describing groups wait for another broker; after that the answer says what is missing.
+pub const GROUP_PLACES_WAIT_MS: u64 = 3_000;
+
+/// Partitions whose log ends are cached for commits, at 32 bytes each. Those of further partitions are asked for again.
+pub const GROUP_ENDS_KNOWN_MAX: usize = 200_000;
+
+/// How long connecting to the leader that a request is forwarded to may take.
+pub const FORWARD_CONNECT_MS: u64 = 1_000;
+
+/// How long another broker may take to name the members of the cluster.
+pub const MEMBERS_TOLD_MS: u64 = 2_000;
+
+/// How long a forwarded request may take: the client gives up before.
+pub const FORWARD_MS: u64 = 30_000;
+
+/// How long a request for records waits for their repair; then it is answered without them, and the client asks again.
+pub const REPAIR_WAIT_MS: u64 = 10_000;
+
+/// Groups that are described at a time on the connections of one shard: a large one takes milliseconds of its time.
+pub const DESCRIBING_AT_ONCE: usize = 8;
+
+/// The same for one client.
+pub const DESCRIBING_AT_ONCE_PER_CLIENT: usize = 2;
+
+/// Bytes of one produce call that are under way together. The records of all others wait for the sync that carries them.
+pub const PRODUCE_CALL_BYTES_AT_ONCE: u64 = 4 * 1024 * 1024;
+
+/// Memory that the description of one partition takes, about.
+pub const PARTITION_TOLD_BYTES: usize = 200;
+
+/// Partitions that the answer to such a request describes; a topic that is named twice counts twice.
+pub const PARTITIONS_TOLD_MAX: usize = 200_000;
+
+/// An answer that describes more partitions waits until its client has read enough of its other answers.
+pub const PARTITIONS_TOLD_UNCOUNTED: usize = 2_000;
+
+/// Problems that a broker reports about itself at a time.
+pub const PROBLEMS_TOLD_MAX: usize = 1000;
+
+/// Groups named in one request.
+pub const GROUPS_PER_REQUEST_MAX: usize = 10_000;
+
+/// The least age of the earlier observation that a group's progress is compared with: members commit every few seconds.
+pub const GROUP_COMPARED_MS: u64 = 5_000;
+
+/// Time between the two observations of a group that has no earlier one.
+pub const GROUP_LOOK_AGAIN_MS: u64 = 2_000;
+
+/// Time between two surveys of the groups that a broker coordinates, for its metrics.
+pub const GROUP_LOOK_MS: u64 = 5_000;
+
+/// Partitions in one such survey: each of the two lag metrics has as many series.
+pub const GROUP_LOOK_PARTITIONS_MAX: usize = 20_000;
+
+/// Groups in one such survey; those with members come first.
+pub const GROUPS_LOOKED_AT_MAX: usize = 1_000;
+
+/// How long a metrics page waits for a shard or the disk thread; after that it leaves their figures out.
+pub const HTTP_WAIT_MS: u64 = 2_000;
+
+/// Inputs in a shard's mailbox; when it is full, senders wait.
+pub const SHARD_INBOX_MAX: usize = 16 * 1024;

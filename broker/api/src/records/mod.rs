@@ -1,0 +1,27 @@
+//! Writes and reads record batches, in partitions that this broker leads.
+
+mod append;
+pub(crate) mod batches;
+pub(crate) mod cluster_offsets;
+pub(crate) mod counted;
+pub(crate) mod list_offsets;
+mod partition;
+mod poll;
+mod producers;
+mod read_ahead;
+pub(crate) mod reading;
+mod stream;
+
+pub use caudal_broker_base::ids::Offset;
+pub use caudal_broker_node::{Acks, Receipt};
+pub use caudal_broker_runtime::partition_view::Watch;
+pub use caudal_broker_runtime::watcher::Watcher;
+
+pub use self::append::{Appended, Appender};
+pub use self::list_offsets::{Time, Times};
+pub use self::partition::PartitionHandle;
+pub use self::poll::{Item, Poll, PollResult};
+pub use self::read_ahead::ReadAhead;
+pub use self::reading::Readable;
+pub use self::stream::{FinishedRead, StreamRead};
+pub use crate::topics::locate::epoch as leader_epoch;

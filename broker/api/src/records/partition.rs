@@ -1,0 +1,60 @@
+//! A partition as listeners see it.
+
+use super::batches;
+use crate::topics::locate;
+use caudal_broker_base::ids::Offset;
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_runtime::partition_view::PartitionView;
+use std::sync::Arc;
+
+/// This broker's replica of a partition; cheap to clone. Reads and writes check the caller's permission each time.
+#[derive(Debug, Clone)]
+pub struct PartitionHandle(pub(crate) Arc<PartitionView>);
+
+impl PartitionHandle {
+    #[inline]
+    pub fn id(&self) -> PartitionId {
+        self.0.id
+    }
+
+    pub fn topic(&self) -> &str {
+        &self.0.topic
+    }
+
+    #[inline]
+    pub fn high_watermark(&self) -> Offset {
+        self.0.high_watermark()
+    }
+
+    #[inline]
+    pub fn log_start(&self) -> Offset {
+        self.0.log_start()
+    }
+
+    pub fn leader_epoch(&self) -> i32 {
+        locate::epoch(self.0.state().epoch)
+    }
+
+    /// Whether records get the time of their append, and not their producer's.
+    pub fn uses_append_time(&self) -> bool {
+        self.0.config().append_time
+    }
+
+    /// Whether the topic was deleted, or the replica was moved or replaced.
+    pub fn is_gone(&self) -> bool {
+        self.0.is_gone()
+    }
+
+    /// # Errors
+    /// The client knows another leader epoch than the partition's.
+    pub fn check_epoch(&self, known: Option<i32>) -> Result<(), Refusal> {
+        locate::check_epoch(known, self.0.state().epoch)
+    }
+
+    /// # Errors
+    /// The topic allows no batch of this size.
+    pub fn check_size(&self, bytes: usize) -> Result<(), Refusal> {
+        batches::fits(&self.0, bytes)
+    }
+}

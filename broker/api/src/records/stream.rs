@@ -1,0 +1,93 @@
+//! Reads for listeners that push records to their clients, one partition at a time.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_broker_base::ids::Offset;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{ReadBatches, ReadError};
+use caudal_broker_runtime::partition_view::Watch;
+use caudal_broker_runtime::readers::NotRead;
+use caudal_broker_runtime::watcher::Watcher;
+
+use super::partition::PartitionHandle;
+use super::reading::{self, Failure, Readable};
+use crate::RequestContext;
+
+/// The result of [`RequestContext::read`]. Drop it if the client does not want it any more.
+pub struct FinishedRead {
+    from: Offset,
+    outcome: Result<Result<ReadBatches, ReadError>, NotRead>,
+}
+
+/// What to do with a finished read.
+pub enum StreamRead {
+    /// Send these whole batches, and continue at `next`. There are none if the offsets before `next` were skipped.
+    Batches { batches: Vec<Bytes>, bytes: usize, next: Offset },
+    /// The records from this offset on are damaged: wait with [`RequestContext::watch_repair`].
+    Repair(Offset),
+}
+
+impl RequestContext {
+    /// What can be read from `offset` on; `None` if there are no records yet. `epoch` is the leader epoch that the client knows.
+    ///
+    /// # Errors
+    /// The caller may not read the partition any more, the offset is out of range, or this broker does not serve the partition.
+    pub fn readable(
+        &self,
+        partition: &PartitionHandle,
+        offset: Offset,
+        epoch: Option<i32>,
+    ) -> Result<Option<Readable>, Refusal> {
+        reading::readable(self, &partition.0, offset, epoch)
+    }
+
+    /// Reads about `max_bytes`, and at least one batch. Call it when [`RequestContext::quota_delay`] allows.
+    pub fn read(
+        &self,
+        readable: Readable,
+        max_bytes: usize,
+    ) -> impl Future<Output = FinishedRead> + Send + use<> {
+        let (readers, Readable { reader, from, end }) = (self.readers.clone(), readable);
+        async move { FinishedRead { from, outcome: readers.read(&reader, from, end, max_bytes).await } }
+    }
+
+    /// Hands out the records of a read, and charges them to the caller's quota.
+    ///
+    /// # Errors
+    /// The records cannot be read, and no other replica has them.
+    pub fn deliver(&self, partition: &PartitionHandle, read: FinishedRead) -> Result<StreamRead, Refusal> {
+        let FinishedRead { from, outcome } = read;
+        match outcome.map_err(|error| Refusal::Internal { why: error.to_string() })? {
+            Ok(read) if read.next_offset <= from => {
+                Err(Refusal::Internal { why: format!("nothing was found at offset {from}") })
+            }
+            Ok(read) => {
+                self.note_fetched(&partition.0, &read.batches);
+                Ok(StreamRead::Batches { batches: read.batches, bytes: read.bytes, next: read.next_offset })
+            }
+            Err(error) => match reading::failure(self, &partition.0, from, error) {
+                Failure::Repair(first) => Ok(StreamRead::Repair(first)),
+                Failure::Refused(refusal) => Err(refusal),
+            },
+        }
+    }
+
+    /// Wakes `watcher` with `number` when the partition changes. Check [`RequestContext::readable`] again afterwards: records that
+    /// arrived before this call wake nothing.
+    pub fn watch(&self, partition: &PartitionHandle, watcher: &Arc<Watcher>, number: u32) -> Watch {
+        partition.0.watch(self.shard, watcher, number)
+    }
+
+    /// The same for the repair of the records at `damaged`; `None` if they are repaired already.
+    pub fn watch_repair(
+        &self,
+        partition: &PartitionHandle,
+        damaged: Offset,
+        watcher: &Arc<Watcher>,
+        number: u32,
+    ) -> Option<Watch> {
+        let watch = partition.0.watch_repair(self.shard, watcher, number);
+        partition.0.reader().is_some_and(|reader| reader.is_damaged_at(damaged)).then_some(watch)
+    }
+}

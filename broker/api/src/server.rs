@@ -1,0 +1,139 @@
+//! For the code that starts a broker: builds the handles from the broker's parts, and runs the tasks that no request starts.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use caudal_broker_base::ids::ShardId;
+use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::handle::Handle;
+use caudal_broker_runtime::lifecycle::Lifecycle;
+use caudal_broker_runtime::meters::{Meters, ShardMeter};
+use caudal_broker_runtime::peers::{Directory, Me};
+use caudal_broker_runtime::readers::Readers;
+use caudal_broker_runtime::tls::Tls;
+use caudal_broker_runtime::views::Views;
+use caudal_broker_state::LEVEL;
+use tokio::task::JoinSet;
+
+use crate::RequestContext;
+use crate::access::Security;
+use crate::access::caller::Caller;
+pub use crate::access::oidc::{KeySet, Provider};
+pub use crate::access::run as audit;
+use crate::budget::clients::Clients;
+use crate::budget::inflating::Inflating;
+use crate::budget::permits::Permits;
+use crate::budget::slots::RequestSlots;
+use crate::budget::turns::Turns;
+use crate::cluster::channels::Channels;
+use crate::cluster::forward::ForwardHeaders;
+pub use crate::cluster::members::newcomers;
+use crate::cluster::shards::Shards;
+use crate::groups::ends::Ends;
+use crate::groups::survey;
+use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
+use crate::listener::Starting;
+pub use crate::monitoring::monitor::RunningBroker;
+
+/// What does not change while the broker runs.
+#[derive(Debug)]
+pub struct About {
+    /// The cluster's id.
+    pub cluster: String,
+    /// HOST:PORT of the gRPC listener, as clients reach it.
+    pub address: String,
+    /// The same for the endpoints of each listener, by the name of its protocol.
+    pub endpoints: BTreeMap<&'static str, Vec<String>>,
+    pub data_dir: PathBuf,
+    /// The identity and TLS settings of this broker, and the addresses of the others.
+    pub directory: Arc<Directory>,
+}
+
+/// The parts of a running broker.
+pub struct Parts {
+    pub about: Arc<About>,
+    pub handle: Handle,
+    pub views: Arc<Views>,
+    pub readers: Readers,
+    pub clock: Clock,
+    pub life: Arc<Lifecycle>,
+    pub meters: Arc<Meters>,
+    pub oidc: Option<Arc<Provider>>,
+    /// How many connections one listener may have on all shards.
+    pub connections: usize,
+}
+
+/// A handle without a caller for each shard.
+pub fn contexts(parts: Parts) -> Vec<RequestContext> {
+    let Parts { about, handle, views, readers, clock, life, meters, oidc, connections } = parts;
+    let tls = about.directory.tls();
+    let security = Arc::new(Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections));
+    let (channels, ends) = (Arc::new(Channels::new(Arc::clone(tls))), Arc::<Ends>::default());
+    let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
+    let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
+        shards: Shards::new(handle.clone()),
+        security: Arc::clone(&security),
+        views: Arc::clone(&views),
+        readers: readers.clone(),
+        inflating: inflating.clone(),
+        describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
+        slots: Arc::new(RequestSlots::new(Arc::clone(meter), Arc::clone(&clients))),
+        turns: Turns::new(clock),
+        clock,
+        life: Arc::clone(&life),
+        shard: ShardId(number),
+        about: Arc::clone(&about),
+        channels: Arc::clone(&channels),
+        ends: Arc::clone(&ends),
+        groups: Arc::clone(&meters.groups),
+        meter: Arc::clone(meter),
+        caller: Caller::NOBODY,
+        slot: None,
+        forwarding: ForwardHeaders::default(),
+    };
+    (0..).zip(&meters.shards).map(context).collect()
+}
+
+/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups for all.
+pub fn maintain(context: &RequestContext) -> JoinSet<()> {
+    let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
+    tasks.spawn(async move { meter.stalls.run().await });
+    if context.shard == ShardId(0) {
+        tasks.spawn(survey::run(context.as_broker()));
+    }
+    tasks
+}
+
+/// The state that clients are shown while the broker looks for its cluster.
+pub fn starting(life: &Arc<Lifecycle>, tls: &Tls) -> Starting {
+    Starting { life: Arc::clone(life), mode: tls.mode() }
+}
+
+/// A handle to a broker without shards or topics, for the unit tests of listeners.
+///
+/// # Errors
+/// The system cannot start a thread.
+pub fn detached() -> std::io::Result<RequestContext> {
+    let (uuid, clock) = (uuid::Uuid::nil(), Clock::start());
+    let me = Me { uuid, boot: uuid, peer_address: String::new(), kafka_address: String::new(), level: LEVEL };
+    let about = About {
+        cluster: String::new(),
+        address: String::new(),
+        endpoints: BTreeMap::new(),
+        data_dir: PathBuf::new(),
+        directory: Arc::new(Directory::new(me, Arc::default())),
+    };
+    let parts = Parts {
+        about: Arc::new(about),
+        handle: Handle::new(Vec::new()),
+        views: Arc::new(Views::new(1)),
+        readers: Readers::start(clock)?,
+        clock,
+        life: Arc::default(),
+        meters: Arc::new(Meters::new(1, &[], std::time::Duration::MAX)),
+        oidc: None,
+        connections: 1,
+    };
+    Ok(contexts(parts).remove(0))
+}

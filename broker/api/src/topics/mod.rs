@@ -1,0 +1,16 @@
+//! Finds, describes and changes topics. A topic is found only for a caller with the permission that its request needs.
+
+mod admin;
+mod describe;
+mod leaders;
+pub(crate) mod locate;
+mod metadata;
+mod missing;
+mod trim;
+
+pub use caudal_broker_base::ids::{PartitionId, TopicId};
+pub use caudal_broker_state::{
+    Accepts, ConfigSource, ConfigValue, PartitionPlacement, TOPIC_KEYS, Topic, TopicDefaults, TopicKey,
+};
+
+pub use self::locate::{named as topic_ref, partition as partition_id, topic_id as topic_id_bytes};

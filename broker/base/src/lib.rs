@@ -1,0 +1,10 @@
+//! What every crate of the broker uses: typed ids, the reasons for rejecting a request, permissions, and trusted time.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+pub mod ids;
+pub mod limits;
+pub mod nearest;
+pub mod refusal;
+pub mod rights;
+pub mod trusted_time;

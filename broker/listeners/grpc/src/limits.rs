@@ -1,0 +1,83 @@
+//! The limits of the gRPC listener, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_api::limits::*;
+
+/// The largest gRPC message that the health and reflection services accept.
+pub const SMALL_MESSAGE_BYTES_MAX: usize = 64 * 1024;
+
+/// Subscriptions of one fetch stream.
+pub const SUBSCRIPTIONS_PER_STREAM_MAX: usize = 10_000;
+
+/// Plain records in one item of a unary produce: the shard's thread encodes them.
+pub const PLAIN_RECORDS_MAX: usize = 100_000;
+
+/// Uncompressed batches up to this size are made into plain records by the shard's thread, once for each fetch.
+pub const PLAIN_AT_ONCE_BYTES: usize = 4 * 1024;
+
+/// Bytes of batches in one message of a fetch stream: small enough that streams share a connection.
+pub const FETCH_STREAM_MESSAGE_BYTES: usize = 1024 * 1024;
+
+/// The longest time without a message on a fetch stream, unless the client asks for another one.
+pub const FETCH_HEARTBEAT_MS_DEFAULT: u32 = 5_000;
+
+/// The shortest and the longest such time that a client may ask for.
+pub const FETCH_HEARTBEAT_MS: std::ops::RangeInclusive<u32> = 100..=60_000;
+
+/// Answers that may wait in one fetch stream beside its batches; until some are sent, the broker reads no more requests.
+pub const FETCH_STREAM_ANSWERS_MAX: usize = 64;
+
+/// Memory that one decoded gRPC message may take, its own bytes included.
+pub const REQUEST_BYTES_MAX: usize = 96 * 1024 * 1024;
+
+/// Fields of one gRPC message and of the messages within it: each costs time. [`PLAIN_RECORDS_MAX`] records with a key, a
+/// value, a time and two headers each have fewer.
+pub const REQUEST_FIELDS_MAX: usize = 11 * PLAIN_RECORDS_MAX;
+
+/// The same for one message of a stream, which the shard's thread decodes. One that commits 10,000 offsets has fewer.
+pub const STREAM_MESSAGE_FIELDS_MAX: usize = 200_000;
+
+/// From this many fields on, a message is decoded by the reader pool: on the shard's thread it would delay others by
+/// milliseconds.
+pub const LONG_FROM_FIELDS: usize = 16 * 1024;
+
+/// The same for the memory that the decoded message takes.
+pub const LONG_FROM_BYTES: usize = 4 * 1024 * 1024;
+
+/// One string in a request: a name, a pattern, a configuration value. Most have far lower limits of their own, whose refusals
+/// say more.
+pub const TEXT_BYTES_MAX: usize = 1024 * 1024;
+
+/// Smaller gRPC messages are decoded without estimating first what memory they take.
+pub const WEIGHED_FROM_BYTES: usize = 16 * 1024;
+
+/// HTTP/2 flow-control window of a stream: what a client may send before the broker reads it. It lies in memory for each
+/// producer that has to wait. A stream carries this much in a round trip at most.
+pub const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// HTTP/2 flow-control window of a connection.
+pub const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+
+/// Bytes of a large request that are read in one step, after which its turn may be over.
+pub const STEP_BYTES: usize = 16 * 1024;
+
+/// The largest HTTP/2 frame accepted. It is far above the default of 16 KiB, which makes transfers three times as fast. Each
+/// busy connection has a buffer of this size.
+pub const HTTP2_FRAME_BYTES_MAX: u32 = 256 * 1024;
+
+/// The header lists of one request.
+pub const HTTP2_HEADERS_BYTES_MAX: u32 = 16 * 1024;
+
+/// The time between two pings of a silent connection, and the longest wait for the answer to one.
+pub const HTTP2_PING_MS: u64 = 20_000;
+
+/// Streams of one connection.
+pub const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
+
+/// Messages of one consumer session that are read in a tenth of a second; further ones wait.
+pub const SESSION_MESSAGES: u32 = 100;
+
+/// Answers that may wait in one consumer session; until some are sent, the broker reads no more of its messages.
+pub const SESSION_ANSWERS_MAX: usize = 64;
+
+/// Commits of one consumer session that wait for an earlier commit.
+pub const SESSION_COMMITS_WAITING_MAX: usize = 64;

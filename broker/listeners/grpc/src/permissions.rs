@@ -1,0 +1,41 @@
+//! The permission that each gRPC method requires. The broker checks what this table says.
+
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::access::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
+
+const HEALTH: &str = "grpc.health.v1.Health";
+
+/// For the path of a gRPC method; `None` if there is no such method.
+pub(crate) fn of(path: &str) -> Option<Needs> {
+    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+    Some(match method {
+        "Check" if service == HEALTH => Needs::Nothing,
+        // It would let strangers hold the places of requests.
+        "Watch" if service == HEALTH => Needs::Login,
+        "Authenticate" => Needs::Nothing,
+        "DescribeCluster" | "ServerReflectionInfo" => Needs::Login,
+        "Fetch" | "FetchStream" => Needs::Topic(Read),
+        "Produce" | "ProduceStream" => Needs::Topic(Write),
+        "InitProducer" => Needs::Producer,
+        "GetMetadata" | "ListTopics" | "DescribeTopics" | "ListPartitions" | "ListOffsets" => {
+            Needs::Topic(Describe)
+        }
+        "CreateTopics" => Needs::Topic(Create),
+        "AddPartitions" => Needs::Topic(Alter),
+        "DeleteTopics" | "TrimTopic" => Needs::Topic(Delete),
+        "AlterTopics" => Needs::Topic(AlterConfigs),
+        "ConsumerSession" | "ConsumerGroupHeartbeat" | "CommitOffsets" | "SeekGroup" => {
+            Needs::Group(Read, Read)
+        }
+        "FindCoordinator" | "FetchOffsets" | "ListGroups" | "DescribeGroup" | "ExplainGroup" => {
+            Needs::Group(Describe, Describe)
+        }
+        "DeleteGroups" | "DeleteOffsets" => Needs::Group(Delete, Read),
+        "ListProblems" | "Scrub" => Needs::Cluster(Describe),
+        "MovePartition" | "CancelMove" | "TransferLeader" | "DrainNode" | "RemoveNode"
+        | "RecoverPartition" => Needs::Cluster(Alter),
+        "ListUsers" | "ListRules" | "ExplainAccess" | "DescribeSecurity" => Needs::Access(Describe),
+        "CreateUser" | "AlterUser" | "DeleteUser" | "AlterRules" => Needs::Access(Alter),
+        _ => return None,
+    })
+}

@@ -1,0 +1,48 @@
+//! The permission that each Kafka request requires. The broker checks what this table says.
+
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::access::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
+use caudal_kafka::Api;
+
+/// For a request of Kafka's protocol; `None` if it is not offered.
+pub(crate) fn of(api: Api) -> Option<Needs> {
+    Some(match api {
+        Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => Needs::Nothing,
+        Api::DescribeCluster => Needs::Login,
+        Api::Fetch => Needs::Topic(Read),
+        Api::Produce => Needs::Topic(Write),
+        Api::InitProducerId => Needs::Producer,
+        Api::Metadata | Api::ListOffsets | Api::OffsetForLeaderEpoch => Needs::Topic(Describe),
+        Api::CreateTopics => Needs::Topic(Create),
+        Api::CreatePartitions => Needs::Topic(Alter),
+        Api::DeleteTopics | Api::DeleteRecords => Needs::Topic(Delete),
+        Api::DescribeConfigs => Needs::Topic(DescribeConfigs),
+        Api::AlterConfigs | Api::IncrementalAlterConfigs => Needs::Topic(AlterConfigs),
+        Api::JoinGroup
+        | Api::SyncGroup
+        | Api::Heartbeat
+        | Api::LeaveGroup
+        | Api::ConsumerGroupHeartbeat
+        | Api::OffsetCommit => Needs::Group(Read, Read),
+        Api::FindCoordinator
+        | Api::OffsetFetch
+        | Api::ListGroups
+        | Api::DescribeGroups
+        | Api::ConsumerGroupDescribe => Needs::Group(Describe, Describe),
+        Api::DeleteGroups | Api::OffsetDelete => Needs::Group(Delete, Read),
+        Api::DescribeLogDirs | Api::DescribeQuorum | Api::ListPartitionReassignments => {
+            Needs::Cluster(Describe)
+        }
+        Api::ListConfigResources => Needs::Cluster(DescribeConfigs),
+        Api::ElectLeaders | Api::AlterPartitionReassignments => Needs::Cluster(Alter),
+        Api::DescribeAcls | Api::DescribeClientQuotas | Api::DescribeUserScramCredentials => {
+            Needs::Access(Describe)
+        }
+        Api::CreateAcls | Api::DeleteAcls | Api::AlterClientQuotas | Api::AlterUserScramCredentials => {
+            Needs::Access(Alter)
+        }
+        _ => return None,
+    })
+}

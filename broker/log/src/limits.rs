@@ -1,0 +1,68 @@
+//! The limits of the log, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_base::limits::*;
+
+/// The largest record batch that a topic may allow (`max.message.bytes`). With its frame header it fits into a gRPC message of
+/// `GRPC_MESSAGE_BYTES_MAX`, and into an eighth of the smallest segment that such a topic may have.
+pub const BATCH_BYTES_CEILING: usize = 16 * 1024 * 1024;
+
+/// The largest size that one compressed batch may inflate to: what readers accept.
+pub const INFLATE_BYTES_MAX: usize = caudal_proto::batch::INFLATE_BYTES_MAX;
+
+/// Batches whose sequences are remembered for each producer of a partition, as in Kafka.
+pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
+
+/// A producer that has not written for this long, by append time, is forgotten.
+pub const PRODUCER_EXPIRY_MS: i64 = 24 * 60 * 60 * 1000;
+
+/// A producer is not forgotten for its age while fewer than this many others have written since. Append times follow a clock,
+/// and setting one forward must not expire producers that still write.
+pub const PRODUCERS_KEPT: usize = 10;
+
+/// How far back from the end of the log a shard's thread reads memory maps by itself; the reader pool reads older bytes.
+pub const RECENT_TAIL_BYTES: u64 = 8 * 1024 * 1024;
+
+/// Sealed segments of one log that stay open and mapped after a read. With the active segments of `PARTITIONS_PER_TOPIC_MAX`
+/// logs that stays below Linux's limit of 65,530 maps.
+pub const SEALED_MAPS_PER_LOG_MAX: usize = 4;
+
+/// The first size of a new log's file: its header, and room for the entries of fifty elections. Most logs of a large cluster
+/// have no records.
+pub const SEGMENT_EMPTY_BYTES: u64 = 8 * 1024;
+
+/// The first size of a segment file that takes records; it grows by doubling.
+pub const SEGMENT_FIRST_BYTES: u64 = 64 * 1024;
+
+/// Logs that a shard creates in one round. Writes wait for it, and so do the votes of the partitions that were created before:
+/// an election takes several rounds, and begins again if they take longer than its timeout.
+pub const LOGS_MADE_AT_ONCE: usize = 32;
+
+/// How far a durable mark may lag, in ms: within it a damaged frame looks like a torn one.
+pub const DURABLE_MARK_LAG_MS: i64 = 1000;
+
+/// After this many zero bytes behind the end of a log, recovery looks for no further frames. A power cut may lose the first of
+/// the last writes and keep a later one: a frame of the largest size fits between.
+pub const TORN_GAP_BYTES: u64 = 2 * BATCH_BYTES_CEILING as u64;
+
+/// Space that a log does not use for records, for entries that are needed on a full disk too. Half of it is for new log starts
+/// and voters, the rest for a hundred elections.
+pub const LOG_SPARE_BYTES: u64 = 16 * 1024;
+
+/// After this many ms a log that was refused space asks for it again.
+pub const PREPARE_RETRY_MS: i64 = 1000;
+
+/// Space that a data folder reserves in advance, for what must be written before files can be removed from a full disk. The
+/// state of about two thousand idempotent producers of a partition fits.
+pub const RESERVE_BYTES: u64 = 1024 * 1024;
+
+/// Zeros that a log writes at once after its last frame, while it syncs little and often. One sync has to wait for them.
+pub const ZEROS_AHEAD_BYTES: usize = 256 * 1024;
+
+/// A sync of at most this many bytes is small. For larger ones, writing each block twice costs more than it saves.
+pub const SMALL_SYNC_BYTES: u64 = 72 * 1024;
+
+/// Syncs of a log that follow each other within this many ms are frequent. Rounds of many logs take longer, and write no zeros.
+pub const FREQUENT_SYNC_MS: u64 = 5;
+
+/// After this many small and frequent syncs in a row a log expects more of them.
+pub const SMALL_SYNCS_IN_A_ROW: u32 = 32;

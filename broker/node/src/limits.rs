@@ -1,0 +1,124 @@
+//! The limits of replication and coordination, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_state::limits::*;
+
+/// Batch bytes of one partition that are proposed but not committed.
+pub const PARTITION_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// Batch bytes of one shard that are proposed but not committed, over all its partitions.
+pub const SHARD_UNCOMMITTED_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// Ticks between two heartbeats of a partition's leader: half the shortest election timeout. Other brokers notice a dead leader
+/// sooner, because its broker is silent. A single lost heartbeat can start an election only at a replica that drew the shortest
+/// timeout.
+pub const HEARTBEAT_TICKS: usize = 5;
+
+/// Ticks between two heartbeats of a partition that rests.
+pub const REST_TICKS: u32 = 40;
+
+/// After this many ticks the first replica of a new partition repeats its pre-vote request: the other replicas may not have had
+/// their logs before, and would not have answered.
+pub const FIRST_VOTES_TICKS: u64 = 5;
+
+/// Bytes of commands after which that happens too, however few entries they are.
+pub const SNAPSHOT_LOG_BYTES: u64 = 16 * 1024 * 1024;
+
+/// Ticks that a new coordinator adds to each member's session: for this long the old one may still have answered heartbeats.
+pub const FAILOVER_GRACE_TICKS: u64 = 3 * ELECTION_TICKS as u64;
+
+/// Ticks after which a coordinator proposes again to expire a member, when the first proposal had no effect.
+pub const EXPIRY_RETRY_TICKS: u64 = 10;
+
+/// Requests that wait for a change of one group member.
+pub const WATCHES_PER_MEMBER_MAX: usize = 4;
+
+/// A partition that panicked is opened again once. If it panics again within this time, it stays closed.
+pub const REOPEN_INTERVAL_MS: u64 = 60_000;
+
+/// Above this many uncommitted bytes of a partition, `acks=leader` and `durability=memory` are answered only when the disk has
+/// caught up. So unsynced data never grows further, and no producer is refused for it.
+pub const EARLY_ANSWER_BYTES_MAX: u64 = PARTITION_UNCOMMITTED_BYTES_MAX / 2;
+
+/// Ticks in a second.
+pub const SECOND_TICKS: u64 = 10;
+
+/// Bytes of applied entries that a leader keeps in memory for each partition, for followers that are slightly behind.
+pub const RECENT_ENTRIES_BYTES: usize = 2 * 1024 * 1024;
+
+/// Election events that are kept until they are logged.
+pub const ELECTION_NEWS_MAX: usize = 64 * 1024;
+
+/// Ticks by which a replica's election timeout advances in one tick of its shard, while its leader's broker does not answer.
+pub const FAST_TICKS: usize = 4;
+
+/// Ticks without a majority after which a leader tells another voter to stand for election, and after as many the next one.
+pub const CUT_OFF_TICKS: u64 = 4;
+
+/// A replica that is to become a voter counts as caught up when it lacks at most this many entries.
+pub const CAUGHT_UP_ENTRIES: u64 = 64;
+
+/// Ticks that a leader leads before it hands over to the preferred leader.
+pub const BALANCE_TICKS: u64 = 300;
+
+/// Ticks after which a leader tells all brokers its partitions' status again, even if nothing changed.
+pub const STATUS_TICKS: u64 = 50;
+
+/// How many ticks an orderly stop waits for other replicas to take over leadership.
+pub const HAND_OVER_TICKS: u64 = 30;
+
+/// Partitions whose replicas move at a time when a broker is being removed.
+pub const MOVES_AT_ONCE: usize = 8;
+
+/// Voters of the control partition; every other broker has a replica that does not vote.
+pub const CONTROL_VOTERS: usize = 3;
+
+/// Voters of the control partition of a cluster that began with five brokers.
+pub const CONTROL_VOTERS_OF_FIVE: usize = 5;
+
+/// Ticks without a completed sync, while writes wait for one, after which a disk counts as stalled: the longest election
+/// timeout. A leader with such a disk is no better than a silent one.
+pub const DISK_STALL_TICKS: u64 = 2 * ELECTION_TICKS as u64;
+
+/// Ticks after a stall before a broker may get leaderships again.
+pub const DISK_CALM_TICKS: u64 = 300;
+
+/// Ticks for which a replica's report that it has no leader counts. The replica repeats it every second.
+pub const REPORT_TICKS: u64 = 50;
+
+/// Replicas without a leader that a shard reports in a second; if there are more, they take turns.
+pub const REPORTS_PER_SECOND_MAX: usize = 1000;
+
+/// Entries of one such partition that are proposed but not applied: commands that arrive meanwhile gather for the next entry.
+pub const GROUP_ROUNDS_AT_ONCE: usize = 2;
+
+/// Bytes of commands above which such an entry takes no more, about.
+pub const GROUP_ROUND_BYTES: usize = 1024 * 1024;
+
+/// Bytes of commands that gather for the next entries.
+pub const GROUP_GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Offsets beyond the commit that a leader may show and acknowledge. A later leader skips as many if they may be lost. So all
+/// brokers of all releases must have the same number.
+pub const EARLY_OFFSETS_MAX: i64 = 1_000_000;
+
+/// Bytes after which a replica syncs before its second is over. Producers go on during that sync.
+pub const PACED_BYTES_MAX: u64 = EARLY_ANSWER_BYTES_MAX / 2;
+
+/// The same in records.
+pub const PACED_RECORDS_MAX: u64 = EARLY_OFFSETS_MAX as u64 / 2;
+
+/// Above this many uncommitted bytes of a shard no sync waits: many partitions together must not use up its budget.
+pub const SHARD_PACED_BYTES_MAX: u64 = SHARD_UNCOMMITTED_BYTES_MAX / 4;
+
+/// Bytes of entries in one message to a peer.
+pub const PEER_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Unanswered append messages of one partition to one peer.
+pub const PEER_MESSAGES_IN_FLIGHT: usize = 64;
+
+/// Partitions whose lost replicas are replaced at a time. Each is one failure from standing still, so more than when a broker is
+/// removed. `cluster.move_bytes_per_second` limits their traffic together.
+pub const REPLACEMENTS_AT_ONCE: usize = 64;
+
+/// Seconds for which entries may block a partition because most voters have no space for them. Then its leader gives them up.
+pub const STUCK_SECONDS: u64 = 3;

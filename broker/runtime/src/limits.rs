@@ -1,0 +1,267 @@
+//! The limits of threads, sockets and disks, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_node::limits::*;
+
+/// File descriptors that connections may not use: logs and everything else need them.
+pub const FILES_RESERVED: u64 = 512;
+
+/// Memory maps that a replica has when its log has rolled and its newest segments are read.
+pub const MAPS_PER_REPLICA: u64 = 5;
+
+/// Inputs that one pass of a shard handles: this bounds the time between two looks at the clock.
+pub const INPUTS_PER_PASS_MAX: usize = 1024;
+
+/// Partitions that one pass of a shard serves. The shard sends nothing during a pass, and other brokers must hear from it.
+pub const TURNS_PER_PASS_MAX: usize = 512;
+
+/// Replicas that one pass adds or removes. A large topic brings thousands at once. More than the disk makes in a round would
+/// only wait there.
+pub const ASSIGNMENTS_PER_PASS_MAX: usize = LOGS_MADE_AT_ONCE;
+
+/// Threads of the reader pool.
+pub const READER_THREADS: usize = 4;
+
+/// Reads that may wait for the reader pool, of all shards; further readers wait to enqueue theirs.
+pub const READS_WAITING_MAX: usize = 1024;
+
+/// The segments of partitions that hold a state machine: their logs are snapshotted and cut.
+pub const STATE_SEGMENT_BYTES: u64 = 1024 * 1024;
+
+/// The largest configuration file.
+pub const CONFIG_FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// The highest value of `shards`.
+pub const SHARDS_MAX: u32 = 1024;
+
+/// Response bytes that one connection has not read yet; above this the broker makes no further responses for it.
+pub const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The same for all connections of one client, on all shards.
+pub const RESPONSE_BYTES_PER_CLIENT_MAX: usize = 4 * RESPONSE_BYTES_MAX;
+
+/// Shards share a count of each client's memory, and update it in steps of this size: smaller changes cost no shared write.
+pub const CLIENT_STEP_BYTES: usize = 256 * 1024;
+
+/// A new connection that has not begun its protocol within this time is closed.
+pub const HANDSHAKE_MS: u64 = 10_000;
+
+/// Connections of one shard. Further ones wait in the kernel's queue.
+pub const CONNECTIONS_PER_SHARD_MAX: usize = 16 * 1024;
+
+/// How often a broker looks at its clock.
+pub const CLOCK_LOOK_MS: u64 = 100;
+
+/// How often a broker checks whether to log something about its clock.
+pub const CLOCK_TOLD_MS: u64 = 1_000;
+
+/// Bytes of entries that are read at a time for a follower that is far behind. They travel in one message, with the batch that
+/// crosses the limit. It is larger than [`PEER_MESSAGE_BYTES_MAX`], because the follower syncs each message. It is not much
+/// larger, because other partitions wait while the follower's shard writes it.
+pub const CATCH_UP_BYTES: usize = 2 * 1024 * 1024;
+
+/// Messages of [`CATCH_UP_BYTES`] that may be in memory at a time, over all shards.
+pub const CATCH_UP_READS_AT_ONCE: usize = 16;
+
+/// The lowest value of `cluster.move_bytes_per_second`.
+pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
+
+/// One frame from a peer. The largest message is a snapshot with [`PRODUCERS_PER_PARTITION_MAX`] producers and
+/// [`PRODUCER_BATCHES_REMEMBERED`] batches of each; one with [`PEER_MESSAGE_BYTES_MAX`] of entries and a batch of
+/// [`BATCH_BYTES_CEILING`](BATCH_BYTES_CEILING) fits three times.
+pub const PEER_FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// One frame of votes, heartbeats, answers and statuses.
+pub const PEER_CONTROL_FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// An envelope of this size is closed, and the next message begins another one.
+pub const PEER_ENVELOPE_BYTES: usize = 4 * 1024 * 1024;
+
+/// Messages of one envelope, and as many heartbeats, and as many statuses: each takes some hundred bytes when decoded.
+pub const PEER_ENVELOPE_MESSAGES_MAX: usize = 32 * 1024;
+
+/// Entries of one envelope.
+pub const PEER_ENVELOPE_ENTRIES_MAX: usize = 256 * 1024;
+
+/// Producers' batches in one envelope: those of one snapshot.
+pub const PEER_ENVELOPE_PRODUCERS_MAX: usize = PRODUCERS_PER_PARTITION_MAX * PRODUCER_BATCHES_REMEMBERED;
+
+/// Bytes of one envelope that encode lists of replicas: one byte of them becomes eight in memory.
+pub const PEER_ENVELOPE_LIST_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Envelopes of one shard and class that wait for one peer's connection.
+pub const PEER_QUEUE_ENVELOPES: usize = 1024;
+
+/// Bytes of entries, and as many of snapshots, that one shard may queue for one peer's connection.
+pub const PEER_QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Bytes of votes, heartbeats, answers and statuses that one shard may queue for one peer's connection.
+pub const PEER_CONTROL_QUEUE_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Bytes of entries and snapshots from peers that one shard has not taken yet. Above this, their connections are not read.
+pub const PEER_BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Bytes of votes, heartbeats, answers and statuses that one shard has not taken yet. More are dropped instead of left unread,
+/// because heartbeats come on the same connections.
+pub const PEER_CONTROL_BACKLOG_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The longest time without a message on a control connection.
+pub const PEER_PULSE_MS: u64 = 100;
+
+/// A broker that sent nothing for this long counts as down.
+pub const PEER_SILENCE_MS: u64 = 300;
+
+/// The longest such time, for a broker that was only slow: it doubles with each false alarm. By then the partitions' own
+/// election timeouts have passed.
+pub const PEER_SILENCE_MS_MAX: u64 = 8 * PEER_SILENCE_MS;
+
+/// After this long without a false alarm it is halved again.
+pub const PEER_CALM_MS: u64 = 60_000;
+
+/// The time between two looks for silent brokers.
+pub const PEER_CHECK_MS: u64 = 50;
+
+/// A second process with the same identity is refused if the first one sent something within this time.
+pub const PEER_TWIN_MS: u64 = 1_000;
+
+/// The first and the longest pause before the next attempt to connect to a broker.
+pub const PEER_BACKOFF_MS: std::ops::RangeInclusive<u64> = 50..=1_000;
+
+/// How long connecting to a broker may take.
+pub const PEER_CONNECT_MS: u64 = 1_000;
+
+/// How long a hello and its answer may take.
+pub const PEER_HELLO_MS: u64 = 2_000;
+
+/// The largest hello, and the largest answer to one.
+pub const PEER_HELLO_BYTES_MAX: usize = 4 * 1024;
+
+/// A connection between brokers whose bytes are not acknowledged, or not read, for this long is closed.
+pub const PEER_UNACKED_MS: u32 = 5_000;
+
+/// Connections to the peer listener that have not said hello. The oldest is closed for the next one: a broker says
+/// hello at once.
+pub const PEER_HANDSHAKES_MAX: usize = 128;
+
+/// Connections from brokers of the cluster: each broker opens one for each shard and class.
+pub const PEER_CONNECTIONS_MAX: usize = 2048;
+
+/// After this long a broker asks its cluster again about a broker that it does not know.
+pub const PEER_LOOK_MS: u64 = 250;
+
+/// Brokers that are known only because other brokers named them: the catalog does not have them yet.
+pub const PEERS_INTRODUCED_MAX: usize = 64;
+
+/// Leaders' statuses that a broker keeps for partitions that its catalog does not have yet: the catalog may lag.
+pub const STATUSES_EARLY_MAX: u64 = 4096;
+
+/// Connections of brokers that look for their cluster.
+pub const PEER_QUESTIONERS_MAX: usize = 64;
+
+/// The largest question, and the largest answer to one.
+pub const PEER_QUESTION_BYTES_MAX: usize = 64 * 1024;
+
+/// A connection for questions that asks nothing for this long is closed.
+pub const PEER_QUESTION_WAIT_MS: u64 = 10_000;
+
+/// How long the answer to a question may take: the control partition may have to commit first.
+pub const PEER_ANSWER_MS: u64 = 10_000;
+
+/// The largest `poll_us`. Waking a thread takes far less, so a longer wait gains nothing.
+pub const POLL_MICROS_MAX: u64 = 10_000;
+
+/// A shard that has lost its core while it polled does not poll for this many times as long. So it loses 1 % of its time at most.
+pub const POLL_PAUSE_FACTOR: u64 = 100;
+
+/// The longest such pause: the whole process may have been stopped.
+pub const POLL_PAUSE_MICROS_MAX: u64 = 5_000_000;
+
+/// Ticks between two retention checks of every log; a new segment or configuration is checked at once.
+pub const RETENTION_TICKS: u64 = 100;
+
+/// Logs that a shard removes in one round: the writes of all shards wait for a round.
+pub const LOGS_REMOVED_AT_ONCE: usize = 32;
+
+/// Bytes that are cut off a removed file at a time: a sync may have to wait for one such step.
+pub const REMOVAL_STEP_BYTES: u64 = 8 * 1024 * 1024;
+
+/// After this many ms a removed file that readers still use is tried again.
+pub const REMOVAL_IN_USE_MS: u64 = 1000;
+
+/// After this many ms a failed removal is tried, and logged, again.
+pub const REMOVAL_RETRY_MS: u64 = 60_000;
+
+/// Ticks without an answer after which another replica is asked for damaged entries.
+pub const REPAIR_ANSWER_TICKS: u64 = 30;
+
+/// Ticks after which a repair is tried again that a file prevented, or that new replicas wait for.
+pub const REPAIR_RETRY_TICKS: u64 = 100;
+
+/// Ticks after which entries that no replica had are asked for again; that happens at once when another broker comes back.
+pub const REPAIR_AGAIN_TICKS: u64 = 6000;
+
+/// The pause between two rounds of the scrub.
+pub const SCRUB_REST_MS: u64 = 300_000;
+
+/// How often the scrub stores its position.
+pub const SCRUB_KEPT_MS: u64 = 1_000;
+
+/// The lowest value of `scrub.bytes_per_second`: a frame of the largest size must not take long.
+pub const SCRUB_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
+
+/// Indexes that a control log skips when it goes on without entries that it lost: they may have been used.
+pub const CONTROL_ENTRIES_LEFT_OUT: u64 = 1_000_000;
+
+/// After this many ms a write that must be done and found the disk full is tried again.
+pub const ROOM_WAIT_MS: u64 = 100;
+
+/// How often a broker looks at the free space of its disk.
+pub const DISK_LOOK_MS: u64 = 1_000;
+
+/// Below this a disk counts as full: many batches need more than what is left.
+pub const DISK_FULL_BYTES: u64 = 1024 * 1024;
+
+/// A disk is nearly full when less than one part in this many of it is free, or less than [`DISK_SPARE_BYTES`] if that is less.
+pub const DISK_SPARE_PART: u64 = 10;
+
+/// The free space that is enough time to react, however large the disk is.
+pub const DISK_SPARE_BYTES: u64 = 20 * 1024 * 1024 * 1024;
+
+/// A thread that is at the same step for this many looks counts as stalled. Clients have given up on requests by then.
+pub const STALLED_LOOKS: u32 = 10;
+
+/// How often a broker checks that the files which it writes still have names. That takes one system call for each log.
+pub const FILES_LOOK_MS: u64 = 5_000;
+
+/// A disk with fewer free inodes is nearly full: a new log takes three.
+pub const DISK_SPARE_INODES: u64 = 1_000;
+
+/// How often the files of the cluster key and of own certificates are read and compared. File events can be missed.
+pub const TLS_RELOAD_MS: u64 = 1_000;
+
+/// The age at which a broker makes its certificates again.
+pub const TLS_RENEW_MS: u64 = 24 * 3600 * 1000;
+
+/// From this long before an own certificate expires, each renewal logs a warning.
+pub const TLS_EXPIRY_WARNED_MS: u64 = 14 * TLS_RENEW_MS;
+
+/// Handshakes that one listener of a shard computes before the shard's other tasks run again.
+pub const TLS_HANDSHAKES_AT_ONCE: usize = 32;
+
+/// How often a broker tries to replace a connection to another broker that does not use the first cluster key.
+pub const TLS_REDIAL_MS: u64 = 5_000;
+
+/// Connections for forwarded requests that no shard has taken from the peer listener yet.
+pub const FORWARD_CONNECTIONS_WAITING: usize = 64;
+
+/// How often a broker checks that it reaches a majority of the cluster.
+pub const ISOLATION_CHECK_MS: u64 = 250;
+
+/// How long a broker may be without a majority before it is not ready. Longer than a slow broker can count as down by mistake.
+pub const ISOLATION_UNREADY_MS: u64 = 5_000;
+
+/// The default of `stall_timeout_ms`. A connection whose client reads nothing for this long is closed: unread responses pin
+/// segments.
+pub const STALLED_CONNECTION_MS: u64 = 30_000;
+
+/// The valid values of `stall_timeout_ms`.
+pub const STALL_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;

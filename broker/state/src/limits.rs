@@ -1,0 +1,105 @@
+//! The limits of topics, groups, producers and users, with their reasons. Those of the crates below are re-exported.
+
+pub use caudal_broker_log::limits::*;
+
+/// The default of `max.message.bytes`: Kafka's, 1 MiB and a batch header.
+pub const BATCH_BYTES_DEFAULT: usize = 1_048_588;
+
+/// Partitions of one topic.
+pub const PARTITIONS_PER_TOPIC_MAX: i32 = 10_000;
+
+/// Replicas for each broker of the cluster, over all topics: each costs memory, files and a Raft group.
+pub const REPLICAS_PER_BROKER_MAX: u64 = 20_000;
+
+/// The smallest segment a topic may have: Kafka's.
+pub const SEGMENT_BYTES_MIN: u64 = 1024 * 1024;
+
+/// The largest command of the control partition: it is one Raft entry, and one message to a follower.
+pub const COMMAND_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Topics named in one request.
+pub const TOPICS_PER_REQUEST_MAX: usize = 10_000;
+
+/// The default of `message.timestamp.after.max.ms`: Kafka 4's.
+pub const TIMESTAMP_AHEAD_MS_DEFAULT: i64 = 60 * 60 * 1000;
+
+/// Offsets that a partition skips when it goes on without a majority. Acknowledged records that are lost had offsets among
+/// them, and none of these is given again.
+pub const RECOVERY_OFFSETS_LEFT_OUT: i64 = 1_000_000;
+
+/// Users of a cluster. Every broker has all of them in memory, and in each snapshot of the catalog.
+pub const USERS_MAX: usize = 10_000;
+
+/// Rules of a cluster, for the same reason.
+pub const RULES_MAX: usize = 50_000;
+
+/// Rules that one command removes and adds: it is one entry of the control log.
+pub const RULES_PER_REQUEST_MAX: usize = 1_000;
+
+/// The name of a user, or that in a rule: as long as a topic's.
+pub const ACCESS_NAME_BYTES_MAX: usize = 249;
+
+/// Subjects of one user, of certificates and of tokens each.
+pub const SUBJECTS_PER_USER_MAX: usize = 8;
+
+/// OpenID allows half of this, and certificates have less in practice.
+pub const SUBJECT_BYTES_MAX: usize = 512;
+
+/// Salts that Kafka's tools bring; librdkafka's have 64 bytes.
+pub const SALT_BYTES_MAX: usize = 128;
+
+/// Groups of one coordinator partition.
+pub const GROUPS_MAX: usize = 50_000;
+
+/// Bytes of one coordinator partition's state. A snapshot of it goes to a replica in one frame
+/// (`PEER_FRAME_BYTES_MAX`(PEER_FRAME_BYTES_MAX)), with room for the commands that are already under way when the
+/// limit is reached.
+pub const GROUPS_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// Members of one group: each change computes a new assignment.
+pub const GROUP_MEMBERS_MAX: usize = 5_000;
+
+/// Partitions that the members of one group subscribe to. Above it, new topics that match a pattern are ignored.
+pub const GROUP_PARTITIONS_MAX: usize = 20_000;
+
+/// Each string that describes a member: its id, instance id, rack, client and host, in bytes.
+pub const GROUP_TEXT_BYTES_MAX: usize = 512;
+
+/// The names in one subscription, in bytes together.
+pub const GROUP_SUBSCRIPTION_BYTES_MAX: usize = 256 * 1024;
+
+/// A subscription's pattern, in bytes.
+pub const GROUP_PATTERN_BYTES_MAX: usize = 4 * 1024;
+
+/// Different patterns of one group: each is matched against all topics when these change.
+pub const GROUP_PATTERNS_MAX: usize = 64;
+
+/// The size of a subscription's pattern when it is compiled.
+pub const GROUP_PATTERN_COMPILED_BYTES_MAX: usize = 1024 * 1024;
+
+/// Metadata of one committed offset, as in Kafka.
+pub const GROUP_METADATA_BYTES_MAX: usize = 4 * 1024;
+
+/// Offsets in one commit or seek.
+pub const GROUP_OFFSETS_PER_REQUEST_MAX: usize = 10_000;
+
+/// The session timeouts that a member of a group may ask for.
+pub const GROUP_SESSION_MS: std::ops::RangeInclusive<u32> = 1_000..=1_800_000;
+
+/// The rebalance timeouts that it may ask for: how long it may take to release partitions.
+pub const GROUP_REBALANCE_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
+
+/// The longest heartbeat interval that a coordinator asks of a member.
+pub const GROUP_HEARTBEAT_MS_MAX: u32 = 3_000;
+
+/// A group that was not used for this long loses its offsets: a week, as in Kafka.
+pub const GROUP_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+
+/// How often a coordinator looks for such groups.
+pub const GROUP_IDLE_CHECK_MS: i64 = 60 * 1000;
+
+/// The metadata that a member of a classic group sends for its protocols, and its assignment, in bytes each.
+pub const GROUP_CLASSIC_BYTES_MAX: usize = 256 * 1024;
+
+/// Protocols that one member of a classic group may support: a new member's are compared with those of all others.
+pub const GROUP_PROTOCOLS_MAX: usize = 16;
