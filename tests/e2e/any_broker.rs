@@ -32,7 +32,8 @@ async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_th
     while answers.len() < 300 {
         let result = api.fetch_now("t", 0, 0, FetchFormat::Records).await;
         answers.push(result.error.map(|error| (error.reason(), error.retriable)));
-        if answers.last() == Some(&Some((Reason::LeaderNotReady, true))) {
+        // Once the broker knows that it is isolated, it sends readers to the others.
+        if matches!(answers.last(), Some(Some((Reason::LeaderNotReady | Reason::NotLeader, true)))) {
             let written =
                 caudal(cluster.brokers[0].address(), &["produce", "t", "--delivery-timeout", "6s"], b"x\n");
             let said = String::from_utf8(written.unwrap().stderr).unwrap();

@@ -280,7 +280,9 @@ fn hostile_requests_are_answered_or_closed_and_others_are_served() {
         let shown = String::from_utf8_lossy(&sent[..sent.len().min(60)]).into_owned();
         assert!(statuses.contains(&status(&answer)), "{shown}: {answer}");
         let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        assert!(answer.is_empty() || !body.is_empty(), "{shown}: a refusal without words: {answer}");
+        // The HTTP library rejects a malformed head with a status alone.
+        let is_routed = matches!(status(&answer), 404 | 405);
+        assert!(!is_routed || !body.is_empty(), "{shown}: a refusal without words: {answer}");
     }
     // More than are kept, each with a head that never ends: the oldest gives way.
     let half: Vec<TcpStream> = (0..200)

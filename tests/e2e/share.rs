@@ -314,12 +314,15 @@ impl Noticed {
 /// A broker with something to ask for.
 async fn stage() -> Stage {
     let stage = Stage::with(&[LISTEN]).await;
-    for (topic, partitions) in [("healthy", 1), ("t", 1), ("wide", 2000), ("large", 1)] {
-        stage.api.create(topic, partitions, &[("retention.bytes", "1073741824")]).await;
+    let configs = [("retention.bytes", "1073741824")];
+    for (topic, partitions) in [("healthy", 1), ("t", 1), ("large", 1)] {
+        stage.api.create(topic, partitions, &configs).await;
     }
     for _ in 0..4 {
         stage.api.send_batch("large", 0, batch(&[&vec![7; 15 << 20]], Codec::Zstd)).await.unwrap();
     }
+    // Last: on a busy machine its creation returns before its logs are open, and a later topic would wait behind them.
+    stage.api.create("wide", 2000, &configs).await;
     stage
 }
 
