@@ -20,8 +20,20 @@ pub const RESTING_FROM_REPLICAS: usize = 500;
 /// Entries after which a state machine is snapshotted and its log cut.
 pub const SNAPSHOT_ENTRIES: u64 = 10_000;
 
-/// How often the file with the provider's keys is read.
+/// How often the file with the provider's keys is read, and how soon a failed fetch is repeated.
 pub const OIDC_RELOAD_MS: u64 = 10_000;
+
+/// The default of `oidc.refresh`: a key that the provider has withdrawn stays valid for this long.
+pub const OIDC_REFRESH_MS: u64 = 5 * 60 * 1000;
+
+/// The time for one fetch of the provider's keys, from the name lookup to the last byte.
+pub const OIDC_FETCH_MS: u64 = 5_000;
+
+/// The least time between two fetches that tokens with unknown keys cause: anybody can send such a token.
+pub const OIDC_FETCH_PAUSE_MS: u64 = 5_000;
+
+/// A fetched key set: enough for the most keys that are allowed, each with a certificate.
+pub const OIDC_KEYS_BYTES_MAX: usize = 1024 * 1024;
 
 /// Partitions that hold consumer groups. A group's name decides its partition, for the life of the cluster.
 pub const GROUP_PARTITIONS: i32 = 16;

@@ -10,6 +10,7 @@ mod begin;
 mod formation;
 mod http_server;
 mod in_place;
+mod key_url;
 mod listeners;
 mod oidc_keys;
 mod peers;
@@ -360,6 +361,7 @@ impl Broker {
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = isolation::watch(&self.views) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
+                () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
                 () = watchdog::watch(&self.meters, &self.views.problems) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 () = self.watch_cluster() => {}

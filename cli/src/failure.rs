@@ -105,7 +105,12 @@ impl Failure {
         if with_causes {
             let mut cause = self.source.as_deref().map(|source| source as &dyn Error);
             while let Some(error) = cause {
-                tell(&format!("  caused by: {}", one_line(&error.to_string())));
+                // A status would print its own causes as debug output.
+                let text = match error.downcast_ref::<tonic::Status>() {
+                    Some(status) => format!("gRPC status {}: {}", status.code() as i32, status.message()),
+                    None => error.to_string(),
+                };
+                tell(&format!("  caused by: {}", one_line(&text)));
                 cause = error.source();
             }
         }

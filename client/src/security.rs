@@ -26,6 +26,16 @@ pub(crate) struct Source {
     pub(crate) own: Settings,
 }
 
+impl Source {
+    /// Where the user finds a setting that has a value.
+    fn place_of(&self, key: Key) -> String {
+        match self.own.get(key) {
+            Some(_) => format!("this client's `{}`", key.name()),
+            None => self.profile.place_of(key),
+        }
+    }
+}
+
 /// The state of a client that uses TLS. It never falls back to plaintext.
 pub(crate) struct Security {
     source: Source,

@@ -3,6 +3,8 @@
 //! Both sides of a handshake name the cluster keys that they trust, and show a certificate of a key that the other side has
 //! named. So one common key is enough while keys are changed.
 
+mod explain;
+mod roots;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +22,8 @@ use rustls::{
 };
 use webpki::{EndEntityCert, KeyUsage};
 
+pub use self::explain::{describe, explain, explained, private_key, subject_alt_name};
+pub use self::roots::{RootVerifier, accept_self_signed};
 use crate::authority::{Authority, AuthorityHash, ClusterKey, Issued, KeyError, Role};
 
 /// The first byte of a TLS connection. No protocol of a broker begins with it in plaintext.
@@ -117,15 +121,10 @@ pub struct OtherAuthority {
     trusted: Vec<AuthorityHash>,
 }
 
-/// Why a handshake failed, as a sentence.
-pub fn explain(error: &std::io::Error) -> String {
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(rustls::Error::InvalidCertificate(CertificateError::Other(why)))
-            if why.0.is::<OtherAuthority>() =>
-        {
-            why.0.to_string()
-        }
-        _ => error.to_string(),
+impl OtherAuthority {
+    /// The cluster key that the broker's certificate is from; `None` for a certificate of another CA.
+    pub fn found(&self) -> Option<AuthorityHash> {
+        self.found
     }
 }
 

@@ -62,6 +62,12 @@ pub const TOKEN_MS: u64 = 60 * 60 * 1000;
 /// How far the clock of an OpenID provider may differ from the cluster's time.
 pub const OIDC_LEEWAY_MS: i64 = 30_000;
 
+/// How long a token with an unknown key waits for a fetch of the provider's keys; less than [`LOGIN_MS`].
+pub const OIDC_FETCH_WAIT_MS: u64 = 8_000;
+
+/// Signing keys in a key set: a token without `kid` is tried with each.
+pub const OIDC_KEYS_MAX: usize = 256;
+
 /// A connection that has proven no user for this long is closed.
 pub const LOGIN_MS: u64 = 10_000;
 

@@ -349,8 +349,8 @@ impl Log {
             return Ok(());
         };
         Err(self.broken(&format!(
-            "the {wrong} of entry {} does not follow entry {:?}",
-            entry.index, self.appended
+            "the {wrong} of entry {} does not follow entry {} (term {}, next offset {})",
+            entry.index, self.appended.index, self.appended.term, self.appended.next_offset
         )))
     }
 }

@@ -2,12 +2,14 @@
 
 mod clients;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::sleep;
@@ -139,13 +141,8 @@ impl ClientListener {
         let socket = TcpListener::from_std(socket)?;
         let (accepted, connections) = mpsc::channel(ACCEPTED_WAITING);
         let strangers = Strangers { greeting, told: AtomicU8::new(0) };
-        let this = Arc::new(Accepting {
-            acceptor,
-            strangers,
-            failure_told: AtomicBool::new(false),
-            meter,
-            accepted,
-        });
+        let this =
+            Arc::new(Accepting { acceptor, strangers, logged_failures: Mutex::default(), meter, accepted });
         Ok((connections, async move {
             tokio::join!(this.clients(socket, max), this.brokers(brokers));
         }))
@@ -156,8 +153,8 @@ impl ClientListener {
 struct Accepting {
     acceptor: Acceptor,
     strangers: Strangers,
-    /// A failed TLS handshake was logged as a warning.
-    failure_told: AtomicBool,
+    /// The reasons of failed TLS handshakes that were logged as warnings.
+    logged_failures: Mutex<BTreeSet<String>>,
     meter: Arc<ShardMeter>,
     accepted: mpsc::Sender<io::Result<Connection>>,
 }
@@ -207,14 +204,16 @@ impl Accepting {
                 // A server that has ended takes no connections.
                 let _ = self.accepted.send(Ok(connection)).await;
             }
-            Err(error)
-                if error.kind() == io::ErrorKind::InvalidData
-                    && !self.failure_told.swap(true, Ordering::Relaxed) =>
-            {
-                tracing::warn!(client = %peer, "a TLS handshake at {key} failed: {error}; log.level=debug shows further ones");
+            Err(error) if error.kind() == io::ErrorKind::InvalidData && self.is_new_failure(&error) => {
+                tracing::warn!(client = %peer, "a TLS handshake at {key} failed: {error}; log.level=debug shows repeats");
             }
             Err(error) => tracing::debug!(client = %peer, "a connection at {key} ended as it began: {error}"),
         }
+    }
+
+    fn is_new_failure(&self, error: &io::Error) -> bool {
+        let mut logged = self.logged_failures.lock();
+        logged.len() < limits::TLS_FAILURES_LOGGED_MAX && logged.insert(error.to_string())
     }
 
     async fn begin(&self, tcp: TcpStream, peer: SocketAddr) -> io::Result<Stream> {

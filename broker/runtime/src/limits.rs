@@ -247,6 +247,9 @@ pub const TLS_EXPIRY_WARNED_MS: u64 = 14 * TLS_RENEW_MS;
 /// Handshakes that one listener of a shard computes before the shard's other tasks run again.
 pub const TLS_HANDSHAKES_AT_ONCE: usize = 32;
 
+/// Different reasons of failed TLS handshakes that one listener of a shard logs as warnings.
+pub const TLS_FAILURES_LOGGED_MAX: usize = 32;
+
 /// How often a broker tries to replace a connection to another broker that does not use the first cluster key.
 pub const TLS_REDIAL_MS: u64 = 5_000;
 

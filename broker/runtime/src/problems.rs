@@ -21,6 +21,8 @@ pub enum ProblemKind {
     ClockApart,
     /// The control partition lost commands that no other broker had: topics may lack their names, and have no retention.
     ControlRebuilt,
+    /// The keys of the OpenID provider cannot be fetched or read.
+    OidcKeys,
 }
 
 impl ProblemKind {
@@ -33,6 +35,7 @@ impl ProblemKind {
         ProblemKind::Damaged,
         ProblemKind::ClockApart,
         ProblemKind::ControlRebuilt,
+        ProblemKind::OidcKeys,
     ];
 
     /// Its public name.
@@ -45,6 +48,7 @@ impl ProblemKind {
             ProblemKind::Damaged => "damaged",
             ProblemKind::ClockApart => "clock-apart",
             ProblemKind::ControlRebuilt => "control-rebuilt",
+            ProblemKind::OidcKeys => "oidc-keys",
         }
     }
 }

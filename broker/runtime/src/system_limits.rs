@@ -18,7 +18,7 @@ pub fn raise_files() -> u64 {
         && let Err(error) =
             setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
     {
-        tracing::warn!("the limit of open files stays at {:?}: {error}", limit.current);
+        tracing::warn!("the limit of open files stays at {}: {error}", files());
     }
     files()
 }

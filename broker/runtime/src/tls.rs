@@ -19,7 +19,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use caudal_proto::authority::AuthorityHash;
-use caudal_proto::tls::{ALPN_H2, FIRST_BYTE, explain};
+use caudal_proto::tls::{ALPN_H2, FIRST_BYTE, explain, explained};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::net::TcpStream;
@@ -222,7 +222,7 @@ impl Acceptor {
         match self.tls.generation() {
             // In a box, so that a connection that has sent nothing does not take the memory of a handshake.
             Some(current) if tcp.peek(&mut first).await? > 0 && first == [FIRST_BYTE] => {
-                Box::pin(self.handshake(tcp, current)).await
+                Box::pin(self.handshake(tcp, current)).await.map_err(explained)
             }
             _ if self.port == Port::Peer => Ok(self.tls.plaintext_peer(tcp)),
             _ => Ok(Stream::plain(tcp, None)),

@@ -1,56 +1,116 @@
-//! Reads the keys of the OpenID provider from their file: at the start, and again while the broker runs.
+//! Keeps the keys of the OpenID provider current, from a file or from the provider's URL. It runs on the main thread.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_proto::tls::RootVerifier;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
+use super::key_url::KeyUrl;
 use crate::api::server::{KeySet, Provider};
-use crate::config::{Config, ConfigError, read_text};
-use crate::limits::OIDC_RELOAD_MS;
+use crate::config::{Config, ConfigError, Oidc, read_text};
+use crate::limits::{OIDC_FETCH_PAUSE_MS, OIDC_REFRESH_MS, OIDC_RELOAD_MS};
+use crate::runtime::problems::{ProblemKind, Problems};
 
-/// A provider, and the file of its keys.
-#[derive(Clone)]
+/// A provider, and the source of its keys.
 pub struct OidcKeys {
     pub(super) provider: Arc<Provider>,
-    file: PathBuf,
+    config: Oidc,
+    url: Option<KeyUrl>,
 }
 
 impl OidcKeys {
-    /// `None` if there is no provider.
+    /// `None` if there is no provider. Nothing is fetched yet: a broker starts while its provider is down.
     ///
     /// # Errors
-    /// The file cannot be read, or has no key.
+    /// The URL is not valid, or a file cannot be read or used.
     pub fn open(config: &Config) -> Result<Option<OidcKeys>, ConfigError> {
-        let Some(config) = &config.oidc else { return Ok(None) };
-        let provider = Provider::new(config.issuer.clone(), config.audience.clone(), read(&config.keys)?);
-        Ok(Some(OidcKeys { provider: Arc::new(provider), file: config.keys.clone() }))
+        let Some(config) = config.oidc.clone() else { return Ok(None) };
+        // The value is not repeated: it may contain a password.
+        let url = config.keys_url.as_deref().map(KeyUrl::parse).transpose();
+        let url = url.map_err(|why| invalid("oidc.keys_url", "…".to_owned(), why.to_owned()))?;
+        config.ca_file.as_deref().map(read_authorities).transpose()?;
+        let keys = config.keys.as_deref().map(read_keys).transpose()?.unwrap_or_default();
+        let provider = Provider::new(config.issuer.clone(), config.audience.clone(), keys, url.is_some());
+        Ok(Some(OidcKeys { provider: Arc::new(provider), config, url }))
     }
 
-    /// Never returns. A file that is half written, or gone, leaves the keys as they are.
-    pub(super) async fn reload(self) {
-        let mut has_warned = false;
+    /// Never returns. After a failure the last keys stay in use, and `problems` has the reason.
+    pub(super) async fn watch(keys: Option<&OidcKeys>, problems: &Problems) {
+        match keys {
+            Some(keys @ OidcKeys { url: Some(url), .. }) => keys.watch_url(url, problems).await,
+            Some(keys @ OidcKeys { config: Oidc { keys: Some(file), .. }, .. }) => {
+                keys.watch_file(file, problems).await;
+            }
+            _ => std::future::pending().await,
+        }
+    }
+
+    async fn watch_file(&self, file: &Path, problems: &Problems) {
         loop {
             sleep(Duration::from_millis(OIDC_RELOAD_MS)).await;
-            let file = self.file.clone();
-            let Ok(keys) = spawn_blocking(move || read(&file)).await else { continue };
-            let had_warned = std::mem::replace(&mut has_warned, keys.is_err());
-            match keys {
-                Ok(keys) => self.provider.set_keys(keys),
-                Err(error) if !had_warned => tracing::warn!("the provider's keys stay as they were: {error}"),
-                Err(_) => {}
+            let file = file.to_owned();
+            self.update(blocking(move || read_keys(&file)).await, problems);
+        }
+    }
+
+    async fn watch_url(&self, url: &KeyUrl, problems: &Problems) {
+        let refresh = self.config.refresh.unwrap_or(Duration::from_millis(OIDC_REFRESH_MS));
+        let mut pause = std::pin::pin!(sleep(Duration::ZERO));
+        loop {
+            let fetch = async {
+                let keys = fetch_keys(url, self.config.ca_file.clone()).await;
+                let next =
+                    if keys.is_ok() { refresh } else { refresh.min(Duration::from_millis(OIDC_RELOAD_MS)) };
+                self.update(keys.map_err(|why| format!("cannot fetch {url}: {why}")), problems);
+                next
+            };
+            let next = self.provider.fetching(fetch).await;
+            let requested = async {
+                self.provider.fetch_requested().await;
+                pause.as_mut().await;
+            };
+            if timeout(next, requested).await.is_ok() {
+                pause.set(sleep(Duration::from_millis(OIDC_FETCH_PAUSE_MS)));
             }
         }
     }
+
+    fn update(&self, keys: Result<KeySet, String>, problems: &Problems) {
+        let failure =
+            keys.map(|keys| self.provider.set_keys(keys)).err().map(|why| match self.provider.has_keys() {
+                true => format!("{why}; the previous keys stay in use"),
+                false => format!("{why}; all tokens are rejected until the keys are fetched"),
+            });
+        problems.note(ProblemKind::OidcKeys, "", failure);
+    }
 }
 
-fn read(file: &Path) -> Result<KeySet, ConfigError> {
+/// The CAs are read for each fetch, so they can change without a restart.
+async fn fetch_keys(url: &KeyUrl, ca_file: Option<PathBuf>) -> Result<KeySet, String> {
+    let read = move || ca_file.as_deref().map_or_else(|| Ok(RootVerifier::system()), read_authorities);
+    KeySet::parse(&url.get(blocking(read).await?).await?)
+}
+
+async fn blocking<T: Send + 'static>(
+    read: impl FnOnce() -> Result<T, ConfigError> + Send + 'static,
+) -> Result<T, String> {
+    spawn_blocking(read).await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+}
+
+fn read_keys(file: &Path) -> Result<KeySet, ConfigError> {
     let keys = read_text(file).map_err(|error| error.to_string()).and_then(|text| KeySet::parse(&text));
-    keys.map_err(|why| ConfigError::Value {
-        key: "oidc.keys".to_owned(),
-        value: file.display().to_string(),
-        why,
-    })
+    keys.map_err(|why| invalid("oidc.keys", file.display().to_string(), why))
+}
+
+fn read_authorities(file: &Path) -> Result<RootVerifier, ConfigError> {
+    let text = read_text(file).map_err(|error| error.to_string());
+    let verifier = text.and_then(|text| Ok(RootVerifier::from_pem(&text)?));
+    verifier.map_err(|why| invalid("oidc.ca_file", file.display().to_string(), why))
+}
+
+fn invalid(key: &str, value: String, why: String) -> ConfigError {
+    ConfigError::Value { key: key.to_owned(), value, why }
 }

@@ -7,7 +7,6 @@ use std::thread::JoinHandle;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::OidcKeys;
 use super::listeners::Listeners;
 use super::recovery;
 use super::{Broker, ServeError};
@@ -46,8 +45,6 @@ struct ShardThread {
     own: mpsc::Sender<ShardCall>,
     context: RequestContext,
     life: Arc<Lifecycle>,
-    /// Only the first shard has them.
-    oidc: Option<OidcKeys>,
 }
 
 impl Shards {
@@ -105,8 +102,7 @@ impl Shards {
                 polling: Polling::new(broker.config.poll_us),
             });
             let (context, life) = (contexts[number as usize].clone(), Arc::clone(&broker.life));
-            let oidc = broker.oidc.clone().filter(|_| number == 0);
-            let thread = ShardThread { id, machine, listeners, own, context, life, oidc };
+            let thread = ShardThread { id, machine, listeners, own, context, life };
             shards = shards.with(thread)?;
         }
         Ok(shards)
@@ -219,7 +215,6 @@ impl ShardThread {
             let _needed = needed;
             self.machine.run().await;
         });
-        let _reloading = self.oidc.map(|keys| tokio::spawn(keys.reload()));
         let auditing =
             (self.id == ShardId(0)).then(|| tokio::spawn(api::server::audit(self.context.clone())));
         if !self.listeners.serve(self.context, &self.life).await {

@@ -42,7 +42,7 @@ struct Document {
 
 /// Problems that do no harm yet. They do not make the command fail, so a script that waits for a healthy cluster need not wait
 /// for them.
-const WARNINGS: &[&str] = &["disk-nearly-full", "control-rebuilt"];
+const WARNINGS: &[&str] = &["disk-nearly-full", "control-rebuilt", "oidc-keys"];
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();

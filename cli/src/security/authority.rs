@@ -16,6 +16,7 @@ use crate::failure::Failure;
 const PEM_LINE_BYTES: usize = 48;
 
 /// How brokers are verified.
+#[derive(Clone)]
 pub(crate) enum Trust {
     /// By the cluster key: its hashes, separated by commas, and its certificates.
     Key {

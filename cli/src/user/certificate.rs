@@ -1,8 +1,9 @@
 //! `caudal user certificate`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use caudal_proto::authority::Role;
+use caudal_client::Admin;
+use caudal_proto::authority::{ClusterKey, Role};
 use serde_json::json;
 
 use crate::context::Context;
@@ -24,24 +25,40 @@ pub(super) struct Args {
     file: Option<PathBuf>,
 }
 
-pub(super) async fn run(context: &Context, Args { name, file }: Args) -> Result<(), Failure> {
+/// The cluster key, if the brokers have it: in the cluster of another key, the same id may be another user's.
+pub(super) async fn signing_key(context: &Context, admin: &Admin) -> Result<ClusterKey, Failure> {
     let source = context.key.as_ref().ok_or_else(cluster_key::missing)?;
     let key = source.read()?;
-    let (admin, authority) = (context.connect().await?.admin(), key.signer().hash().to_string());
-    // In the cluster of another key, the same id may be another user's.
-    if !admin.describe_security(None).await?.authorities.contains(&authority) {
+    if !admin.describe_security(None).await?.authorities.contains(&key.signer().hash().to_string()) {
         return Err(Failure::refused(format!(
             "the brokers do not have the first key of {source}: see `caudal security status`"
         )));
     }
+    Ok(key)
+}
+
+/// Writes a new certificate of a user, with its private key.
+pub(super) fn write(key: &ClusterKey, user: u64, file: &Path) -> Result<(), Failure> {
+    let issued = key.signer().issue(Role::User(user)).map_err(|error| Failure::refused(error.to_string()))?;
+    private_file::create(file, &(issued.certificate_pem() + &issued.secret_key_pem()))
+}
+
+/// A user's file in the working directory.
+pub(super) fn default_file(user: &str, extension: &str) -> PathBuf {
+    format!("{}.{extension}", user.replace('/', "_")).into()
+}
+
+pub(super) async fn run(context: &Context, Args { name, file }: Args) -> Result<(), Failure> {
+    context.key.as_ref().ok_or_else(cluster_key::missing)?;
+    let admin = context.connect().await?.admin();
+    let key = signing_key(context, &admin).await?;
+    let authority = key.signer().hash().to_string();
     let user = admin.list_users().await?.into_iter().find(|user| user.name == name);
     let user = user.ok_or_else(|| {
         Failure::refused(format!("no user is named {name:?}: `caudal user create` makes one"))
     })?;
-    let issued =
-        key.signer().issue(Role::User(user.id)).map_err(|error| Failure::refused(error.to_string()))?;
-    let file = file.unwrap_or_else(|| format!("{}.pem", name.replace('/', "_")).into());
-    private_file::create(&file, &(issued.certificate_pem() + &issued.secret_key_pem()))?;
+    let file = file.unwrap_or_else(|| default_file(&name, "pem"));
+    write(&key, user.id, &file)?;
     let file = file.to_string_lossy();
     if context.json {
         return context.print_json(&json!({"name": name, "file": file, "authority": authority}));

@@ -1,11 +1,12 @@
 //! `--for`: a login in the formats of other clients.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use caudal_client::Admin;
 use serde_json::json;
 
-use super::login::Account;
+use super::broker_ca;
+use super::login::{Account, Credential};
 use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::Failure;
@@ -29,10 +30,29 @@ pub(super) enum ClientKind {
     Python,
 }
 
+impl ClientKind {
+    /// What the user must add to the settings of a login by token.
+    pub(super) fn token_advice(self) -> &'static str {
+        match self {
+            ClientKind::Kafka => {
+                "replace TOKEN_URL, CLIENT_ID and CLIENT_SECRET in the settings with the values from your OpenID provider, \
+                 and start Java with -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=TOKEN_URL"
+            }
+            ClientKind::Librdkafka => {
+                "replace TOKEN_URL, CLIENT_ID and CLIENT_SECRET in the settings with the values from your OpenID provider"
+            }
+            ClientKind::KafkaPython => "add the argument sasl_oauth_token_provider, which returns the token",
+            ClientKind::Python => {
+                "keep a current token of your OpenID provider in the file that the settings name"
+            }
+        }
+    }
+}
+
 pub(super) async fn settings(
     context: &Context,
     admin: &Admin,
-    kind: ClientKind,
+    (kind, ca_file): (ClientKind, Option<&Path>),
     account: &Account,
 ) -> Result<String, Failure> {
     let format = match kind {
@@ -43,15 +63,17 @@ pub(super) async fn settings(
             let line = |(key, value): (&str, String)| {
                 format!("export CAUDAL_{}={}\n", key.to_uppercase(), shell_word(&value))
             };
-            return Ok(account.settings().map(line).concat());
+            let trust = broker_ca::for_caudal(context, &account.trust, ca_file).await?;
+            return Ok(Account { trust, ..account.clone() }.settings().into_iter().map(line).collect());
         }
     };
-    let servers = admin.describe_security(None).await?.kafka_addresses.join(",");
+    let servers = admin.describe_security(None).await?.kafka_addresses;
     if servers.is_empty() {
         return Err(Failure::refused("no broker listens for Kafka's clients: set kafka.listen"));
     }
-    let authority = authority_file(context, &account.trust)?.map(|path| path.display().to_string());
-    Ok(format(&servers, authority.as_deref(), &account.user, account.password.expose()))
+    let trust = broker_ca::for_kafka(context, &account.trust, ca_file, &servers).await?;
+    let authority = authority_file(context, &trust)?.map(|path| path.display().to_string());
+    Ok(format(&servers.join(","), authority.as_deref(), account))
 }
 
 /// Kafka's clients cannot trust a hash. The file's name tells the keys, so it never replaces that of another cluster.
@@ -73,11 +95,27 @@ fn authority_file(context: &Context, trust: &Trust) -> Result<Option<PathBuf>, F
     }
 }
 
-fn java(servers: &str, authority: Option<&str>, user: &str, password: &str) -> String {
-    let [user, password] = [user, password].map(|text| text.replace('\\', "\\\\").replace('"', "\\\""));
-    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
-    let mut text = properties(servers)
-        + &format!("sasl.jaas.config={module} required username=\"{user}\" password=\"{password}\";\n");
+fn java(servers: &str, authority: Option<&str>, account: &Account) -> String {
+    let package = "org.apache.kafka.common.security";
+    let mut text = properties(servers, &account.credential);
+    text += &match &account.credential {
+        Credential::Password(password) => {
+            let [user, password] = [&account.user, password.expose()]
+                .map(|text| text.replace('\\', "\\\\").replace('"', "\\\""));
+            format!(
+                "sasl.jaas.config={package}.scram.ScramLoginModule required username=\"{user}\" password=\"{password}\";\n"
+            )
+        }
+        Credential::Certificate(file) => {
+            format!("ssl.keystore.type=PEM\nssl.keystore.location={}\n", file.display())
+        }
+        Credential::Token(_) => format!(
+            "sasl.login.callback.handler.class={package}.oauthbearer.OAuthBearerLoginCallbackHandler\n\
+             sasl.oauthbearer.token.endpoint.url=TOKEN_URL\n\
+             sasl.jaas.config={package}.oauthbearer.OAuthBearerLoginModule required clientId=\"CLIENT_ID\" \
+             clientSecret=\"CLIENT_SECRET\";\n"
+        ),
+    };
     text.extend(authority.map(|path| format!("ssl.truststore.type=PEM\nssl.truststore.location={path}\n")));
     // Java reads properties as Latin-1, with escapes of their own.
     let escape = |unit| match u8::try_from(unit) {
@@ -88,24 +126,59 @@ fn java(servers: &str, authority: Option<&str>, user: &str, password: &str) -> S
     text.encode_utf16().map(escape).collect()
 }
 
-fn librdkafka(servers: &str, authority: Option<&str>, user: &str, password: &str) -> String {
-    let mut text = properties(servers) + &format!("sasl.username={user}\nsasl.password={password}\n");
+fn librdkafka(servers: &str, authority: Option<&str>, account: &Account) -> String {
+    let mut text = properties(servers, &account.credential);
+    text += &match &account.credential {
+        Credential::Password(password) => {
+            format!("sasl.username={}\nsasl.password={}\n", account.user, password.expose())
+        }
+        Credential::Certificate(file) => {
+            format!("ssl.certificate.location={0}\nssl.key.location={0}\n", file.display())
+        }
+        Credential::Token(_) => "sasl.oauthbearer.method=oidc\nsasl.oauthbearer.token.endpoint.url=TOKEN_URL\n\
+                                 sasl.oauthbearer.client.id=CLIENT_ID\nsasl.oauthbearer.client.secret=CLIENT_SECRET\n"
+            .to_owned(),
+    };
     text.extend(authority.map(|path| format!("ssl.ca.location={path}\n")));
     text
 }
 
-fn properties(servers: &str) -> String {
-    format!("bootstrap.servers={servers}\nsecurity.protocol=SASL_SSL\nsasl.mechanism={MECHANISM}\n")
+/// The security protocol, and the SASL mechanism if there is one.
+fn protocol(credential: &Credential) -> (&'static str, Option<&'static str>) {
+    match credential {
+        Credential::Password(_) => ("SASL_SSL", Some(MECHANISM)),
+        Credential::Certificate(_) => ("SSL", None),
+        Credential::Token(_) => ("SASL_SSL", Some("OAUTHBEARER")),
+    }
 }
 
-fn kafka_python(servers: &str, authority: Option<&str>, user: &str, password: &str) -> String {
-    let arguments = json!({
+fn properties(servers: &str, credential: &Credential) -> String {
+    let (protocol, mechanism) = protocol(credential);
+    let mut text = format!("bootstrap.servers={servers}\nsecurity.protocol={protocol}\n");
+    text.extend(mechanism.map(|mechanism| format!("sasl.mechanism={mechanism}\n")));
+    text
+}
+
+fn kafka_python(servers: &str, authority: Option<&str>, account: &Account) -> String {
+    let (protocol, mechanism) = protocol(&account.credential);
+    let mut arguments = json!({
         "bootstrap_servers": servers.split(',').collect::<Vec<_>>(),
-        "security_protocol": "SASL_SSL",
-        "sasl_mechanism": MECHANISM,
-        "sasl_plain_username": user,
-        "sasl_plain_password": password,
+        "security_protocol": protocol,
         "ssl_cafile": authority,
     });
+    if let Some(mechanism) = mechanism {
+        arguments["sasl_mechanism"] = mechanism.into();
+    }
+    match &account.credential {
+        Credential::Password(password) => {
+            arguments["sasl_plain_username"] = account.user.as_str().into();
+            arguments["sasl_plain_password"] = password.expose().into();
+        }
+        Credential::Certificate(file) => {
+            arguments["ssl_certfile"] = file.to_string_lossy().into();
+            arguments["ssl_keyfile"] = file.to_string_lossy().into();
+        }
+        Credential::Token(_) => {}
+    }
     format!("{arguments:#}\n")
 }

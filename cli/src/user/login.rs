@@ -1,17 +1,19 @@
-//! Sets a user's password, and hands it over: as a profile, as another client's settings, or by itself.
+//! Sets a user's credential, and hands it over: as a profile, as another client's settings, or by itself.
 
 use std::path::PathBuf;
 
-use caudal_client::{Error, User, UserBuilder};
+use caudal_client::{Admin, Error, User, UserBuilder};
 use caudal_proto::secret::Secret;
 use serde_json::json;
 
 use super::clients::{self, ClientKind};
+use super::properties::Properties;
 use super::save::Saving;
-use super::{list, password};
+use super::{certificate, list, password};
 use crate::context::{Context, print};
 use crate::escape::shell_word;
 use crate::failure::{Code, Failure};
+use crate::private_file::failed;
 use crate::security::Trust;
 
 #[derive(Debug, clap::Args)]
@@ -25,32 +27,116 @@ pub(super) struct Login {
     /// Write the login into your profiles, for --profile [default: the user's name]
     #[arg(long, value_name = "PROFILE", require_equals = true)]
     save: Option<Option<String>>,
-    /// Print the settings of another client, with the password
+    /// Print the settings of another client, with the password if the user has one
     #[arg(long = "for", value_enum, value_name = "CLIENT")]
     client: Option<ClientKind>,
+    /// With --for: the CA of the brokers' tls.certificate, unless the system trusts it
+    #[arg(long, value_name = "FILE", requires = "client")]
+    ca_file: Option<PathBuf>,
+}
+
+/// How a user authenticates.
+#[derive(Clone)]
+pub(super) enum Credential {
+    Password(Secret),
+    /// A PEM file with a certificate and its private key.
+    Certificate(PathBuf),
+    /// A file with a token of the OpenID provider. Kafka clients get the token themselves.
+    Token(PathBuf),
 }
 
 /// All that a client needs to log in.
+#[derive(Clone)]
 pub(super) struct Account {
     pub(super) brokers: String,
     pub(super) trust: Trust,
     pub(super) user: String,
-    pub(super) password: Secret,
+    pub(super) credential: Credential,
 }
 
 impl Account {
+    async fn new(
+        context: &Context,
+        admin: &Admin,
+        user: &str,
+        credential: Credential,
+    ) -> Result<Account, Failure> {
+        let mut brokers = context.config.brokers.clone();
+        let others = admin.describe_cluster().await?.brokers.into_iter().map(|broker| broker.address);
+        brokers.extend(others.filter(|other| !other.is_empty() && !context.config.brokers.contains(other)));
+        let trust = Trust::of(context, admin)?;
+        Ok(Account { brokers: brokers.join(","), trust, user: user.to_owned(), credential })
+    }
+
     /// The keys of a profile, and their values.
-    pub(super) fn settings(&self) -> [(&'static str, String); 4] {
-        [
-            ("brokers", self.brokers.clone()),
-            self.trust.setting(),
-            ("user", self.user.clone()),
-            ("password", self.password.expose().to_owned()),
-        ]
+    pub(super) fn settings(&self) -> Vec<(&'static str, String)> {
+        let mut settings = vec![("brokers", self.brokers.clone()), self.trust.setting()];
+        match &self.credential {
+            Credential::Password(password) => {
+                settings.extend([("user", self.user.clone()), ("password", password.expose().to_owned())]);
+            }
+            Credential::Certificate(file) => settings.push(("certificate_file", file.display().to_string())),
+            Credential::Token(file) => settings.push(("token_file", file.display().to_string())),
+        }
+        settings
     }
 }
 
 impl Login {
+    /// Creates a user that authenticates with a certificate or a token. With `--for` and no subject, it also gets a certificate
+    /// from the cluster key.
+    pub(super) async fn create_without_password(
+        self,
+        context: &Context,
+        name: &str,
+        properties: Properties,
+    ) -> Result<(), Failure> {
+        let admin = context.connect().await?.admin();
+        let Some(kind) = self.client else {
+            return list::show_one(context, properties.apply(admin.user(name)).create().await?);
+        };
+        let has_subject = properties.has_certificate_subject();
+        let by_token = properties.has_oidc_subject() && !has_subject;
+        let file = certificate::default_file(name, if by_token { "token" } else { "pem" });
+        let file = std::path::absolute(&file).map_err(|error| failed(&file, error))?;
+        let shown = file.display();
+        let (mut key, mut credential) = (None, Credential::Certificate(file.clone()));
+        let advice = if by_token {
+            credential = Credential::Token(file.clone());
+            kind.token_advice().to_owned()
+        } else if has_subject {
+            format!("put its private key and its certificate chain into {shown}, which the settings name")
+        } else if context.key.is_none() {
+            format!(
+                "write {shown} with `caudal user certificate {}`, which needs the cluster key",
+                shell_word(name)
+            )
+        } else if file.exists() {
+            return Err(Failure::refused(format!(
+                "{shown} exists: move it away, so that the certificate can be written"
+            )));
+        } else {
+            key = Some(certificate::signing_key(context, &admin).await?);
+            format!("wrote its certificate and private key to {shown}, which the settings name")
+        };
+        let account = Account::new(context, &admin, name, credential).await?;
+        let settings = clients::settings(context, &admin, (kind, self.ca_file.as_deref()), &account).await?;
+
+        let user = properties.apply(admin.user(name)).create().await?;
+
+        key.map_or(Ok(()), |key| certificate::write(&key, user.id, &file)).map_err(|why| {
+            Failure::new(
+                Code::Partly,
+                format!("the user has no certificate: {why}; `caudal user certificate` writes one"),
+            )
+        })?;
+        context.note(&format!("created user {name}; {advice}"));
+        match context.json {
+            true => context.print_json(&json!({"user": list::document(&user), "settings": settings})),
+            false => print(settings.as_bytes()),
+        }
+    }
+
     /// `change` creates or alters the user. What can fail is tried before it, so that a drawn password is not lost.
     pub(super) async fn set(
         self,
@@ -64,23 +150,17 @@ impl Login {
             None if self.password_stdin => (password::from_stdin().await?, false),
             None => (password::draw()?, true),
         };
-        let mut brokers = context.config.brokers.clone();
-        let others = admin.describe_cluster().await?.brokers.into_iter().map(|broker| broker.address);
-        brokers.extend(others.filter(|other| !other.is_empty() && !context.config.brokers.contains(other)));
-        let account = Account {
-            brokers: brokers.join(","),
-            trust: Trust::of(context, &admin)?,
-            user: name.to_owned(),
-            password,
-        };
+        let account = Account::new(context, &admin, name, Credential::Password(password.clone())).await?;
         let profile = self.save.map(|profile| profile.unwrap_or_else(|| name.to_owned()));
         let saving = profile.as_deref().map(|profile| Saving::prepare(profile, &account)).transpose()?;
         let settings = match self.client {
-            Some(kind) => Some(clients::settings(context, &admin, kind, &account).await?),
+            Some(kind) => {
+                Some(clients::settings(context, &admin, (kind, self.ca_file.as_deref()), &account).await?)
+            }
             None => None,
         };
 
-        let user = change(admin.user(name).password(account.password.expose())).await?;
+        let user = change(admin.user(name).password(password.expose())).await?;
 
         if let Some((saving, profile)) = saving.zip(profile.as_ref()) {
             let lost = |why| {
@@ -96,7 +176,7 @@ impl Login {
                 shell_word(profile)
             ));
         }
-        let shown = (is_drawn && profile.is_none() && settings.is_none()).then(|| account.password.expose());
+        let shown = (is_drawn && profile.is_none() && settings.is_none()).then(|| password.expose());
         if context.json {
             context.print_json(&json!({"user": list::document(&user), "password": shown, "profile": profile, "settings": settings}))?;
         } else if let Some(password) = shown {

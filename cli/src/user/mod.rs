@@ -1,5 +1,6 @@
 //! `caudal user`: create, list, alter, password, delete, certificate.
 
+mod broker_ca;
 mod certificate;
 mod clients;
 mod list;
@@ -45,7 +46,7 @@ enum Verb {
         #[command(flatten)]
         login: Login,
         /// It logs in only by a certificate or a token
-        #[arg(long, conflicts_with = "Login")]
+        #[arg(long, conflicts_with_all = ["password_stdin", "password_file", "save"])]
         no_password: bool,
         #[command(flatten)]
         properties: Properties,
@@ -92,9 +93,8 @@ enum Verb {
 /// Runs one of the commands.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     match args.verb {
-        Verb::Create { name, no_password: true, properties, .. } => {
-            let user = properties.apply(context.connect().await?.admin().user(name));
-            list::show_one(context, user.create().await?)
+        Verb::Create { name, no_password: true, login, properties } => {
+            login.create_without_password(context, &name, properties).await
         }
         Verb::Create { name, login, properties, .. } => {
             let user = login.set(context, &name, async |user| properties.apply(user).create().await).await?;

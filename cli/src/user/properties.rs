@@ -34,6 +34,14 @@ fn per_second(text: &str) -> Result<u64, String> {
 }
 
 impl Properties {
+    pub(super) fn has_certificate_subject(&self) -> bool {
+        self.certificate_subject.iter().flatten().any(|subject| !subject.is_empty())
+    }
+
+    pub(super) fn has_oidc_subject(&self) -> bool {
+        self.oidc_subject.iter().flatten().any(|subject| !subject.is_empty())
+    }
+
     pub(super) fn apply(self, mut user: UserBuilder) -> UserBuilder {
         let named =
             |subjects: Vec<String>| subjects.into_iter().filter(|subject| !subject.is_empty()).collect();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use caudal_client::Profile;
 use toml::Spanned;
 
-use super::login::Account;
+use super::login::{Account, Credential};
 use crate::failure::Failure;
 use crate::private_file::{self, Mode, failed};
 use crate::values::{not_toml, read_text};
@@ -58,16 +58,22 @@ fn with_profile(mut text: String, name: &str, account: &Account) -> Result<Strin
         let is_same = old.get("user").is_some_and(|user| *user.get_ref() == account.user)
             && shares(key, &trusted)
             && shares("brokers", &account.brokers);
-        let password = old.get("password").filter(|_| is_same).ok_or_else(|| {
-            Failure::refused(format!("[profile.{name}] holds another login, or one for another cluster: remove it, or write --save=NAME"))
-        })?;
-        text.replace_range(password.span(), &quoted(account.password.expose()));
+        let (Some(old), Credential::Password(new)) =
+            (old.get("password").filter(|_| is_same), &account.credential)
+        else {
+            return Err(Failure::refused(format!(
+                "[profile.{name}] holds another login, or one for another cluster: remove it, or write --save=NAME"
+            )));
+        };
+        text.replace_range(old.span(), &quoted(new.expose()));
     } else {
         let is_bare = !name.is_empty()
             && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
         let gap = if text.is_empty() { "" } else { "\n" };
         text += &format!("{gap}[profile.{}]\n", if is_bare { name.to_owned() } else { quoted(name) });
-        text.extend(account.settings().map(|(key, value)| format!("{key} = {}\n", quoted(&value))));
+        text.extend(
+            account.settings().into_iter().map(|(key, value)| format!("{key} = {}\n", quoted(&value))),
+        );
     }
     // An inline table of profiles cannot be extended by a section.
     sections(&text).map(|_| text)
@@ -100,7 +106,8 @@ mod tests {
 
     fn account(brokers: &str, hashes: &str, user: &str, password: &str) -> Account {
         let trust = Trust::Key { hashes: hashes.to_owned(), pem: String::new() };
-        Account { brokers: brokers.to_owned(), trust, user: user.to_owned(), password: Secret::new(password) }
+        let credential = Credential::Password(Secret::new(password));
+        Account { brokers: brokers.to_owned(), trust, user: user.to_owned(), credential }
     }
 
     #[test]

@@ -90,6 +90,8 @@ fn refusals_are_one_line_and_say_what_to_do() {
     }
     let causes = broker.run(&["topic", "describe", "nowhere", "-v"], b"").stderr;
     assert!(causes.contains("caused by: NotFound, UNKNOWN_TOPIC"), "{causes}");
+    let causes = broker.run(&["user", "list", "-v"], b"").stderr;
+    assert!(causes.contains("caused by: gRPC status") && !causes.contains("code: '"), "{causes}");
 }
 
 #[test]

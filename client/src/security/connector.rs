@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use caudal_proto::tls::{self, OtherAuthority};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError};
@@ -17,6 +18,9 @@ use tonic::transport::Uri;
 use super::Security;
 use crate::config::{CERTIFICATE_PATIENCE, invalid};
 use crate::error::{Error, ErrorKind};
+
+const SET_AUTHORITY: &str =
+    "set `authority` (CAUDAL_AUTHORITY) to what `caudal security authority` prints, or `authority_file`";
 
 /// A channel calls it again whenever its connection has ended.
 #[derive(Clone)]
@@ -48,7 +52,8 @@ impl Connector {
         let credentials = security.current().await;
         let socket = TcpStream::connect(&address).await?;
         socket.set_nodelay(true)?;
-        let failed = |error| explain(&address, error);
+        let setting = credentials.texts.trust_setting().map(|key| security.source.place_of(key));
+        let failed = |error| explain(&address, setting.as_deref(), error);
         let mut stream =
             TlsConnector::from(credentials.tls.clone()).connect(name, socket).await.map_err(failed)?;
         // TLS 1.3 refuses a client's certificate after the handshake. Inside HTTP/2 that would look like a lost connection.
@@ -65,16 +70,37 @@ impl Connector {
     }
 }
 
-/// A handshake that would fail again is `Denied`; one that was cut off is `Unreachable`.
-fn explain(address: &str, error: io::Error) -> Error {
+/// What to do when a broker's certificate is from a CA that `setting` does not have.
+fn update_advice(setting: &str) -> String {
+    format!(
+        "{setting} does not have that CA; if the cluster key was rotated, update it with what an operator gets from `caudal \
+         security authority` (with --pem for a file); if the broker has tls.certificate, set `authority_file` to its CA"
+    )
+}
+
+/// A handshake that would fail again is `Denied`; one that was cut off is `Unreachable`. `setting` says where the trusted CAs
+/// are configured, if they are.
+fn explain(address: &str, setting: Option<&str>, error: io::Error) -> Error {
     use AlertDescription as Alert;
     use rustls::Error as Tls;
-    let why = caudal_proto::tls::explain(&error);
+    let why = tls::explain(&error);
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(Tls::InvalidCertificate(CertificateError::UnknownIssuer)) => format!(
-            "{address} is not trusted: its certificate is from an unknown authority; set `authority` (CAUDAL_AUTHORITY) to \
-             what `caudal security authority` prints, or `authority_file`"
+            "{address} is not trusted: its certificate is from an unknown authority; {}",
+            setting.map_or_else(|| SET_AUTHORITY.to_owned(), update_advice)
         ),
+        Some(Tls::InvalidCertificate(CertificateError::Other(other))) => {
+            match other.0.downcast_ref::<OtherAuthority>().zip(setting) {
+                Some((other, setting)) => format!(
+                    "{address} is not trusted: its certificate is from {}; {}",
+                    other
+                        .found()
+                        .map_or("an unknown CA".to_owned(), |hash| format!("the cluster key {hash}")),
+                    update_advice(setting)
+                ),
+                None => format!("{address} is not trusted: {why}"),
+            }
+        }
         Some(Tls::InvalidCertificate(_)) => format!("{address} is not trusted: {why}"),
         Some(Tls::InvalidMessage(_)) => format!(
             "{address} answers without TLS: give that broker the cluster key, or connect without an authority and a login"
@@ -90,14 +116,15 @@ fn explain(address: &str, error: io::Error) -> Error {
             | Alert::UnsupportedCertificate
             | Alert::DecryptError,
         )) => format!(
-            "{address} refuses this client's certificate ({why}): `caudal user certificate` makes a new one"
+            "{address} rejects this client's certificate: {why}, and its log has the reason; a certificate from `caudal user \
+             certificate` must be issued again after a key rotation, and any other must be from a CA in tls.client_authority"
         ),
         Some(Tls::AlertReceived(Alert::InternalError | Alert::CloseNotify)) | None => {
             let message =
                 format!("{address} ended the TLS handshake: {why}; does that broker have the cluster key?");
-            return Error::new(ErrorKind::Unreachable, message).caused_by(error);
+            return Error::new(ErrorKind::Unreachable, message).caused_by(tls::explained(error));
         }
         Some(_) => format!("the TLS handshake with {address} failed: {why}"),
     };
-    Error::new(ErrorKind::Denied, message).caused_by(error)
+    Error::new(ErrorKind::Denied, message).caused_by(tls::explained(error))
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use caudal_proto::authority::{ClusterKey, Role};
 use caudal_proto::secret::Secret;
-use caudal_proto::tls::{self, Certificates, PinnedVerifier};
+use caudal_proto::tls::{self, Certificates, PinnedVerifier, RootVerifier};
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
 
 use super::login::Authorization;
 use super::profile::{Key, Settings, read_text};
@@ -86,25 +86,24 @@ impl Texts {
     }
 
     fn trust(&self, cluster: Option<&ClusterKey>) -> Result<Trust, Error> {
-        let mut roots = RootCertStore::empty();
-        match (self.first(&[Key::Authority, Key::AuthorityFile]), cluster) {
-            (None, Some(cluster)) => return Ok(Trust::Hashes(PinnedVerifier::new(cluster.hashes()))),
-            (None | Some((Key::Authority, "system")), _) => {
-                roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            }
+        Ok(match (self.first(&[Key::Authority, Key::AuthorityFile]), cluster) {
+            (None, Some(cluster)) => Trust::Hashes(PinnedVerifier::new(cluster.hashes())),
+            (None | Some((Key::Authority, "system")), _) => Trust::Roots(RootVerifier::system()),
             (Some((key @ Key::Authority, hashes)), _) => {
                 let hashes = hashes.split(',').map(str::parse).collect::<Result<_, _>>();
                 let hashes =
                     hashes.map_err(|why| self.wrong(key, format!("{why}; commas separate several")))?;
-                return Ok(Trust::Hashes(PinnedVerifier::new(hashes)));
+                Trust::Hashes(PinnedVerifier::new(hashes))
             }
             (Some((key, pem)), _) => {
-                if roots.add_parsable_certificates(self.certificates(key, pem)?).0 == 0 {
-                    return Err(self.wrong(key, "none of its certificates is valid"));
-                }
+                Trust::Roots(RootVerifier::from_pem(pem).map_err(|why| self.wrong(key, why))?)
             }
-        }
-        Ok(Trust::Roots(roots))
+        })
+    }
+
+    /// The setting that decides which brokers are trusted; `None` if the cluster key or the system's CAs decide by default.
+    pub(super) fn trust_setting(&self) -> Option<Key> {
+        self.first(&[Key::Authority, Key::AuthorityFile]).map(|(key, _)| key)
     }
 
     fn login(&self) -> Result<Login, Error> {
@@ -123,7 +122,7 @@ impl Texts {
 
 enum Trust {
     Hashes(PinnedVerifier),
-    Roots(RootCertStore),
+    Roots(RootVerifier),
 }
 
 /// What proves the user of a request.
@@ -157,18 +156,17 @@ impl Credentials {
             Trust::Hashes(verifier) => {
                 tls::client_builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier))
             }
-            Trust::Roots(roots) => tls::client_builder().with_root_certificates(roots),
+            Trust::Roots(verifier) => verifier.client_builder(),
         };
         let mut tls = match (texts.first(&[Key::CertificateFile]), cluster, &login) {
             (Some((file, pem)), ..) => {
                 let chain = texts.certificates(file, pem)?;
-                let (file, pem) = texts.first(&[Key::CertificateKeyFile]).unwrap_or((file, pem));
-                let key = PrivateKeyDer::from_pem_slice(pem.as_bytes());
-                let key =
-                    key.map_err(|_| texts.wrong(file, "it has no private key as PEM without a passphrase"))?;
-                let unfit =
-                    |why| texts.wrong(file, format!("the private key does not fit the certificate: {why}"));
-                builder.with_client_auth_cert(chain, key).map_err(unfit)?
+                let (key_file, pem) = texts.first(&[Key::CertificateKeyFile]).unwrap_or((file, pem));
+                let key = tls::private_key(pem).map_err(|why| texts.wrong(key_file, why))?;
+                builder.with_client_auth_cert(chain, key).map_err(|error| {
+                    let is_certificate = matches!(error, rustls::Error::InvalidCertificate(_));
+                    texts.wrong(if is_certificate { file } else { key_file }, tls::describe(&error))
+                })?
             }
             // Beside a user, the key only verifies the brokers.
             (None, Some(cluster), Login::Connection) => {

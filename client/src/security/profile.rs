@@ -221,6 +221,14 @@ impl Profile {
         &self.settings
     }
 
+    /// Where one of its values comes from.
+    pub(super) fn place_of(&self, key: Key) -> String {
+        match &self.origin {
+            Some((path, name)) => format!("`{}` in [profile.{name}] of {}", key.name(), path.display()),
+            None => format!("CAUDAL_{}", key.name().to_uppercase()),
+        }
+    }
+
     pub(super) fn read_again(&self) -> Result<Profile, Error> {
         self.origin.as_ref().map_or_else(|| Ok(self.clone()), |(path, name)| Profile::in_file(path, name))
     }

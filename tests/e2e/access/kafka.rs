@@ -16,15 +16,15 @@ use super::*;
 use crate::kafka::client::fetch_request;
 
 impl Client<TlsStream<TcpStream>> {
-    async fn shake_hands(&mut self, version: i16, mechanism: &str) -> ErrorCode {
+    pub(super) async fn shake_hands(&mut self, version: i16, mechanism: &str) -> ErrorCode {
         self.ask(version, &sasl_handshake::Request { mechanism: mechanism.into() }).await.error_code
     }
 
-    async fn step(&mut self, message: impl Into<bytes::Bytes>) -> sasl_authenticate::Response {
+    pub(super) async fn step(&mut self, message: impl Into<bytes::Bytes>) -> sasl_authenticate::Response {
         self.ask(2, &sasl_authenticate::Request { auth_bytes: message.into() }).await
     }
 
-    async fn scram(&mut self, mechanism: Mechanism, name: &str, password: &str) -> ErrorCode {
+    pub(super) async fn scram(&mut self, mechanism: Mechanism, name: &str, password: &str) -> ErrorCode {
         self.shake_hands(1, mechanism.name()).await;
         let (login, first) = Login::begin(mechanism, name, "nonce");
         let (_, last) = login.prove(&self.step(first).await.auth_bytes, &Secret::new(password)).unwrap();

@@ -1,7 +1,11 @@
 //! Users and rights, as clients of each listener meet them.
 
+mod certificates;
+mod client_settings;
 mod grpc;
 mod kafka;
+mod oidc;
+mod pki;
 mod table;
 
 use base64::Engine;

@@ -38,17 +38,14 @@ impl Security {
             Proof::Broker => return Identity::Broker,
             Proof::Operator => Identity::Operator,
             Proof::User(id) => self.identity(UserId(*id), ProvenBy::ClusterKey),
-            Proof::Subject(subject) => match self.of_subject(SubjectKind::Certificate, subject, None) {
-                Some(identity) => identity,
-                None => {
-                    self.audit_failure(
-                        caller,
-                        "",
-                        &format!("no user has the certificate subject {subject:?}"),
-                    );
-                    return Identity::Anonymous;
-                }
-            },
+            Proof::Subject(subject) => {
+                let stored = self.subjects.stored(self.views.catalog().access(), subject);
+                let stored = stored.inspect_err(|why| self.audit_failure(caller, "", why));
+                let identity =
+                    stored.ok().and_then(|stored| self.of_subject(SubjectKind::Certificate, &stored, None));
+                let Some(identity) = identity else { return Identity::Anonymous };
+                identity
+            }
         };
         self.audit_login(caller, &identity, "certificate");
         identity
@@ -71,7 +68,7 @@ impl Security {
         let value = value.trim();
         if scheme.eq_ignore_ascii_case("bearer") {
             return if value.contains('.') {
-                Ok((self.by_oidc(caller, value)?, u64::MAX))
+                Ok((self.by_oidc(caller, value).await?, u64::MAX))
             } else {
                 self.by_token(value)
             };
@@ -148,10 +145,13 @@ impl Security {
         self.provider.is_some()
     }
 
-    pub(crate) fn by_oidc(&self, caller: &Caller, token: &str) -> Result<Identity, Refusal> {
-        let provider =
-            self.provider.as_ref().ok_or("this broker has no oidc.keys, and takes no tokens of a provider");
-        let verified = provider.and_then(|provider| provider.verify(token, self.clock.now().wall_ms));
+    pub(crate) async fn by_oidc(&self, caller: &Caller, token: &str) -> Result<Identity, Refusal> {
+        let Some(provider) = &self.provider else {
+            let why = "this broker accepts no OpenID tokens: it has neither oidc.keys_url nor oidc.keys";
+            return Err(self.failed(caller, "", why));
+        };
+        provider.wait_for_key(token).await;
+        let verified = provider.verify(token, self.clock.now().wall_ms);
         let (subject, until_ms) = verified.map_err(|why| self.failed(caller, "", why))?;
         let identity = self.of_subject(SubjectKind::Oidc, &subject.into(), Some(until_ms));
         let identity =

@@ -19,6 +19,7 @@ pub(crate) mod oidc;
 mod quotas;
 mod rules;
 mod session;
+mod subjects;
 mod tokens;
 mod tolerated;
 mod unproven;
@@ -56,6 +57,7 @@ pub(crate) struct Security {
     views: Arc<Views>,
     clock: Clock,
     provider: Option<Arc<Provider>>,
+    subjects: subjects::Subjects,
     tokens: tokens::Tokens,
     guesses: guesses::Guesses,
     deriving: Permits,
@@ -81,6 +83,7 @@ impl Security {
             views,
             clock,
             provider,
+            subjects: subjects::Subjects::default(),
             tokens: tokens::Tokens::new(),
             guesses: guesses::Guesses::default(),
             deriving: Permits::new(DERIVATIONS_AT_ONCE / 2, DERIVATIONS_AT_ONCE),

@@ -1,36 +1,65 @@
-//! Verifies tokens of an OpenID provider (RFC 7519) against the keys of a file (RFC 7517).
+//! Verifies tokens of an OpenID provider (RFC 7519) against its key set (RFC 7517).
 //!
-//! The key decides the algorithm. Of a token's header only `kid` is used: nothing is fetched, and no key in a token is believed.
+//! The key decides the algorithm; only among those of an RSA key without `alg` does the token choose. No key or URL in a token
+//! is used.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use aws_lc_rs::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
+use aws_lc_rs::signature::{
+    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 
-use crate::limits::OIDC_LEEWAY_MS;
+use crate::limits::{OIDC_FETCH_WAIT_MS, OIDC_KEYS_MAX, OIDC_LEEWAY_MS};
+
+const RSA_ALGORITHMS: [(&str, &RsaParameters); 6] = [
+    ("RS256", &signature::RSA_PKCS1_2048_8192_SHA256),
+    ("RS384", &signature::RSA_PKCS1_2048_8192_SHA384),
+    ("RS512", &signature::RSA_PKCS1_2048_8192_SHA512),
+    ("PS256", &signature::RSA_PSS_2048_8192_SHA256),
+    ("PS384", &signature::RSA_PSS_2048_8192_SHA384),
+    ("PS512", &signature::RSA_PSS_2048_8192_SHA512),
+];
 
 /// The provider whose tokens prove users.
 pub struct Provider {
     issuer: String,
     audience: String,
     keys: ArcSwap<KeySet>,
+    /// Whether the keys are fetched from a URL.
+    is_fetched: bool,
+    fetches: watch::Sender<Fetches>,
+    fetch_requested: Notify,
+}
+
+/// How many fetches have begun and ended.
+#[derive(Default)]
+struct Fetches {
+    begun: u64,
+    ended: u64,
 }
 
 /// Keys that sign tokens, with their ids.
+#[derive(Default)]
 pub struct KeySet(Vec<(Option<String>, Key)>);
 
 enum Key {
-    Rsa(RsaPublicKeyComponents<Vec<u8>>, &'static RsaParameters),
+    /// With its algorithm, if the provider names one.
+    Rsa(RsaPublicKeyComponents<Vec<u8>>, Option<&'static RsaParameters>),
     Curve(UnparsedPublicKey<Vec<u8>>),
 }
 
 #[derive(Deserialize)]
 struct Header {
     kid: Option<String>,
+    alg: Option<String>,
     /// Extensions that a verifier must understand.
     crit: Option<serde::de::IgnoredAny>,
 }
@@ -41,12 +70,17 @@ impl KeySet {
     /// # Errors
     /// The text has no key that can be used.
     pub fn parse(text: &str) -> Result<KeySet, String> {
-        let set: Value = serde_json::from_str(text).map_err(|error| format!("it is no JSON: {error}"))?;
+        let set: Value = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
         let keys = set["keys"].as_array().into_iter().flatten();
         let keys: Vec<_> =
             keys.filter_map(|key| Some((key["kid"].as_str().map(str::to_owned), Key::of(key)?))).collect();
         if keys.is_empty() {
-            return Err("its \"keys\" has no RSA, P-256, P-384 or Ed25519 key for signatures: save the provider's jwks_uri there".to_owned());
+            return Err("its \"keys\" has no RSA, P-256, P-384, P-521 or Ed25519 key for signatures: use the document that \
+                        `jwks_uri` names in the provider's /.well-known/openid-configuration"
+                .to_owned());
+        }
+        if keys.len() > OIDC_KEYS_MAX {
+            return Err(format!("it has more than {OIDC_KEYS_MAX} keys for signatures"));
         }
         Ok(KeySet(keys))
     }
@@ -60,46 +94,99 @@ impl Key {
             |field| Some(bytes(field)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
         let rsa =
             |padding| Some(Key::Rsa(RsaPublicKeyComponents { n: number("n")?, e: number("e")? }, padding));
-        let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
-        if key["use"].as_str().is_some_and(|purpose| purpose != "sig") {
+        // Others omit the leading zeros of a coordinate.
+        let coordinate = |field, length: usize| {
+            let digits = number(field)?;
+            Some([vec![0; length.checked_sub(digits.len())?], digits].concat())
+        };
+        let point = |length| Some([vec![4], coordinate("x", length)?, coordinate("y", length)?].concat());
+        let curve = |algorithm: &'static dyn VerificationAlgorithm, key| {
+            Some(Key::Curve(UnparsedPublicKey::new(algorithm, key)))
+        };
+        let may_verify = key["key_ops"]
+            .as_array()
+            .is_none_or(|all| all.iter().any(|one| one == "verify" || one == "sign"));
+        if key["use"].as_str().is_some_and(|purpose| purpose != "sig") || !may_verify {
             return None;
         }
-        match (key["kty"].as_str()?, key["crv"].as_str().or(key["alg"].as_str()).unwrap_or("RS256")) {
-            ("RSA", "RS256") => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
-            ("RSA", "RS384") => rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
-            ("RSA", "RS512") => rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
-            ("RSA", "PS256") => rsa(&signature::RSA_PSS_2048_8192_SHA256),
-            ("EC", "P-256") => {
-                Some(Key::Curve(UnparsedPublicKey::new(&signature::ECDSA_P256_SHA256_FIXED, point()?)))
-            }
-            ("EC", "P-384") => {
-                Some(Key::Curve(UnparsedPublicKey::new(&signature::ECDSA_P384_SHA384_FIXED, point()?)))
-            }
-            ("OKP", "Ed25519") => Some(Key::Curve(UnparsedPublicKey::new(&signature::ED25519, bytes("x")?))),
+        match (key["kty"].as_str()?, key["crv"].as_str(), key["alg"].as_str()) {
+            ("RSA", _, None) => rsa(None),
+            ("RSA", _, Some(name)) => rsa(Some(rsa_algorithm(name)?)),
+            ("EC", Some("P-256"), _) => curve(&signature::ECDSA_P256_SHA256_FIXED, point(32)?),
+            ("EC", Some("P-384"), _) => curve(&signature::ECDSA_P384_SHA384_FIXED, point(48)?),
+            ("EC", Some("P-521"), _) => curve(&signature::ECDSA_P521_SHA512_FIXED, point(66)?),
+            ("OKP", Some("Ed25519"), _) => curve(&signature::ED25519, bytes("x")?),
             _ => None,
         }
     }
 
-    fn signed(&self, message: &[u8], signature: &[u8]) -> bool {
+    fn signed(&self, header: &Header, message: &[u8], signature: &[u8]) -> bool {
         match self {
-            Key::Rsa(key, padding) => key.verify(padding, message, signature).is_ok(),
+            Key::Rsa(key, algorithm) => algorithm
+                .or_else(|| rsa_algorithm(header.alg.as_deref().unwrap_or("RS256")))
+                .is_some_and(|algorithm| key.verify(algorithm, message, signature).is_ok()),
             Key::Curve(key) => key.verify(message, signature).is_ok(),
         }
     }
 }
 
+fn rsa_algorithm(name: &str) -> Option<&'static RsaParameters> {
+    RSA_ALGORITHMS.iter().find(|(known, _)| *known == name).map(|(_, algorithm)| *algorithm)
+}
+
 impl Provider {
-    pub fn new(issuer: String, audience: String, keys: KeySet) -> Provider {
-        Provider { issuer, audience, keys: ArcSwap::from_pointee(keys) }
+    /// If `is_fetched`, the caller must serve [`Provider::fetch_requested`].
+    pub fn new(issuer: String, audience: String, keys: KeySet, is_fetched: bool) -> Provider {
+        let (keys, fetches) = (ArcSwap::from_pointee(keys), watch::Sender::default());
+        Provider { issuer, audience, keys, is_fetched, fetches, fetch_requested: Notify::new() }
     }
 
+    /// Replaces all keys.
     pub fn set_keys(&self, keys: KeySet) {
         self.keys.store(Arc::new(keys));
     }
 
+    /// Whether any token can be valid.
+    pub fn has_keys(&self) -> bool {
+        !self.keys.load().0.is_empty()
+    }
+
+    /// Waits until a token has an unknown key.
+    pub async fn fetch_requested(&self) {
+        self.fetch_requested.notified().await;
+    }
+
+    /// Runs `fetch`, which may set new keys. Then the tokens that wait for it are verified.
+    pub async fn fetching<T>(&self, fetch: impl Future<Output = T>) -> T {
+        self.fetches.send_modify(|fetches| fetches.begun += 1);
+        let result = fetch.await;
+        self.fetches.send_modify(|fetches| fetches.ended += 1);
+        result
+    }
+
+    /// If the token's key is unknown, waits until it is known or a new fetch has ended. Kafka clients do not repeat a failed
+    /// login, so a token waits for the rate limit and is not rejected because of it.
+    pub(super) async fn wait_for_key(&self, token: &str) {
+        let Some(header) = self.is_fetched.then(|| header(token)).flatten() else { return };
+        let is_known = || match &header.kid {
+            Some(_) if self.keys.load().0.iter().any(|(id, _)| *id == header.kid) => true,
+            _ => self.signed_claims(token).is_some(),
+        };
+        let mut fetches = self.fetches.subscribe();
+        let begun = fetches.borrow().begun;
+        if !is_known() {
+            self.fetch_requested.notify_one();
+            let fetched = fetches.wait_for(|fetches| fetches.ended > begun || is_known());
+            drop(timeout(Duration::from_millis(OIDC_FETCH_WAIT_MS), fetched).await);
+        }
+    }
+
     /// The token's subject, and until when it holds. Errors: why it proves nothing.
     pub(super) fn verify(&self, token: &str, now_ms: i64) -> Result<(String, i64), &'static str> {
-        let claims = self.signed_claims(token).ok_or("no key of oidc.keys has signed this token")?;
+        let claims = self.signed_claims(token).ok_or(match self.has_keys() {
+            true => "no key of the OpenID provider has signed this token",
+            false => "this broker has not been able to fetch oidc.keys_url: see `caudal cluster health`",
+        })?;
         let ms = |claim: &str| claims[claim].as_f64().map(|seconds| (seconds * 1000.0) as i64);
         let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
         let until_ms = ms("exp").ok_or("the token has no `exp`")?.saturating_add(OIDC_LEEWAY_MS);
@@ -118,13 +205,18 @@ impl Provider {
 
     fn signed_claims(&self, token: &str) -> Option<Value> {
         let (signed, signature) = token.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        let Header { kid, crit: None } = serde_json::from_slice(&decode(header)?).ok()? else { return None };
+        let (header, (_, claims)) = (header(token)?, signed.split_once('.')?);
         let (keys, signature) = (self.keys.load(), decode(signature)?);
-        let mut named = keys.0.iter().filter(|(id, _)| kid.is_none() || id.is_none() || *id == kid);
-        named.find(|(_, key)| key.signed(signed.as_bytes(), &signature))?;
+        let mut named =
+            keys.0.iter().filter(|(id, _)| header.kid.is_none() || id.is_none() || *id == header.kid);
+        named.find(|(_, key)| key.signed(&header, signed.as_bytes(), &signature))?;
         serde_json::from_slice(&decode(claims)?).ok()
     }
+}
+
+fn header(token: &str) -> Option<Header> {
+    let header: Header = serde_json::from_slice(&decode(token.split_once('.')?.0)?).ok()?;
+    header.crit.is_none().then_some(header)
 }
 
 fn decode(text: &str) -> Option<Vec<u8>> {
@@ -149,7 +241,7 @@ mod tests {
 
     fn provider(key: &Value) -> Provider {
         let set = json!({ "keys": [{ "kty": "oct", "k": "AA" }, key] });
-        Provider::new("idp".into(), "caudal".into(), KeySet::parse(&set.to_string()).unwrap())
+        Provider::new("idp".into(), "caudal".into(), KeySet::parse(&set.to_string()).unwrap(), false)
     }
 
     fn curve() -> (Provider, impl Fn(&[u8]) -> Vec<u8>) {

@@ -84,7 +84,7 @@ impl RequestContext {
     }
 
     pub async fn verify_oidc_token(&self, token: &str) -> Result<Authenticated, Refusal> {
-        self.security.by_oidc(&self.caller, token).map(Authenticated)
+        self.security.by_oidc(&self.caller, token).await.map(Authenticated)
     }
 
     /// Also returns the challenge for the client.

@@ -114,7 +114,7 @@ fn inherited(meta: PartitionMeta, successor: &Inherited) -> PartitionMeta {
 }
 
 fn refuse(change: &MetaChange, why: &str) -> io::Error {
-    let text = format!("meta change {:?} of partition {}: {why}", change.what, change.partition);
+    let text = format!("cannot change the meta record of partition {}: {why}", change.partition);
     io::Error::new(io::ErrorKind::InvalidInput, text)
 }
 

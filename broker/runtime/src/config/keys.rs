@@ -9,7 +9,7 @@ use crate::limits::{
 
 use super::error::unknown;
 use super::host::with_port;
-use super::{Config, ConfigError, KeySource, LogFormat, LogLevel, parse_size};
+use super::{Config, ConfigError, KeySource, LogFormat, LogLevel, parse_duration, parse_size};
 
 /// A key of the configuration.
 pub(super) struct Key {
@@ -343,9 +343,41 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/jwks.json",
-        doc: "A file with the JSON Web Key Set of an OIDC provider whose tokens are accepted. Set all three keys of this \
-              section, or none.",
-        set: |config, text| path(text).map(|path| config.oidc.get_or_insert_default().keys = path),
+        doc: "A file with the JSON Web Key Set of an OIDC provider whose tokens are accepted. Set this or keys_url, and also \
+              issuer and audience. With keys_url, the file is only used until the first successful fetch.",
+        set: |config, text| path(text).map(|path| config.oidc.get_or_insert_default().keys = Some(path)),
+    },
+    Key {
+        name: "oidc.keys_url",
+        kind: Kind::Text,
+        default: None,
+        example: "https://login.example.org/keys",
+        doc: "The provider's jwks_uri. The keys are fetched over HTTPS at the start, periodically, and when a token names an \
+              unknown key.",
+        set: |config, text| {
+            not_blank(text).map(|text| config.oidc.get_or_insert_default().keys_url = Some(text.into()))
+        },
+    },
+    Key {
+        name: "oidc.ca_file",
+        kind: Kind::Text,
+        default: None,
+        example: "/etc/caudal/provider-ca.pem",
+        doc: "A PEM file with the CAs that verify the server of keys_url. By default, those of the system do.",
+        set: |config, text| path(text).map(|path| config.oidc.get_or_insert_default().ca_file = Some(path)),
+    },
+    Key {
+        name: "oidc.refresh",
+        kind: Kind::Text,
+        default: None,
+        example: "5m",
+        doc: "The time between two fetches of keys_url: from 1s to 1d, by default 5m.",
+        set: |config, text| {
+            let refresh = Some(parse_duration(text)?).filter(|time| (1..=86_400).contains(&time.as_secs()));
+            config.oidc.get_or_insert_default().refresh =
+                Some(refresh.ok_or("write a duration from 1s to 1d")?);
+            Ok(())
+        },
     },
     Key {
         name: "oidc.issuer",

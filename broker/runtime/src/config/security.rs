@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use caudal_proto::authority::{KEY_FILE, KEY_VARIABLE};
 
@@ -11,12 +12,20 @@ use super::{Config, ConfigError};
 /// Where systemd puts the files of `LoadCredential`.
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
-/// Keys that are set all together or not at all. Each needs the cluster key.
-const GROUPS: [&[&str]; 3] = [
-    &["tls.certificate", "tls.key"],
-    &["tls.client_authority"],
-    &["oidc.keys", "oidc.issuer", "oidc.audience"],
+/// Keys that need the cluster key, each with other keys that must be set too.
+const NEEDS: [(&str, &[&str]); 9] = [
+    ("tls.certificate", &["tls.key"]),
+    ("tls.key", &["tls.certificate"]),
+    ("tls.client_authority", &[]),
+    ("oidc.keys", &["oidc.issuer", "oidc.audience"]),
+    ("oidc.keys_url", &["oidc.issuer", "oidc.audience"]),
+    ("oidc.ca_file", &["oidc.keys_url"]),
+    ("oidc.refresh", &["oidc.keys_url"]),
+    ("oidc.issuer", &[OIDC_KEYS]),
+    ("oidc.audience", &[OIDC_KEYS]),
 ];
+
+const OIDC_KEYS: &str = "oidc.keys_url or oidc.keys";
 
 /// The settings of TLS.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,7 +48,13 @@ pub struct Security {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Oidc {
     /// `oidc.keys`: a file with the issuer's JSON Web Key Set.
-    pub keys: PathBuf,
+    pub keys: Option<PathBuf>,
+    /// `oidc.keys_url`: where the issuer publishes that set.
+    pub keys_url: Option<String>,
+    /// `oidc.ca_file`: the CAs that verify that server; `None` for those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// `oidc.refresh`: the time between two fetches.
+    pub refresh: Option<Duration>,
     /// `oidc.issuer`: the value of `iss`.
     pub issuer: String,
     /// `oidc.audience`: a value of `aud`.
@@ -84,9 +99,9 @@ pub(super) fn check(config: &Config, given: &Given) -> Result<(), ConfigError> {
     if let Some(key) = config.security.key.as_ref().filter(|_| config.security.disabled) {
         return Err(ConfigError::DisabledWithKey { key: key.to_string() });
     }
-    for group in GROUPS {
-        let Some(key) = group.iter().copied().find(|key| given.contains_key(*key)) else { continue };
-        if let Some(missing) = group.iter().copied().find(|key| !given.contains_key(*key)) {
+    let is_set = |keys: &str| keys.split(" or ").any(|key| given.contains_key(key));
+    for (key, others) in NEEDS.into_iter().filter(|(key, _)| is_set(key)) {
+        if let Some(missing) = others.iter().copied().find(|other| !is_set(other)) {
             return Err(ConfigError::Incomplete { key, missing });
         }
         if !has_key {

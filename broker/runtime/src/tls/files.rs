@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_proto::authority::{ClusterKey, KEY_VARIABLE, KeyError};
-use caudal_proto::tls::provider;
+use caudal_proto::tls::{describe, private_key, provider, subject_alt_name};
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::danger::ClientCertVerifier;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use x509_cert::der::Decode;
 
+use super::trust::ClientAuthority;
 use crate::config::{Config, ConfigError, KeySource, read_text};
 
 /// Why a broker cannot use TLS as it is configured.
@@ -50,7 +50,7 @@ pub(super) struct OwnCertificate {
 pub(super) struct Contents {
     pub(super) key: ClusterKey,
     pub(super) own: Option<OwnCertificate>,
-    pub(super) client_authority: Option<Arc<dyn ClientCertVerifier>>,
+    pub(super) client_authority: Option<ClientAuthority>,
 }
 
 /// The files that the configuration names.
@@ -173,37 +173,36 @@ impl File {
 
     fn own_certificate(&self, key: &File, hosts: &[String]) -> Result<OwnCertificate, TlsError> {
         let chain = self.certificates()?;
-        let first = ParsedCertificate::try_from(&chain[0]).map_err(|error| self.wrong(error))?;
+        let first = ParsedCertificate::try_from(&chain[0]).map_err(|error| self.wrong(describe(&error)))?;
         let is_named = |host: &str| {
             ServerName::try_from(host).is_ok_and(|name| verify_server_name(&first, &name).is_ok())
         };
         if let Some(host) = hosts.iter().find(|host| !is_named(host)) {
             return Err(self.wrong(format!(
-                "its first certificate does not name {host}, where clients are told to connect: add that to its \
-                 subjectAltName, or set node.host, grpc.advertise or kafka.advertise to a name that it has"
+                "its first certificate does not name {host}, where clients are told to connect: issue it again with `openssl \
+                 req -x509 -addext subjectAltName={}`, or set node.host, grpc.advertise or kafka.advertise to a name in its \
+                 subjectAltName (the common name does not count)",
+                subject_alt_name(host)
             )));
         }
         let fields = x509_cert::Certificate::from_der(&chain[0]).map_err(|error| self.wrong(error))?;
         let expires = fields.tbs_certificate.validity.not_after.to_unix_duration();
-        let private = PrivateKeyDer::from_pem_slice(key.secret_text()?.as_bytes()).map_err(|_| {
-            key.wrong("it has no whole private key in PEM without a password: `openssl pkey` removes one")
-        })?;
+        let private = private_key(key.secret_text()?).map_err(|why| key.wrong(why))?;
         let certified = CertifiedKey::from_der(chain, private, &provider()).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 key.wrong("it is not the key of the first certificate in tls.certificate")
             }
-            other => key.wrong(other),
+            other => key.wrong(describe(&other)),
         })?;
         Ok(OwnCertificate { certified: Arc::new(certified), expires })
     }
 
-    fn authorities(&self) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.certificates()? {
-            roots.add(certificate).map_err(|error| self.wrong(error))?;
+    fn authorities(&self) -> Result<ClientAuthority, TlsError> {
+        let (mut roots, certificates) = (RootCertStore::empty(), self.certificates()?);
+        for certificate in &certificates {
+            roots.add(certificate.clone()).map_err(|error| self.wrong(describe(&error)))?;
         }
-        WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
-            .build()
-            .map_err(|error| self.wrong(error))
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build();
+        Ok(ClientAuthority { verifier: verifier.map_err(|error| self.wrong(error))?, certificates })
     }
 }

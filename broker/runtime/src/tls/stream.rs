@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use caudal_proto::authority::{AuthorityHash, Role};
-use caudal_proto::tls::ALPN_H2;
+use caudal_proto::tls::{ALPN_H2, explained};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -90,7 +90,7 @@ impl Stream {
     /// Waits for the other side's first bytes over TLS, and leaves them unread.
     pub(super) async fn answered(&mut self) -> io::Result<()> {
         if let Kind::Encrypted(tls) = &mut self.0
-            && tls.io.fill_buf().await?.is_empty()
+            && tls.io.fill_buf().await.map_err(explained)?.is_empty()
         {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -148,7 +148,9 @@ impl Stream {
 
 /// Accepts an end without TLS's closing message, which many clients leave out. Every protocol here notices a cut message.
 fn any_end(read: io::Result<()>) -> io::Result<()> {
-    read.or_else(|error| if error.kind() == io::ErrorKind::UnexpectedEof { Ok(()) } else { Err(error) })
+    read.or_else(
+        |error| if error.kind() == io::ErrorKind::UnexpectedEof { Ok(()) } else { Err(explained(error)) },
+    )
 }
 
 impl AsyncRead for Stream {

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use caudal_proto::authority::{Authority, AuthorityHash, ClusterKey, Role};
-use caudal_proto::tls::{provider, verify_role};
+use caudal_proto::tls::{accept_self_signed, provider, verify_role};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -16,11 +16,18 @@ use x509_cert::der::Decode;
 
 use super::Proof;
 
+/// The content of `tls.client_authority`.
+#[derive(Debug, Clone)]
+pub(super) struct ClientAuthority {
+    pub(super) verifier: Arc<dyn ClientCertVerifier>,
+    pub(super) certificates: Vec<CertificateDer<'static>>,
+}
+
 /// The authorities of one kind of listener.
 #[derive(Debug)]
 pub(super) struct Trust {
     key: ClusterKey,
-    client_authority: Option<Arc<dyn ClientCertVerifier>>,
+    client_authority: Option<ClientAuthority>,
     /// The peer listener takes only brokers, and no other listener takes them.
     for_brokers: bool,
     names: Vec<DistinguishedName>,
@@ -28,12 +35,9 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    pub(super) fn in_clients(
-        key: &ClusterKey,
-        client_authority: Option<Arc<dyn ClientCertVerifier>>,
-    ) -> Trust {
+    pub(super) fn in_clients(key: &ClusterKey, client_authority: Option<ClientAuthority>) -> Trust {
         let mut names: Vec<_> = key.hashes().iter().map(AuthorityHash::name).collect();
-        names.extend(client_authority.iter().flat_map(|own| own.root_hint_subjects()).cloned());
+        names.extend(client_authority.iter().flat_map(|own| own.verifier.root_hint_subjects()).cloned());
         let algorithms = provider().signature_verification_algorithms;
         Trust { key: key.clone(), client_authority, for_brokers: false, names, algorithms }
     }
@@ -87,7 +91,10 @@ impl ClientCertVerifier for Trust {
     ) -> Result<ClientCertVerified, Error> {
         let Some(authority) = self.issuer(certificate) else {
             let own = self.client_authority.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-            return own.verify_client_cert(certificate, chain, now);
+            return own.verifier.verify_client_cert(certificate, chain, now).or_else(|error| {
+                accept_self_signed(error, certificate, &own.certificates)
+                    .map(|()| ClientCertVerified::assertion())
+            });
         };
         if matches!(verify_role(certificate, authority, now)?, Role::Node(_)) != self.for_brokers {
             return Err(CertificateError::InvalidPurpose.into());

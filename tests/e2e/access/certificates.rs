@@ -1,0 +1,164 @@
+//! Certificates from the operator's own tools work, or the error says how to fix them.
+
+use std::sync::Arc;
+
+use caudal_harness::cluster_key::connect;
+use caudal_proto::authority::Authority;
+use caudal_proto::tls::provider;
+use rcgen::{DnType, DnValue};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+
+use super::pki::{Ca, Pair, Site, assert_explains, marked_as_ca, params, self_signed};
+use super::until;
+
+const HOST: &[&str] = &["127.0.0.1"];
+
+fn encrypted(pair: Pair) -> Pair {
+    Pair { key: pair.key.replace("PRIVATE", "ENCRYPTED PRIVATE"), ..pair }
+}
+
+/// The user that this certificate authenticates, or the error.
+fn caller(site: &Site, pair: &Pair) -> Result<String, String> {
+    site.write("client.pem", &format!("{}{}", pair.certificate, pair.key));
+    let status = site.line("CAUDAL_CERTIFICATE_FILE=client.pem security status --json -v")?;
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    Ok(status["brokers"][0]["caller"].as_str().unwrap().to_owned())
+}
+
+#[test]
+fn a_broker_names_the_command_that_fixes_its_certificate() {
+    let (mut site, ca) = (Site::new(), Ca::new());
+    let valid = ca.issue(&params("broker", HOST));
+    let legacy =
+        valid.key.replacen("KEY-----\n", "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1);
+    let unsupported = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n".to_owned();
+    for (pair, expected) in [
+        (valid.clone().version_1(), ["version 1", "openssl req -x509 -in"]),
+        (self_signed(params("127.0.0.1", &[])), ["common name", "-addext subjectAltName=IP:127.0.0.1"]),
+        (encrypted(valid.clone()), ["is encrypted", "openssl pkey -in"]),
+        (Pair { key: legacy, ..valid.clone() }, ["is encrypted", "openssl pkey -in"]),
+        (Pair { key: unsupported, ..valid }, ["unsupported type", "openssl genpkey"]),
+    ] {
+        let error =
+            site.start(&[("tls.certificate", &pair.certificate), ("tls.key", &pair.key)]).unwrap_err();
+        assert_explains(&error, &expected);
+    }
+}
+
+#[test]
+fn self_signed_certificates_work_where_they_are_trusted() {
+    let (server, client) = (self_signed(params("broker", HOST)), self_signed(params("ann", &[])));
+    let mut site = Site::new();
+    site.start(&[
+        ("tls.certificate", &server.certificate),
+        ("tls.key", &server.key),
+        ("tls.client_authority", &client.certificate),
+    ])
+    .unwrap();
+    site.line("CAUDAL_AUTHORITY_FILE=tls.certificate user create ann --admin --certificate-subject CN=ann")
+        .unwrap();
+    assert_eq!(caller(&site, &client).unwrap(), "ann");
+
+    assert_explains(&caller(&site, &self_signed(params("ann", &[]))).unwrap_err(), &["tls.client_authority"]);
+    site.write("other.pem", &self_signed(params("broker", HOST)).certificate);
+    let untrusted = site.line("CAUDAL_AUTHORITY_FILE=other.pem user list -v").unwrap_err();
+    assert_explains(&untrusted, &["not trusted", "CAUDAL_AUTHORITY_FILE"]);
+    let by_name = site.broker().address().replace("127.0.0.1", "localhost");
+    let misnamed = site.line(&format!("CAUDAL_AUTHORITY_FILE=tls.certificate user list -v -b {by_name}"));
+    assert_explains(&misnamed.unwrap_err(), &["subjectAltName=DNS:localhost"]);
+}
+
+#[tokio::test]
+async fn client_certificates_that_cannot_work_are_explained_on_both_sides() {
+    let (mut site, ca) = (Site::new(), Ca::new());
+    site.start(&[("tls.client_authority", &ca.pem())]).unwrap();
+    let (valid, as_ca) = (ca.issue(&params("ann", &[])), ca.issue(&marked_as_ca(params("ann", &[]))));
+    for (pair, expected) in [
+        (valid.clone().version_1(), ["version 1", "openssl req -x509 -in"]),
+        (encrypted(valid.clone()), ["is encrypted", "openssl pkey -in"]),
+        (Pair { key: as_ca.key.clone(), ..valid.clone() }, ["client.pem", "does not fit"]),
+        (as_ca, ["rejects this client's certificate", "its log has the reason"]),
+    ] {
+        assert_explains(&caller(&site, &pair).unwrap_err(), &expected);
+    }
+    // Kafka clients do not check their own certificate.
+    let mut expired = params("ann", &[]);
+    expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    for pair in [valid.version_1(), ca.issue(&expired)] {
+        let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
+        let key = provider().key_provider.load_private_key(key).unwrap();
+        let mut client = site.key.anonymous();
+        client.client_auth_cert_resolver =
+            Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![pair.der()], key)));
+        drop(connect(site.broker().ready("kafka").unwrap(), client).await);
+    }
+    let log = until(async || {
+        Some(site.broker().log()).filter(|log| log.contains("expired") && log.contains("version 1"))
+    });
+    assert_explains(&log.await, &["CA:TRUE", "basicConstraints=CA:FALSE"]);
+}
+
+#[test]
+fn a_subject_matches_in_the_spelling_of_any_tool() {
+    let (mut site, ca) = (Site::new(), Ca::new());
+    site.start(&[("tls.client_authority", &ca.pem())]).unwrap();
+    let mut named = params("Jürgen", &[]);
+    let email = DnValue::Ia5String("j@example.com".try_into().unwrap());
+    named.distinguished_name.push(DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]), email);
+    let pair = ca.issue(&named);
+    let set = |user, subject| site.run(&["user", "alter", user, "--certificate-subject", subject]).unwrap();
+    for user in ["ann", "bob"] {
+        site.line(&format!("user create {user} --admin --no-password")).unwrap();
+    }
+    for spelling in [
+        r"emailAddress=j@example.com,CN=J\C3\BCrgen",
+        "EMAILADDRESS=j@example.com, CN=Jürgen",
+        "/CN=Jürgen/emailAddress=j@example.com",
+    ] {
+        set("ann", spelling);
+        assert_eq!(caller(&site, &pair).as_deref(), Ok("ann"), "{spelling}");
+    }
+    set("bob", "E=j@example.com,CN=Jürgen");
+    assert!(caller(&site, &pair).is_err(), "a name that two users have authenticates neither");
+    set("bob", "EMAIL=j@example.com,CN=Jürgen");
+    assert_eq!(
+        caller(&site, &pair).as_deref(),
+        Ok("bob"),
+        "the spelling that earlier releases match has priority"
+    );
+    set("bob", "CN=Jürgen");
+    set("ann", "CN=Jürgen,emailAddress=j@example.com");
+    assert!(caller(&site, &pair).is_err(), "a part of the name, or another order, is another name");
+}
+
+#[test]
+fn after_a_key_rotation_a_password_user_is_pointed_to_the_profile() {
+    let mut site = Site::new();
+    site.start(&[]).unwrap();
+    site.line("user create ann --admin --save").unwrap();
+    let old_key = std::fs::read_to_string(&site.key.path).unwrap();
+    let old = site.key.key.clone();
+    site.write("old.pem", &old.authorities_pem());
+    site.key.replace(&[&Authority::generate().unwrap()]).unwrap();
+    site.start(&[]).unwrap();
+    let address = site.broker().address();
+    for (login, place) in [
+        (format!("--profile ann -b {address}"), "`authority` in [profile.ann] of"),
+        (
+            format!("CAUDAL_AUTHORITY={} CAUDAL_USER=ann CAUDAL_PASSWORD=x", old.signer().hash()),
+            "CAUDAL_AUTHORITY does",
+        ),
+        (
+            "CAUDAL_AUTHORITY_FILE=old.pem CAUDAL_USER=ann CAUDAL_PASSWORD=x".to_owned(),
+            "CAUDAL_AUTHORITY_FILE does",
+        ),
+    ] {
+        let error = site.line(&format!("{login} topic list")).unwrap_err();
+        assert_explains(&error, &[place, "rotated", "caudal security authority"]);
+        assert!(!error.contains("same cluster key"), "{error}");
+    }
+    site.write("old.key", &old_key);
+    assert_explains(&site.line("topic list --cluster-key old.key").unwrap_err(), &["same cluster key"]);
+}
