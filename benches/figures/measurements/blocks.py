@@ -1,38 +1,40 @@
-#!/usr/bin/env python3
-"""What a disk takes for appends, each synced, by the kind of blocks that they go into. No broker takes part.
+"""The time of a synced append, by the kind of disk blocks that it goes into. No broker takes part.
 
-usage: blocks.py [--repeats N] [--dir FOLDER]
-
-  fresh    space that `fallocate` took, as in a segment
+  fresh    space reserved by `fallocate`, as in a segment
   cached   blocks that were written before, and are still in the page cache
   cold     blocks that were written before, and have left the page cache
-  zeroed   as cached, with the time for writing and syncing zeros over them before
+  zeroed   as cached, including the time to write and sync zeros over them first
 
-Prints one line of JSON for each size: the mean microseconds of an append, as the median, least and most of the repeats.
+Prints one line of JSON for each size: the mean microseconds of an append, as the median, minimum and maximum of the repeats.
 """
 
 import argparse
-import json
 import os
-import statistics
 import tempfile
 import time
 
-MIB = 1 << 20
+from .arguments import add_count
+from .results import report, spread
+from .system import MIB
+
 # Frames do not end where pages do.
 FRAME_HEADER = 72
 APPENDS_BY_SIZE = {1 << 10: 1000, 16 << 10: 600, 64 << 10: 400, MIB: 96}
 KINDS = ("fresh", "cached", "cold", "zeroed")
 
 
-def write_zeros(file, length):
+def add_options(parser: argparse.ArgumentParser) -> None:
+    add_count(parser, "--repeats", 7, "repeats of each size and kind")
+
+
+def write_zeros(file: int, length: int) -> None:
     zeros = bytes(64 << 10)
     for position in range(0, length, len(zeros)):
         os.pwrite(file, zeros, position)
     os.fdatasync(file)
 
 
-def microseconds(file, kind, size):
+def microseconds(file: int, kind: str, size: int) -> int:
     frame, appends = os.urandom(size + FRAME_HEADER), APPENDS_BY_SIZE[size]
     length = len(frame) * appends
     os.posix_fallocate(file, 0, length)
@@ -50,19 +52,10 @@ def microseconds(file, kind, size):
     return round((time.perf_counter() - since) * 1e6 / appends)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--repeats", type=int, default=7)
-    parser.add_argument("--dir")
-    asked = parser.parse_args()
+def run(options: argparse.Namespace) -> None:
     for size in APPENDS_BY_SIZE:
-        took = {kind: [] for kind in KINDS}
-        for kind in KINDS * asked.repeats:
-            with tempfile.NamedTemporaryFile(prefix="caudal-blocks-", dir=asked.dir) as file:
+        took: dict[str, list[int]] = {kind: [] for kind in KINDS}
+        for kind in KINDS * options.repeats:
+            with tempfile.NamedTemporaryFile(prefix="caudal-blocks-", dir=options.dir) as file:
                 took[kind].append(microseconds(file.fileno(), kind, size))
-        figures = {kind: [statistics.median(times), min(times), max(times)] for kind, times in took.items()}
-        print(json.dumps({"bytes": size, **figures}), flush=True)
-
-
-if __name__ == "__main__":
-    main()
+        report({"bytes": size, **{kind: spread(times) for kind, times in took.items()}})

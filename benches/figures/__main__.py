@@ -1,0 +1,56 @@
+"""Runs one measurement of a whole broker or of the machine. `benches/README.md` describes them."""
+
+import argparse
+import signal
+import sys
+from typing import Protocol
+
+from measurements import blocks, catchup, commits, one_record, partitions, producers, removals, scrub, tables, tls
+from measurements.brokers import Failed
+
+
+class Measurement(Protocol):
+    """A module of `measurements`. Its docstring is its help."""
+
+    def add_options(self, parser: argparse.ArgumentParser) -> None: ...
+
+    def run(self, options: argparse.Namespace) -> None: ...
+
+
+MEASUREMENTS: dict[str, Measurement] = {
+    "broker": tables.OneBroker(),
+    "cluster": tables.ThreeBrokers(),
+    "blocks": blocks,
+    "catchup": catchup,
+    "commits": commits,
+    "one-record": one_record,
+    "partitions": partitions,
+    "producers": producers,
+    "removals": removals,
+    "scrub": scrub,
+    "tls": tls,
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python3 benches/figures", description=__doc__)
+    subcommands = parser.add_subparsers(dest="measurement", metavar="MEASUREMENT", required=True)
+    for name, measurement in MEASUREMENTS.items():
+        text = measurement.__doc__ or ""
+        subcommand = subcommands.add_parser(name, help=text.splitlines()[0], description=text)
+        subcommand.formatter_class = argparse.RawDescriptionHelpFormatter
+        measurement.add_options(subcommand)
+        subcommand.add_argument("--dir", help="a directory on the disk to measure (default: TMPDIR)")
+    options = parser.parse_args()
+    # As an exception, so that brokers are stopped and scratch directories removed.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))
+    try:
+        MEASUREMENTS[options.measurement].run(options)
+    except (Failed, OSError) as error:
+        sys.exit(f"error: {error}")
+    except KeyboardInterrupt:
+        sys.exit(130)
+
+
+if __name__ == "__main__":
+    main()

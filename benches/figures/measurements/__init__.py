@@ -1,0 +1,1 @@
+"""One module for each measurement. They share `arguments`, `brokers`, `results` and `system`."""
