@@ -28,9 +28,11 @@ Architecture: any
 END
 libraries=$(cd "$scratch" && dpkg-shlibdeps -O "$root/usr/bin/caudal")
 libraries=${libraries#shlibs:Depends=}
+# "caudal VERSION (build BUILD)" gives VERSION+BUILD. Before 0.3.0 there is only the version.
+version=$("$binary" --version | sed -E 's/^caudal //; s/ \(build (.*)\)$/+\1/')
 cat >"$root/DEBIAN/control" <<END
 Package: caudal
-Version: $("$binary" --version | cut -d' ' -f2)
+Version: $version
 Architecture: $(dpkg --print-architecture)
 Maintainer: The maintainers of Caudal
 Depends: passwd${libraries:+, $libraries}

@@ -2,6 +2,7 @@
 # Installs the Debian package on a copy of this machine's root, lays out the container's root, and in each starts the broker as
 # it is started there, writes a record and reads it. Needs root, overlayfs and dpkg-dev. Nothing of the machine is changed, and
 # its ports are not used: all that is mounted, written and started here is gone with its namespaces.
+# The package is installed as an upgrade of older ones. CAUDAL_RELEASED may name a binary of 0.1.0 or 0.2.0 for the first of them.
 # usage: try.sh BINARY
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -59,14 +60,37 @@ try() {
     wait "$broker" || wrong "it stopped with exit code $?: $(cat "$scratch/log")"
 }
 
+# upgrade_to BINARY: installs its package over the one that is installed. apt exits with 0 also when it does nothing.
+upgrade_to() {
+    rm -f "$root"/caudal_*.deb
+    "$here/deb.sh" "$1" "$root"
+    chroot "$root" sh -c 'apt-get install --yes --quiet -o Dpkg::Use-Pty=0 /caudal_*.deb' </dev/null
+    cmp -s "$1" "$root/usr/bin/caudal" || wrong "apt did not upgrade to $("$1" --version)"
+}
+
+# older TEXT: creates a stand-in for an older binary, whose --version prints "caudal TEXT". Prints its path.
+older() {
+    printf '#!/bin/sh\necho "caudal %s"\n' "$1" >"$scratch/older"
+    chmod +x "$scratch/older"
+    echo "$scratch/older"
+}
+
 echo "--- the Debian package"
 [ ! -e /etc/caudal ] && [ ! -e /var/lib/caudal ] || wrong "a broker is installed on this machine: try it on another"
 root=$scratch/debian
 mkdir "$root" "$scratch/changed" "$scratch/work"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$scratch/changed,workdir=$scratch/work" "$root"
 system "$root"
-"$here/deb.sh" "$binary" "$root"
-chroot "$root" sh -c 'dpkg --install /caudal_*.deb'
+# Both 0.1.0 and 0.2.0 call themselves 0.1.0.
+upgrade_to "${CAUDAL_RELEASED:-$(older 0.1.0)}"
+echo '# edited by the operator' >>"$root/etc/caudal/broker.toml"
+# Builds of this version: two commits of one second whose hashes sort the other way, and a later one without Git.
+read -r _ version _ < <("$binary" --version)
+for build in 20200101000000.99.gfffffff 20200101000000.100.g0000000 20200101000001.nogit; do
+    upgrade_to "$(older "$version (build $build)")"
+done
+upgrade_to "$binary"
+grep -q 'edited by the operator' "$root/etc/caudal/broker.toml" || wrong "an upgrade replaces the configuration"
 unit=$root/usr/lib/systemd/system/caudal.service
 says() { sed -n "s/^$1=//p" "$unit"; }
 user=$(says User):$(says Group)

@@ -278,12 +278,12 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
 fn open_folder(config: &Config) -> Result<Folder, ServeError> {
     let folder = Folder::open(&config.data_dir, Uuid::new_v4())?;
     check_secured(config)?;
-    let (version, root) = (env!("CARGO_PKG_VERSION"), folder.root());
+    let (version, build, root) = (env!("CARGO_PKG_VERSION"), crate::api::server::build(), folder.root());
     let data = std::path::absolute(root).unwrap_or_else(|_| root.to_owned());
     let data = data.display();
     match folder.identity().home {
-        Some(_) => tracing::info!(version, %data, "starting"),
-        None => tracing::info!(version, %data, "starting with an empty data folder"),
+        Some(_) => tracing::info!(version, build, %data, "starting"),
+        None => tracing::info!(version, build, %data, "starting with an empty data folder"),
     }
     if config.security.key.is_some() && root.metadata().is_ok_and(|facts| facts.mode() & 0o007 != 0) {
         tracing::warn!(%data, "other users of this machine may enter the data folder: chmod 700");

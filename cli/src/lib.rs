@@ -33,6 +33,7 @@ mod threads;
 mod topic;
 mod user;
 mod values;
+mod version;
 mod warnings;
 
 use std::ffi::OsString;
@@ -50,22 +51,23 @@ pub fn command() -> clap::Command {
     Cli::command()
 }
 
-/// Runs the command line of this process, and returns its exit code.
-pub fn main() -> ExitCode {
-    let cli = match parse(std::env::args_os()) {
+/// Runs the command line of this process, and returns its exit code. `stamp` identifies the build: see `caudal_stamp::stamp`.
+pub fn main(stamp: (i64, &str)) -> ExitCode {
+    let build = version::build(stamp);
+    let cli = match parse(Cli::command().version(version::line(&build)), std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => return tell_why(&error),
     };
     let with_causes = cli.global.verbose > 0;
-    match run(cli) {
+    match run(cli, build) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(with_causes),
     }
 }
 
 /// Parses the command line. Help and version are returned as errors, because they also end the program.
-fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
-    Cli::command().try_get_matches_from(words).and_then(|found| Cli::from_arg_matches(&found))
+fn parse(command: clap::Command, words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    command.try_get_matches_from(words).and_then(|found| Cli::from_arg_matches(&found))
 }
 
 /// Prints help, the version, or what is wrong with the command line.
@@ -93,7 +95,7 @@ fn usage_line(error: &clap::Error) -> String {
     one_line(&lines.join("; "))
 }
 
-fn run(cli: Cli) -> Result<(), Failure> {
+fn run(cli: Cli, build: String) -> Result<(), Failure> {
     let Cli { global, command } = cli;
     let context = Context::new(&global)?;
     match command {
@@ -101,7 +103,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Serve(_) if global.cluster_key.is_some() || global.no_cluster_key => Err(Failure::usage(
             "--cluster-key and --no-cluster-key are for clients: a broker takes --set security.key=FILE",
         )),
-        Command::Serve(args) => serve::run(&context, args),
+        Command::Serve(args) => serve::run(&context, args, build),
         Command::Completions(args) => completions::run(&args),
         Command::Log(args) => log::run(&context, args),
         Command::Topic(args) => block_on(interruptible(topic::run(&context, args))),

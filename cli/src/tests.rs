@@ -12,7 +12,7 @@ fn each(command: &ClapCommand, path: &str, look: &mut dyn FnMut(&str, &ClapComma
 }
 
 fn try_parse(line: &str) -> Result<Cli, clap::Error> {
-    parse(line.split(' ').map(OsString::from))
+    parse(command(), line.split(' ').map(OsString::from))
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn every_example_parses() {
         for example in help.lines().filter_map(|line| line.strip_prefix("  ")) {
             let Some(start) = example.find("caudal ") else { continue };
             let words = words(&example[start..]);
-            assert!(parse(words.clone()).is_ok(), "{path} --help: {words:?}");
+            assert!(parse(command(), words.clone()).is_ok(), "{path} --help: {words:?}");
             tried += 1;
         }
     });

@@ -78,6 +78,12 @@ fn differences(kept: &[Said], now: &[Said]) -> String {
 
 /// Whether a line is still said. A field may be empty at one time and not at another.
 fn fits(kept: &str, now: &BTreeSet<String>) -> bool {
+    // An info metric has one series, whatever its labels are, so more of them change no query.
+    if kept.strip_prefix("sample ").is_some_and(|sample| sample.contains("_info ")) {
+        return now.iter().any(|line| {
+            line.strip_prefix(kept).is_some_and(|more| more.is_empty() || more.starts_with(','))
+        });
+    }
     let Some((field, form)) = kept.split_once(' ').filter(|(field, _)| field.starts_with('.')) else {
         return now.contains(kept);
     };
@@ -264,6 +270,10 @@ fn a_field_that_goes_a_flag_and_another_exit_code_are_told() {
         differ(&["exit 0", ".name number", ".error null"]),
         "$ caudal topic list\n  .name string\n  text a\n"
     );
+    let still = |kept: &str, now: &str| fits(kept, &BTreeSet::from([now.to_owned()]));
+    assert!(still("sample caudal_build_info version", "sample caudal_build_info version,build"));
+    assert!(!still("sample caudal_build_info version", "sample caudal_build_info versions"));
+    assert!(!still("sample caudal_requests_total method", "sample caudal_requests_total method,user"));
     let sample = "caudal_requests_total{method=\"Fetch\",outcome=\"OK\"} 7";
     assert_eq!(metric(sample).as_deref(), Some("sample caudal_requests_total method,outcome"));
     assert_eq!(metric("caudal_ready 1").as_deref(), Some("sample caudal_ready"));

@@ -16,9 +16,9 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "tests/features" | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => false,
         "client" => other == "caudal-proto",
-        "cli" => matches!(other, "caudal-proto" | "caudal-client" | "caudal-broker"),
+        "cli" => matches!(other, "caudal-proto" | "caudal-client" | "caudal-broker" | "caudal-stamp"),
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
         _ if directory.starts_with("broker/listeners/") => {

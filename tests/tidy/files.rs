@@ -29,6 +29,7 @@ pub(crate) const CLOCKS: &[(&str, &str)] = &[
         "the shell's clock: every decision gets its time from here, as an argument",
     ),
     ("cli/src/clock.rs", "the command line's clock: durations of a load and times relative to now"),
+    ("cli/stamp/src/lib.rs", "the time of a build"),
     ("client/src/clock.rs", "the SDK's clock: its policy gets its time from here, as an argument"),
 ];
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use caudal_broker_base::ids::ShardId;
 use caudal_broker_runtime::clock::Clock;
@@ -35,6 +35,18 @@ use crate::groups::survey;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::listener::Starting;
 pub use crate::monitoring::monitor::RunningBroker;
+
+static BUILD: OnceLock<String> = OnceLock::new();
+
+/// Names this process's build, for the log and the metrics. The binary passes it in, so that a commit recompiles no library.
+pub fn set_build(build: String) {
+    BUILD.get_or_init(|| build);
+}
+
+/// What [`set_build`] was first given.
+pub fn build() -> &'static str {
+    BUILD.get().map_or("unknown", String::as_str)
+}
 
 /// What does not change while the broker runs.
 #[derive(Debug)]

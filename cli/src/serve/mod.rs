@@ -55,7 +55,7 @@ pub(crate) struct Args {
 }
 
 /// Runs the broker until it is stopped.
-pub(crate) fn run(context: &Context, args: Args) -> Result<(), Failure> {
+pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Failure> {
     let mut sets: Vec<String> = args.set.iter().map(|pair| format!("{}={}", pair.key, pair.value)).collect();
     sets.extend(args.seeds.iter().map(|seeds| format!("cluster.seeds={seeds}")));
     let (mut config, settings) =
@@ -73,6 +73,7 @@ pub(crate) fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let log = logging::start(config.log_level, args.log_format.unwrap_or_else(|| config.log_format.into()))?;
     let _flushed = FlushAtEnd(log.clone());
     let stop = signals::listen(log)?;
+    caudal_broker::api::server::set_build(build);
     let stopped = server::run(config, stop, |ready| {
         // The program that started the broker may not read its stdout. That is no reason to stop.
         drop(print(ready_line(&ready).as_bytes()));

@@ -76,3 +76,27 @@ fn health_counts_as_info_does_and_knows_what_a_drained_broker_leads() {
     let ran = broker.run(&["cluster", "health"], b"");
     assert!(ran.stdout.contains("it still leads "), "nobody else can: {}", ran.stdout);
 }
+
+#[test]
+fn the_version_the_log_and_the_metrics_name_the_same_build() {
+    let printed = run(caudal(&["--version"]), b"").stdout;
+    let version = env!("CARGO_PKG_VERSION");
+    let build =
+        printed.strip_prefix(&format!("caudal {version} (build ")).and_then(|rest| rest.strip_suffix(")\n"));
+    let build = build.unwrap_or_else(|| panic!("{printed}"));
+    let (time, source) = build.split_once('.').unwrap();
+    assert!(time.len() == 14 && (source.contains(".g") || source == "nogit"), "{build}");
+
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, log) = Broker::heard(directory.path());
+    let starting = std::iter::from_fn(|| log.next()).find(|line| line.contains("starting")).unwrap();
+    assert!(starting.contains(build), "{starting}");
+    let address = broker.ready.split_whitespace().find_map(|word| word.strip_prefix("http=")).unwrap();
+    let mut http = TcpStream::connect(address).unwrap();
+    http.write_all(b"GET /metrics HTTP/1.1\r\nHost: caudal\r\nConnection: close\r\n\r\n").unwrap();
+    let page = std::io::read_to_string(http).unwrap();
+    assert!(
+        page.contains(&format!("caudal_build_info{{version=\"{version}\",build=\"{build}\"}} 1")),
+        "{page}"
+    );
+}

@@ -106,7 +106,8 @@ impl Collector for MetricsInput {
 
 impl MetricsInput {
     fn process(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        writer.family(&f::BUILD, |samples| samples.add(&[("version", env!("CARGO_PKG_VERSION"))], 1.0))?;
+        let labels = [("version", env!("CARGO_PKG_VERSION")), ("build", crate::server::build())];
+        writer.family(&f::BUILD, |samples| samples.add(&labels, 1.0))?;
         let broker: Option<&RunningBroker> = self.state.running();
         writer.family(&f::BROKER, |samples| {
             let Some(broker) = broker else { return Ok(()) };
