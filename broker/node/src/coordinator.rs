@@ -22,6 +22,8 @@ use super::reply::Reply;
 use crate::consensus::Replica;
 use crate::limits::{COMMAND_BYTES_MAX, FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
 
+#[cfg(test)]
+mod instance_tests;
 mod rounds;
 mod sessions;
 
@@ -155,7 +157,10 @@ impl Coordinator {
                 self.gather(PendingRequest::Question(request, ticket), ticket)
             }
             // A join that another one has overtaken would end the membership which that one began.
-            _ if self.is_doubtful(&request) || self.rounds.has_question_before(&request) => {
+            _ if self.is_doubtful(&request)
+                || self.rounds.has_question_before(&request)
+                || self.rounds.has_rival(&request) =>
+            {
                 // The member counts as heard while its request waits for the log.
                 if let Some((group, member)) = request.speaker() {
                     self.sessions.heard(group, member, None, tick);
@@ -298,7 +303,7 @@ impl Coordinator {
                 waiting.into_iter().for_each(|ticket| self.answer(ticket, news.clone()));
             }
         }
-        let Some(CommandBatch { changes, questions, ends }) = round else { return Ok(()) };
+        let Some(CommandBatch { changes, questions, ends, .. }) = round else { return Ok(()) };
         ends.iter().for_each(|(group, member)| self.sessions.decided(group, member));
         for (ticket, reply) in changes.into_iter().zip(replies) {
             if let Some(ticket) = ticket {
@@ -309,15 +314,15 @@ impl Coordinator {
             self.doubts = None;
         }
         for (request, ticket) in questions {
-            if matches!(request, GroupRequest::Commit(_)) {
+            if matches!(request.inner(), GroupRequest::Commit(_)) {
                 // The sender may have committed more in the meantime, which this commit must not undo.
                 let answer = match self.groups.plan(request, context) {
                     GroupPlan::Answer(answer) => answer.map_err(Refusal::from),
                     GroupPlan::Propose(_) => Err(Refusal::LeaderNotReady),
                 };
                 self.answers.push((ticket, answer));
-            } else if self.speaker_expires(&request) {
-                // The expiry was proposed after the request: the answer must wait for its outcome.
+            } else if self.speaker_expires(&request) || self.rounds.has_rival(&request) {
+                // The expiry or the other join was proposed after the request: the answer must wait for its outcome.
                 self.gather(PendingRequest::Question(request, ticket), ticket);
             } else if let Some(answer) = self.decide(ticket, request, context, tick) {
                 self.answer(ticket, answer);

@@ -5,6 +5,7 @@
 //! [`Groups::apply`]. At the end of a round, each group gets at most one new assignment.
 //!
 //! * `plan.rs`: checks a request, and turns it into a command or an answer; `subscription.rs`: resolves subscriptions;
+//! * `identity.rs`: the additional checks of Kafka's protocol on members and instance ids;
 //! * `apply.rs`: applies a round; `roster.rs`: joining, heartbeats and leaving; `offsets.rs`: committed offsets;
 //! * `round_end.rs`: the end of a round, when partitions change members; `assign.rs`: the assignors;
 //! * `group.rs`, `membership.rs`: one group, and one member; `room.rs`: limits;
@@ -34,6 +35,7 @@ mod describe;
 mod fields;
 mod group;
 mod group_scan;
+mod identity;
 mod membership;
 mod offsets;
 mod plan;
@@ -58,6 +60,7 @@ pub use request::{
     Assignment, Assignor, Beat, ClassicPhase, ClassicRequest, ClassicView, Commit, CommittedOffset,
     ConsumerMetadata, Conversion, ConvertedMember, GroupDescription, GroupKind, GroupReply, GroupRequest,
     GroupState, GroupSummary, Joining, MemberDescription, MemberView, NewOffset, Subscription,
+    SubscriptionField,
 };
 pub use subscription::{Resolution, ResolvedTopic, TopicShape};
 

@@ -52,7 +52,7 @@ pub use groups::{
     ConsumerMetadata, Conversion, ConvertedMember, GroupCommand, GroupDescription, GroupKind, GroupPlan,
     GroupReply, GroupRequest, GroupRound, GroupState, GroupSummary, Groups, GroupsApplied, GroupsContext,
     GroupsError, Joining, MemberDescription, MemberUpdate, MemberView, Membership, NewOffset, Resolution,
-    ResolvedTopic, Subscription, TopicShape,
+    ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
 pub use level::{ACCESS_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, PLACEMENT_CHOSEN_LEVEL};
 pub use member::{Member, NewMember};

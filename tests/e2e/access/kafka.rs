@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     alter_user_scram_credentials, consumer_group_heartbeat, consumer_protocol, create_acls, delete_acls,
-    describe_groups, join_group, sasl_authenticate, sasl_handshake,
+    describe_groups, join_group, offset_commit, sasl_authenticate, sasl_handshake, sync_group,
 };
 use caudal_proto::scram::{Login, Mechanism};
 use caudal_proto::secret::Secret;
@@ -159,6 +159,23 @@ async fn kafkas_tools_make_the_same_users_and_rules() {
 }
 
 #[tokio::test]
+async fn the_group_permission_is_checked_before_topics() {
+    let secured = Secured::start(1, &[]).await;
+    let mut ann = secured.kafka(0, secured.user("ann", &[]).await).await;
+    let partitions = vec![offset_commit::Partition::default()];
+    let topics = vec![offset_commit::Topic { name: TOPIC.into(), partitions, ..Default::default() }];
+    let commit = offset_commit::Request { group_id: GROUP.into(), topics, ..Default::default() };
+    let beat = consumer_group_heartbeat::Request {
+        group_id: GROUP.into(),
+        subscribed_topic_names: Some(vec![TOPIC.into()]),
+        ..Default::default()
+    };
+    let codes =
+        [ann.ask(8, &commit).await.topics[0].partitions[0].error_code, ann.ask(0, &beat).await.error_code];
+    assert_eq!(codes, [ErrorCode::GROUP_AUTHORIZATION_FAILED; 2]);
+}
+
+#[tokio::test]
 async fn classic_members_neither_show_nor_get_forbidden_topics() {
     let secured = Secured::start(1, &[]).await;
     let ann = secured.user("ann", &[rule(ResourceType::Group, "*", Operation::Read)]).await;
@@ -186,7 +203,22 @@ async fn classic_members_neither_show_nor_get_forbidden_topics() {
             members.filter(|member| String::from_utf8_lossy(&member.member_metadata).contains(TOPIC)).count(),
         )
     };
-    until(async || (admin.ask(3, &join("classic")).await.error_code == ErrorCode::NONE).then_some(())).await;
+    let joined = until(async || {
+        Some(admin.ask(3, &join("classic")).await).filter(|one| one.error_code == ErrorCode::NONE)
+    })
+    .await;
+    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    admin
+        .ask(
+            3,
+            &sync_group::Request {
+                group_id: "classic".into(),
+                generation_id,
+                member_id,
+                ..Default::default()
+            },
+        )
+        .await;
     assert_eq!(
         [subscribers(&mut admin, "classic").await, subscribers(&mut ann, "classic").await],
         [(1, 1), (1, 0)]

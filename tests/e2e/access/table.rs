@@ -304,7 +304,7 @@ fn kafka_on_groups() -> Vec<KafkaCall> {
         ask(3, &read[..1], with!(leave_group::Request { group_id: GROUP })),
         ask(
             0,
-            &read,
+            &[on_group(Read), on_topic(Describe)],
             with!(consumer_group_heartbeat::Request {
                 group_id: GROUP,
                 subscribed_topic_names: vec![TOPIC.into()]

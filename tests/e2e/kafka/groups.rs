@@ -134,11 +134,16 @@ async fn who_reads_without_being_a_member_commits_to_a_group_without_members() {
     stage.api.create("t", 1, &[]).await;
     let mut client = Client::connect(&stage.broker).await;
     assert_eq!(commit(&mut client, "", -1, 3).await, ErrorCode::NONE, "the log may be shorter");
-    let mut mixed = committing("", -1, -5);
+    let mut mixed = committing("", -1, 5);
+    mixed.topics[0].partitions[0].committed_metadata = Some("m".repeat(4097).into());
     mixed.topics.extend(committing("", -1, 3).topics);
     let codes: Vec<_> =
         client.ask(7, &mixed).await.topics.iter().map(|t| t.partitions[0].error_code).collect();
-    assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE], "one that cannot be refuses no other");
+    assert_eq!(
+        codes,
+        [ErrorCode::OFFSET_METADATA_TOO_LARGE, ErrorCode::NONE],
+        "one that cannot be refuses no other"
+    );
     let group = |topics| offset_fetch::Group { group_id: "g".into(), topics, ..Default::default() };
     let asked = offset_fetch::Request { groups: vec![group(None); 1000], ..Default::default() };
     assert_eq!(client.ask(8, &asked).await.groups.len(), 1, "once, however often it is named");

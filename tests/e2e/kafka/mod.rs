@@ -5,12 +5,16 @@ mod bad_input;
 mod both_protocols;
 mod catch_up;
 pub(crate) mod client;
+mod commits;
 mod consumer_groups;
 mod gaps;
 pub(crate) mod greedy;
+mod group_client;
+mod group_validation;
 mod groups;
 mod isolation;
 mod sessions;
+mod static_members;
 mod stored;
 
 use caudal_harness::cluster_bin::Cluster;

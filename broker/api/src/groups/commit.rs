@@ -41,13 +41,13 @@ impl RequestContext {
             let (topic_id, topic) = responses::topic(&self.views, id.topic);
             v1::OffsetError { topic_id, topic, partition: id.partition, error: Some(error) }
         }));
-        let refused = self.store_offsets(group, member, valid).await?;
+        let refused = self.store_offsets(group, member, None, valid).await?;
         errors.extend(refused.into_iter().map(|(id, refusal)| responses::refused(&self.views, id, refusal)));
         Ok(errors)
     }
 
     /// Commits offsets of partitions that the listener has looked up, without comparing them with the ends of the logs. Returns those
-    /// that were rejected.
+    /// that were rejected. If there is an instance id, the member must hold it.
     ///
     /// # Errors
     /// As [`RequestContext::commit_offsets`].
@@ -55,12 +55,11 @@ impl RequestContext {
         &self,
         group: &GroupName,
         member: Option<(Arc<str>, i32)>,
+        instance: Option<Arc<str>>,
         offsets: Vec<NewOffset>,
     ) -> Result<Vec<(PartitionId, GroupRefusal)>, Refusal> {
-        match self
-            .coordinate(group, GroupRequest::Commit(Commit { group: group.clone(), member, offsets }))
-            .await?
-        {
+        let request = GroupRequest::Commit(Commit { group: group.clone(), member, offsets });
+        match self.coordinate(group, request.with_instance(instance)).await? {
             GroupReply::Committed(refused) => Ok(refused),
             _ => Err(mismatched_reply()),
         }

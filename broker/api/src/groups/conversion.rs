@@ -9,10 +9,10 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_state::{
     Beat, CONSUMER, Catalog, ConsumerMetadata, Conversion, ConvertedMember, GroupDescription, GroupKind,
-    GroupReply, GroupRequest, MemberDescription, MemberView, Subscription,
+    GroupReply, GroupRequest, MemberDescription, MemberView, Subscription, SubscriptionField,
 };
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Topic};
-use caudal_proto::name::GroupName;
+use caudal_proto::name::{GroupName, TopicName};
 
 use super::subscribing;
 use crate::RequestContext;
@@ -26,20 +26,40 @@ impl RequestContext {
     ///
     /// # Errors
     /// What the coordinator refuses; or the members share out something other than partitions.
-    pub async fn heartbeat(&self, mut beat: Beat) -> Result<MemberView, Refusal> {
+    pub async fn heartbeat(&self, beat: Beat) -> Result<MemberView, Refusal> {
+        self.send_heartbeat(beat, GroupRequest::Beat).await
+    }
+
+    /// As [`RequestContext::heartbeat`], by Kafka's rules: one field of the subscription may be `unchanged`.
+    ///
+    /// # Errors
+    /// Also `FencedInstance` for a join with the instance id of a running member.
+    pub async fn kafka_heartbeat(
+        &self,
+        beat: Beat,
+        unchanged: Option<SubscriptionField>,
+    ) -> Result<MemberView, Refusal> {
+        self.send_heartbeat(beat, move |beat| GroupRequest::KafkaBeat { beat, unchanged }).await
+    }
+
+    async fn send_heartbeat(
+        &self,
+        mut beat: Beat,
+        request: impl Fn(Beat) -> GroupRequest,
+    ) -> Result<MemberView, Refusal> {
         if let Some(subscription) = &mut beat.subscription {
             subscribing::authorize(self, subscription)?;
         }
         let group = beat.group.clone();
         let joins = (beat.epoch == 0).then(|| beat.clone());
-        let mut told = self.coordinate(&group, GroupRequest::Beat(beat)).await;
+        let mut told = self.coordinate(&group, request(beat)).await;
         for _ in 0..LOOKS_MAX {
             let (Some(joins), Err(Refusal::Group(GroupRefusal::Inconsistent { .. }))) = (&joins, &told)
             else {
                 break;
             };
             convert(self, &group).await?;
-            told = self.coordinate(&group, GroupRequest::Beat(joins.clone())).await;
+            told = self.coordinate(&group, request(joins.clone())).await;
         }
         match told? {
             GroupReply::Member(view) => Ok(view),
@@ -94,7 +114,7 @@ pub fn conversion(catalog: &Catalog, group: GroupDescription) -> Result<Conversi
             members.push(ConvertedMember { member, subscription, partitions });
             continue;
         }
-        let Some(reads) = reads(catalog, metadata) else {
+        let Some(mut reads) = reads(catalog, metadata) else {
             return Err(refuse(format!("what its member {member} wants to read cannot be understood")));
         };
         let Some(mut partitions) = given(catalog, assignment) else {
@@ -105,6 +125,7 @@ pub fn conversion(catalog: &Catalog, group: GroupDescription) -> Result<Conversi
         partitions.extend(reads.owned);
         partitions.sort_unstable();
         partitions.dedup();
+        reads.subscription.topics.retain(|topic| TopicName::new(topic).is_ok());
         let subscription = *places.entry(reads.subscription.topics).or_insert(next);
         members.push(ConvertedMember { member, subscription, partitions });
     }
@@ -180,6 +201,7 @@ mod tests {
             group: GroupName::new("g").unwrap(),
             kind: GroupKind::Classic,
             state: GroupState::Stable,
+            awaits_assignment: false,
             protocol_type: protocol_type.into(),
             members: 2,
         };
@@ -211,7 +233,8 @@ mod tests {
     #[test]
     fn members_that_want_the_same_have_one_subscription() {
         let catalog = Catalog::default();
-        let made = conversion(&catalog, group(CONSUMER, wants(&["t", "u"]), Bytes::new())).unwrap();
+        let made =
+            conversion(&catalog, group(CONSUMER, wants(&["t", "u", "not valid"]), Bytes::new())).unwrap();
         assert_eq!((made.epoch, made.subscriptions.len()), (7, 1));
         assert_eq!(made.subscriptions[0].topics, ["t".into(), "u".into()].into());
         assert!(made.members.iter().all(|member| member.subscription == 0 && member.partitions.is_empty()));

@@ -44,7 +44,10 @@ impl RequestContext {
     pub async fn delete_group(&self, name: &str, validate_only: bool) -> Result<u32, Refusal> {
         let group = coordinator::group(name)?;
         match self.coordinate(&group, GroupRequest::Delete { group: group.clone(), validate_only }).await? {
-            GroupReply::Offsets(offsets) => Ok(u32::try_from(offsets.len()).unwrap_or(u32::MAX)),
+            GroupReply::Offsets(offsets) => {
+                let count = offsets.iter().filter(|(_, offset)| offset.is_position()).count();
+                Ok(u32::try_from(count).unwrap_or(u32::MAX))
+            }
             _ => Err(mismatched_reply()),
         }
     }

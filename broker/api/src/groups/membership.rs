@@ -48,7 +48,19 @@ impl RequestContext {
         member: Arc<str>,
         returns: bool,
     ) -> Result<(), Refusal> {
-        self.coordinate(group, GroupRequest::Leave { group: group.clone(), member, returns }).await.map(drop)
+        self.leave_group_as(group, member, None, returns).await
+    }
+
+    /// As [`RequestContext::leave_group`]. If there is an instance id, the member must hold it.
+    pub async fn leave_group_as(
+        &self,
+        group: &GroupName,
+        member: Arc<str>,
+        instance: Option<Arc<str>>,
+        returns: bool,
+    ) -> Result<(), Refusal> {
+        let request = GroupRequest::Leave { group: group.clone(), member, returns };
+        self.coordinate(group, request.with_instance(instance)).await.map(drop)
     }
 
     /// Carries out a request of the classic protocol, which must name the same group.
@@ -57,7 +69,22 @@ impl RequestContext {
         group: &GroupName,
         request: ClassicRequest,
     ) -> Result<ClassicView, Refusal> {
-        match self.coordinate(group, GroupRequest::Classic(request)).await? {
+        self.classic_view(group, GroupRequest::Classic(request)).await
+    }
+
+    /// As [`RequestContext::classic_request`], if the sender is a member already, and holds the instance id if there is one.
+    pub async fn member_request(
+        &self,
+        group: &GroupName,
+        instance: Option<Arc<str>>,
+        request: ClassicRequest,
+    ) -> Result<ClassicView, Refusal> {
+        let request = Box::new(GroupRequest::Classic(request));
+        self.classic_view(group, GroupRequest::AsMember { instance, request }).await
+    }
+
+    async fn classic_view(&self, group: &GroupName, request: GroupRequest) -> Result<ClassicView, Refusal> {
+        match self.coordinate(group, request).await? {
             GroupReply::Classic(view) => Ok(*view),
             _ => Err(mismatched_reply()),
         }

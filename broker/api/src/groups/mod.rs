@@ -25,7 +25,7 @@ pub(crate) mod survey;
 pub use caudal_broker_state::{
     Assignment, Beat, CONSUMER, ClassicPhase, ClassicRequest, ClassicView, CommittedOffset, ConsumerMetadata,
     GroupDescription, GroupKind, GroupState, GroupSummary, Joining, MemberDescription, MemberView, NewOffset,
-    Subscription,
+    Subscription, SubscriptionField,
 };
 
 pub use self::classic::Read as TopicsRead;

@@ -51,6 +51,7 @@ impl RequestContext {
     }
 
     /// The committed offsets of these partitions, or of all if none is named, without the topics that the caller may not see.
+    /// Negative offsets are included: see [`CommittedOffset::is_position`].
     ///
     /// # Errors
     /// The caller lacks the permission, or another broker coordinates the group.

@@ -32,12 +32,12 @@ pub(super) fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPar
     named.collect()
 }
 
-/// Committed offsets.
+/// Committed offsets, without the negative ones.
 pub(super) fn committed(
     views: &Views,
     offsets: &[(PartitionId, CommittedOffset)],
 ) -> Vec<v1::CommittedOffset> {
-    let told = offsets.iter().map(|(id, committed)| {
+    let told = offsets.iter().filter(|(_, committed)| committed.is_position()).map(|(id, committed)| {
         let (topic_id, topic) = topic(views, id.topic);
         v1::CommittedOffset {
             topic_id,

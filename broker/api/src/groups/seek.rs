@@ -61,7 +61,7 @@ impl RequestContext {
 
 async fn committed(context: &RequestContext, group: &GroupName) -> Result<Committed, Refusal> {
     let offsets = context.committed_offsets(group, Vec::new()).await?;
-    Ok(offsets.into_iter().map(|(id, one)| (id, one.offset.0)).collect())
+    Ok(offsets.into_iter().filter(|(_, one)| one.is_position()).map(|(id, one)| (id, one.offset.0)).collect())
 }
 
 /// The committed offsets of another group, from its coordinator.
@@ -78,7 +78,8 @@ async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Fa
             answered(there.fetch_offsets(Request::new(asked))).await?
         }
     };
-    let known = told.offsets.iter().filter_map(|one| {
+    // A coordinator of release 0.2.0 returns negative offsets too.
+    let known = told.offsets.iter().filter(|one| one.offset >= 0).filter_map(|one| {
         let topic = TopicId::from_slice(&one.topic_id).filter(|id| context.shows_topic_id(*id))?;
         Some((PartitionId { topic, partition: one.partition }, one.offset))
     });

@@ -20,12 +20,10 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
         Api::DeleteTopics | Api::DeleteRecords => Needs::Topic(Delete),
         Api::DescribeConfigs => Needs::Topic(DescribeConfigs),
         Api::AlterConfigs | Api::IncrementalAlterConfigs => Needs::Topic(AlterConfigs),
-        Api::JoinGroup
-        | Api::SyncGroup
-        | Api::Heartbeat
-        | Api::LeaveGroup
-        | Api::ConsumerGroupHeartbeat
-        | Api::OffsetCommit => Needs::Group(Read, Read),
+        Api::JoinGroup | Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup | Api::OffsetCommit => {
+            Needs::Group(Read, Read)
+        }
+        Api::ConsumerGroupHeartbeat => Needs::Group(Read, Describe),
         Api::FindCoordinator
         | Api::OffsetFetch
         | Api::ListGroups

@@ -25,6 +25,7 @@ pub(super) enum PendingRequest {
 }
 
 /// An entry with the commands of many requests, and the requests that wait for it.
+#[derive(Default)]
 pub(crate) struct CommandBatch {
     /// The request of each command, by its position.
     pub(super) changes: Vec<Option<Ticket>>,
@@ -32,6 +33,8 @@ pub(crate) struct CommandBatch {
     pub(super) questions: Vec<(GroupRequest, Ticket)>,
     /// The members that it removes if they are still silent.
     pub(super) ends: Vec<(GroupName, Arc<str>)>,
+    /// The instance ids with which members join.
+    claims: Vec<(GroupName, Arc<str>)>,
 }
 
 impl CommandBatch {
@@ -48,28 +51,38 @@ pub(super) struct Rounds {
     gathered_bytes: usize,
     /// The proposed entries, in order.
     proposed: VecDeque<(Index, Term, CommandBatch)>,
-    questions: QuestionCounts,
+    /// How many questions of each member are gathered or proposed.
+    questions: Counts,
+    /// How many joins with each instance id are gathered or proposed.
+    claims: Counts,
 }
 
-/// How many questions of each member are gathered or proposed.
+/// Counts by group, and by member id or instance id.
 #[derive(Default)]
-struct QuestionCounts(BTreeMap<(GroupName, Arc<str>), usize>);
+struct Counts(BTreeMap<(GroupName, Arc<str>), usize>);
 
-impl QuestionCounts {
-    fn key(request: &GroupRequest) -> Option<(GroupName, Arc<str>)> {
-        request.speaker().map(|(group, member)| (group.clone(), Arc::clone(member)))
-    }
+/// `None` is not counted.
+type Key<'a> = Option<(&'a GroupName, &'a Arc<str>)>;
 
-    fn add(&mut self, request: &GroupRequest) {
-        if let Some(key) = Self::key(request) {
+fn owned(key: Key<'_>) -> Option<(GroupName, Arc<str>)> {
+    key.map(|(group, id)| (group.clone(), Arc::clone(id)))
+}
+
+impl Counts {
+    fn add(&mut self, key: Key<'_>) {
+        if let Some(key) = owned(key) {
             *self.0.entry(key).or_default() += 1;
         }
     }
 
-    fn remove(&mut self, request: &GroupRequest) {
-        if let Some((key, count @ 2..)) = Self::key(request).and_then(|key| self.0.remove_entry(&key)) {
+    fn remove(&mut self, key: Key<'_>) {
+        if let Some((key, count @ 2..)) = owned(key).and_then(|key| self.0.remove_entry(&key)) {
             self.0.insert(key, count - 1);
         }
+    }
+
+    fn contains(&self, key: Key<'_>) -> bool {
+        !self.0.is_empty() && owned(key).is_some_and(|key| self.0.contains_key(&key))
     }
 }
 
@@ -77,16 +90,21 @@ impl Rounds {
     /// Adds a request to the next entry.
     pub(super) fn gather(&mut self, pending: PendingRequest) {
         self.gathered_bytes += pending.bytes();
-        if let PendingRequest::Question(request, _) = &pending {
-            self.questions.add(request);
+        match &pending {
+            PendingRequest::Change(command, _) => self.claims.add(command.claimed_instance()),
+            PendingRequest::Question(request, _) => self.questions.add(request.speaker()),
         }
         self.gathered.push_back(pending);
     }
 
     /// Whether an earlier request of the same member waits for an entry, and is not decided yet.
     pub(super) fn has_question_before(&self, request: &GroupRequest) -> bool {
-        let counts = &self.questions.0;
-        !counts.is_empty() && QuestionCounts::key(request).is_some_and(|key| counts.contains_key(&key))
+        self.questions.contains(request.speaker())
+    }
+
+    /// Whether the request joins with an instance id that an unapplied command may give to another member.
+    pub(super) fn has_rival(&self, request: &GroupRequest) -> bool {
+        self.claims.contains(request.claimed_instance())
     }
 
     /// Bytes of the gathered requests, about.
@@ -110,7 +128,7 @@ impl Rounds {
             return None;
         }
         let (mut bytes, mut commands) = (0, Vec::new());
-        let mut round = CommandBatch { changes: Vec::new(), questions: Vec::new(), ends: Vec::new() };
+        let mut round = CommandBatch::default();
         while bytes < GROUP_ROUND_BYTES
             && let Some(pending) = self.gathered.pop_front()
         {
@@ -120,11 +138,13 @@ impl Rounds {
                     if let GroupCommand::Expire { group, member, .. } = &command {
                         round.ends.push((group.clone(), Arc::clone(member)));
                     }
+                    self.claims.remove(command.claimed_instance());
+                    round.claims.extend(owned(command.claimed_instance()));
                     commands.push(command);
                     round.changes.push(ticket);
                 }
                 PendingRequest::Question(request, ticket) => {
-                    self.questions.remove(&request);
+                    self.questions.remove(request.speaker());
                     round.questions.push((request, ticket));
                 }
             }
@@ -135,7 +155,8 @@ impl Rounds {
 
     /// Called when an entry was proposed.
     pub(super) fn proposed(&mut self, entry: &Entry, round: CommandBatch) {
-        round.questions.iter().for_each(|(request, _)| self.questions.add(request));
+        round.questions.iter().for_each(|(request, _)| self.questions.add(request.speaker()));
+        round.claims.iter().for_each(|(group, instance)| self.claims.add(Some((group, instance))));
         self.proposed.push_back((entry.index, entry.term, round));
     }
 
@@ -149,7 +170,8 @@ impl Rounds {
         let mut lost = Vec::new();
         while let Some((index, term, round)) = self.proposed.pop_front_if(|(index, ..)| *index <= entry.index)
         {
-            round.questions.iter().for_each(|(request, _)| self.questions.remove(request));
+            round.questions.iter().for_each(|(request, _)| self.questions.remove(request.speaker()));
+            round.claims.iter().for_each(|(group, instance)| self.claims.remove(Some((group, instance))));
             if (index, term) == (entry.index, entry.term) {
                 return (Some(round), lost);
             }
@@ -168,6 +190,7 @@ impl Rounds {
         let never = gathered.collect();
         self.gathered_bytes = 0;
         self.questions.0.clear();
+        self.claims.0.clear();
         (proposed, never)
     }
 }
@@ -219,7 +242,8 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
 fn bytes_of_request(request: &GroupRequest) -> usize {
     match request {
         GroupRequest::Commit(commit) => offsets(&commit.offsets),
-        GroupRequest::Beat(beat) => {
+        GroupRequest::AsMember { request, .. } => bytes_of_request(request),
+        GroupRequest::Beat(beat) | GroupRequest::KafkaBeat { beat, .. } => {
             beat.subscription.as_ref().map_or(0, subscription) + beat.owned.as_deref().map_or(0, partitions)
         }
         GroupRequest::Offsets { partitions: asked, .. } => partitions(asked),

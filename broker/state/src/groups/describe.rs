@@ -8,6 +8,7 @@ use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
 
 use super::Groups;
+use super::classic::Phase;
 use super::group::Group;
 use super::membership::Member;
 use super::request::{Assignor, GroupDescription, GroupSummary, MemberDescription, MemberView};
@@ -82,7 +83,9 @@ impl Group {
     }
 
     fn view(&self, id: &str, member: &Member) -> MemberView {
-        let committed = |partition: PartitionId| (partition, self.offsets.get(&partition).cloned());
+        let committed = |partition: PartitionId| {
+            (partition, self.offsets.get(&partition).filter(|offset| offset.is_position()).cloned())
+        };
         MemberView {
             member: id.into(),
             epoch: member.epoch,
@@ -96,6 +99,7 @@ impl Group {
             group: name.clone(),
             kind: self.kind,
             state: self.state(),
+            awaits_assignment: self.classic.as_ref().is_some_and(|classic| classic.phase == Phase::Assigning),
             protocol_type: self
                 .classic
                 .as_ref()
@@ -135,7 +139,7 @@ impl Group {
                 None => assignor_name(self.assignor()).to_owned(),
             },
             members: self.members.iter().map(describe).collect(),
-            offsets: self.committed(&[]),
+            offsets: self.committed(&[]).into_iter().filter(|(_, offset)| offset.is_position()).collect(),
             unassigned: wanted.filter(|partition| !held.contains(partition)).collect(),
         }
     }

@@ -23,6 +23,10 @@ impl Groups {
     pub fn plan(&self, request: GroupRequest, context: &GroupsContext<'_>) -> GroupPlan {
         let planned = match request {
             GroupRequest::Beat(beat) => self.plan_beat(beat, false, context),
+            GroupRequest::KafkaBeat { beat, unchanged } => self.plan_kafka_beat(beat, unchanged, context),
+            GroupRequest::AsMember { instance, request } => {
+                self.plan_as_member(instance.as_ref(), *request, context)
+            }
             GroupRequest::Watch { group, member, .. } => self.tell(&group, &member),
             GroupRequest::Leave { group, member, returns } => {
                 let known = self.group_of(&group, &member).and_then(|known| known.member(&group, &member));
@@ -63,6 +67,11 @@ impl Groups {
     pub fn is_of_stranger(&self, request: &GroupRequest) -> bool {
         let known = match request {
             GroupRequest::Beat(beat) if beat.epoch != 0 => self.sender(beat).map(|_| ()),
+            GroupRequest::KafkaBeat { beat, .. } => self.check_kafka_sender(beat),
+            GroupRequest::AsMember { instance, request } => {
+                return self.check_identity(instance.as_ref(), request).is_err()
+                    || self.is_of_stranger(request);
+            }
             GroupRequest::Commit(commit) => self.check_committer(commit),
             GroupRequest::Leave { group, member, .. } => {
                 self.group_of(group, member).and_then(|known| known.member(group, member)).map(|_| ())
@@ -74,7 +83,7 @@ impl Groups {
     }
 
     /// The member that sent a heartbeat, and its group.
-    fn sender(&self, beat: &Beat) -> Result<(&Group, &Member), GroupRefusal> {
+    pub(super) fn sender(&self, beat: &Beat) -> Result<(&Group, &Member), GroupRefusal> {
         let known = self.group_of(&beat.group, &beat.member)?;
         known.check_instance(&beat.group, &beat.member, beat.instance.as_ref())?;
         Ok((known, known.member_at(&beat.group, &beat.member, beat.epoch)?))
@@ -150,6 +159,9 @@ impl Groups {
         validate_only: bool,
     ) -> Result<GroupPlan, GroupRefusal> {
         check_offsets(&offsets)?;
+        if let Some(new) = offsets.iter().find(|new| new.offset.0 < 0) {
+            return Err(negative(new));
+        }
         if let Some(known) = self.groups.get(&group) {
             known.check_empty(&group)?;
         }
@@ -225,6 +237,11 @@ fn check_times(beat: &Beat) -> Result<(), GroupRefusal> {
     Ok(())
 }
 
+fn negative(new: &NewOffset) -> GroupRefusal {
+    let why = format!("{} of partition {}: neither may be negative", new.offset, new.partition);
+    GroupRefusal::Invalid { field: "offset", why }
+}
+
 fn check_offsets(offsets: &[NewOffset]) -> Result<(), GroupRefusal> {
     if offsets.len() > GROUP_OFFSETS_PER_REQUEST_MAX {
         let (what, limit) = ("the number of offsets in one request", GROUP_OFFSETS_PER_REQUEST_MAX as u64);
@@ -232,9 +249,8 @@ fn check_offsets(offsets: &[NewOffset]) -> Result<(), GroupRefusal> {
     }
     for new in offsets {
         let at: PartitionId = new.partition;
-        if new.offset.0 < 0 || at.partition < 0 {
-            let why = format!("{} of partition {at}: neither may be negative", new.offset);
-            return Err(GroupRefusal::Invalid { field: "offset", why });
+        if at.partition < 0 {
+            return Err(negative(new));
         }
         if new.metadata.len() > GROUP_METADATA_BYTES_MAX {
             let bytes = new.metadata.len();

@@ -15,6 +15,17 @@ use caudal_proto::name::GroupName;
 pub enum GroupRequest {
     /// A heartbeat: the member may join, change something about itself, or have released partitions.
     Beat(Beat),
+    /// A heartbeat of Kafka's protocol. A join with the instance id of a running member is rejected with `FencedInstance`.
+    KafkaBeat {
+        beat: Beat,
+        /// The field of the heartbeat's subscription that keeps its current value.
+        unchanged: Option<SubscriptionField>,
+    },
+    /// A request that is valid only if its sender is a member already, and holds the instance id if there is one.
+    AsMember {
+        instance: Option<Arc<str>>,
+        request: Box<GroupRequest>,
+    },
     /// Answered when the member's epoch differs from this one, or the member is gone. Does not count as a heartbeat.
     Watch {
         group: GroupName,
@@ -68,7 +79,10 @@ impl GroupRequest {
     /// The member for which this request counts as a heartbeat.
     pub fn speaker(&self) -> Option<(&GroupName, &Arc<str>)> {
         match self {
-            GroupRequest::Beat(beat) => Some((&beat.group, &beat.member)),
+            GroupRequest::Beat(beat) | GroupRequest::KafkaBeat { beat, .. } => {
+                Some((&beat.group, &beat.member))
+            }
+            GroupRequest::AsMember { request, .. } => request.speaker(),
             GroupRequest::Classic(ClassicRequest::Join { joining, .. }) => {
                 Some((&joining.group, &joining.member))
             }
@@ -120,6 +134,13 @@ pub struct Subscription {
     pub reader: Option<(UserId, IpAddr)>,
 }
 
+/// One of the two fields in which a member names its topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SubscriptionField {
+    Topics,
+    Pattern,
+}
+
 /// How partitions are assigned to members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Assignor {
@@ -165,6 +186,14 @@ pub struct CommittedOffset {
     pub metadata: Arc<str>,
     /// When it was committed, by the coordinator's clock, in ms since the epoch.
     pub committed_ms: i64,
+}
+
+impl CommittedOffset {
+    /// Whether it is a position in the log. Kafka's clients also commit negative offsets: those are stored and returned to them,
+    /// and otherwise count as no commit.
+    pub fn is_position(&self) -> bool {
+        self.offset.0 >= 0
+    }
 }
 
 /// A request of a member of a classic group. The answer is a [`ClassicView`] of the current state. To wait for a generation or
@@ -345,6 +374,8 @@ pub struct GroupSummary {
     pub group: GroupName,
     pub kind: GroupKind,
     pub state: GroupState,
+    /// Whether all members of a classic group have joined, and wait for their leader's assignment.
+    pub awaits_assignment: bool,
     /// The protocol type of a classic group.
     pub protocol_type: Arc<str>,
     pub members: usize,

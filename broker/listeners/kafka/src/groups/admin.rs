@@ -65,6 +65,7 @@ fn protocol_type(group: &GroupSummary) -> &str {
 fn state(group: &GroupSummary) -> &'static str {
     match group.state {
         GroupState::Empty => "Empty",
+        GroupState::Rebalancing if group.awaits_assignment => "CompletingRebalance",
         GroupState::Rebalancing => "PreparingRebalance",
         GroupState::Stable => "Stable",
     }
@@ -105,7 +106,12 @@ pub(crate) async fn describe(
 
 async fn described(kafka: &Kafka, name: &str) -> Result<describe_groups::Group, Refusal> {
     let group = group_name(name)?;
-    let told = kafka.context.group_description(&group).await?;
+    let mut told = kafka.context.group_description(&group).await?;
+    if told.summary.kind != GroupKind::Consumer && told.summary.state != GroupState::Stable {
+        // The protocol and the assignments are those of the previous generation.
+        told.assignor.clear();
+        told.members.iter_mut().for_each(|member| (member.metadata, member.assignment) = Default::default());
+    }
     let is_classic = told.summary.kind == GroupKind::Classic;
     let members = told.members.into_iter().map(|member| self::member(&kafka.context, is_classic, member));
     Ok(describe_groups::Group {
@@ -150,14 +156,15 @@ fn topics_of(context: &RequestContext, partitions: &[PartitionId]) -> Vec<Topic>
     topics.into_iter().map(|(topic, partitions)| Topic { topic, partitions }).collect()
 }
 
-/// Deletes groups without members, and their offsets.
+/// Deletes groups without members, and their offsets. A group that is named several times has one result.
 pub(crate) async fn delete(
     kafka: &Kafka,
     _: &RequestHeader,
     request: delete_groups::Request,
 ) -> delete_groups::Response {
     let mut results = Vec::with_capacity(request.groups_names.len());
-    for group_id in request.groups_names {
+    let mut seen = BTreeSet::new();
+    for group_id in request.groups_names.into_iter().filter(|name| seen.insert(name.clone())) {
         let refused = kafka.context.delete_group(&group_id, false).await.err();
         results.push(delete_groups::GroupResult {
             error_code: refused.as_ref().map_or(ErrorCode::NONE, codes::group),

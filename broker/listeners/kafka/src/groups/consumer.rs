@@ -6,15 +6,16 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{Refusal, check_count, invalid, reason};
+use caudal_broker_api::errors::{GroupRefusal, Refusal, check_count, invalid, reason};
 use caudal_broker_api::groups::{
-    Beat, GroupKind, GroupState, MemberDescription, MemberView, Subscription, assignor, group_name,
-    unquoted_pattern,
+    Beat, GroupKind, GroupState, MemberDescription, MemberView, Subscription, SubscriptionField, assignor,
+    group_name, unquoted_pattern,
 };
 use caudal_broker_api::topics::{PartitionId, TopicId};
 use caudal_kafka::messages::consumer_group_describe;
 use caudal_kafka::messages::consumer_group_heartbeat::{Assignment, Request, Response, Topic};
 use caudal_kafka::{ErrorCode, RequestHeader};
+use caudal_proto::name::TopicName;
 use caudal_proto::v1::Reason;
 use uuid::Uuid;
 
@@ -35,8 +36,16 @@ const CONSUMER_MEMBER: i8 = 1;
 
 /// Handles a member's heartbeat, and returns its assignment.
 pub(crate) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
+    let joins = request.member_epoch == 0;
     match heard(kafka, header, request).await {
         Ok(response) => response,
+        Err(Refusal::Group(GroupRefusal::FencedInstance { group, instance })) if joins => {
+            let why = format!(
+                "a running member of group {group:?} has the instance id {instance:?}: stop it or wait until its session expires, or use another group.instance.id"
+            );
+            let error_code = ErrorCode::UNRELEASED_INSTANCE_ID;
+            Response { error_code, error_message: Some(why.into()), ..Response::default() }
+        }
         Err(refusal) => Response {
             error_code: codes::not_allowed(&refusal).unwrap_or_else(|| code(reason(&refusal))),
             error_message: Some(refusal.to_string().into()),
@@ -46,6 +55,8 @@ pub(crate) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, request: Re
 }
 
 async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Result<Response, Refusal> {
+    kafka.context.on_group(&request.group_id)?;
+    let text = |text: &Option<ByteString>| text.as_deref().filter(|text| !text.is_empty()).map(Arc::from);
     let (group, epoch) = (group_name(&request.group_id)?, request.member_epoch);
     let member: Arc<str> = match request.member_id.is_empty() && epoch == 0 {
         // In the first version the broker chooses the member's id.
@@ -54,14 +65,13 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
     };
     if matches!(epoch, LEAVES | LEAVES_AND_RETURNS) {
         let returns = epoch == LEAVES_AND_RETURNS;
-        kafka.context.leave_group(&group, member, returns).await?;
+        kafka.context.leave_group_as(&group, member, text(&request.instance_id), returns).await?;
         let member_id = Some(request.member_id);
         return Ok(Response { member_id, member_epoch: epoch, ..Response::default() });
     }
     if epoch < 0 {
         return Err(invalid("member_epoch", format!("{epoch} is below {LEAVES_AND_RETURNS}")));
     }
-    let text = |text: &Option<ByteString>| text.as_deref().filter(|text| !text.is_empty()).map(Arc::from);
     // A member that sends its full state wants its full assignment.
     let says_all = epoch == 0 || request.subscribed_topic_names.is_some();
     let said = request.topic_partitions.as_deref().map(owned).transpose()?;
@@ -83,7 +93,7 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
             .map(|ms| ms.clamp(*GROUP_REBALANCE_MS.start(), *GROUP_REBALANCE_MS.end())),
         polled_ms_ago: None,
     };
-    let view = kafka.context.heartbeat(beat).await?;
+    let view = kafka.context.kafka_heartbeat(beat, unchanged(&request)).await?;
     kafka.holdings.answered(&group, epoch, said, &view);
     Ok(Response {
         member_id: Some((&*view.member).into()),
@@ -94,7 +104,16 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
     })
 }
 
-/// The subscription of a member; `None` if the request has none.
+/// The field of the subscription that is null while the other one is set.
+fn unchanged(request: &Request) -> Option<SubscriptionField> {
+    match (&request.subscribed_topic_names, &request.subscribed_topic_regex) {
+        (None, Some(_)) => Some(SubscriptionField::Topics),
+        (Some(_), None) => Some(SubscriptionField::Pattern),
+        _ => None,
+    }
+}
+
+/// The subscription of a member; `None` if the request has none. An invalid name is ignored, like that of a missing topic.
 fn subscription(request: &Request) -> Result<Option<Subscription>, Refusal> {
     let (names, pattern) = (&request.subscribed_topic_names, &request.subscribed_topic_regex);
     if names.is_none() && pattern.is_none() {
@@ -104,7 +123,11 @@ fn subscription(request: &Request) -> Result<Option<Subscription>, Refusal> {
     check_count("subscribed_topic_names", names.len(), TOPICS_PER_REQUEST_MAX)?;
     let pattern = unquoted_pattern(pattern.as_deref().unwrap_or_default());
     Ok(Some(Subscription {
-        topics: names.iter().map(|name| Arc::from(&**name)).collect(),
+        topics: names
+            .iter()
+            .filter(|name| TopicName::new(name).is_ok())
+            .map(|name| Arc::from(&**name))
+            .collect(),
         pattern: (!pattern.is_empty()).then(|| Arc::from(&*pattern)),
         reader: None,
     }))
@@ -214,7 +237,7 @@ fn member(context: &RequestContext, member: MemberDescription) -> consumer_group
         });
         Assignment { topic_partitions: topics.collect() }
     };
-    let text = |text: Option<Arc<str>>| text.map(|text| (&*text).into());
+    let text = |text: Option<Arc<str>>| text.map(|text| ByteString::from(&*text));
     Member {
         member_id: (&*member.member).into(),
         instance_id: text(member.instance),
@@ -223,7 +246,7 @@ fn member(context: &RequestContext, member: MemberDescription) -> consumer_group
         client_id: (&*member.client).into(),
         client_host: format!("/{}", member.host).into(),
         subscribed_topic_names: member.subscription.topics.iter().map(|topic| (&**topic).into()).collect(),
-        subscribed_topic_regex: text(member.subscription.pattern),
+        subscribed_topic_regex: Some(text(member.subscription.pattern).unwrap_or_default()),
         assignment: assignment(&mut member.assigned.iter().chain(&member.releasing).copied()),
         target_assignment: assignment(&mut member.assigned.iter().copied()),
         member_type: if member.classic { CLASSIC_MEMBER } else { CONSUMER_MEMBER },

@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_broker_api::errors::{GroupRefusal, Refusal};
-use caudal_broker_api::groups::Joining;
 use caudal_proto::name::GroupName;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::members::ask_to_join;
+use super::joiner::Joiner;
 use crate::Kafka;
 use crate::limits::{BEGINNINGS_MAX, GROUP_BEGINS_MS};
 
@@ -40,8 +39,8 @@ impl Beginnings {
 }
 
 /// Waits if the group that a member joins is new. Then all of its members join again at the same time.
-pub(super) async fn wait(kafka: &Kafka, joining: &Joining) {
-    let (now_ms, group) = (kafka.context.clock().now().mono_ms, &joining.group);
+pub(super) async fn wait(kafka: &Kafka, joiner: &mut Joiner) {
+    let (now_ms, group) = (kafka.context.clock().now().mono_ms, &joiner.joining.group);
     let due = match kafka.beginnings.due(group, now_ms) {
         Some(due) => due,
         None if has_members(kafka, group).await => kafka.beginnings.begin(group, now_ms),
@@ -49,7 +48,7 @@ pub(super) async fn wait(kafka: &Kafka, joining: &Joining) {
     };
     if due > now_ms {
         // If it is refused, it will be refused again when it really joins.
-        let _ = ask_to_join(kafka, joining).await;
+        let _ = joiner.join(kafka).await;
         sleep(Duration::from_millis(due - now_ms)).await;
     }
 }

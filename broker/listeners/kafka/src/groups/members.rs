@@ -11,8 +11,8 @@ use caudal_kafka::messages::{heartbeat, join_group, leave_group, sync_group};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::name::GroupName;
 use tokio::time::timeout;
-use uuid::Uuid;
 
+use super::joiner::{self, Joiner};
 use super::restarts;
 use crate::groups::{initial_delay, mixed_protocol};
 use crate::limits::{CLIENT_CHARS_MAX, SESSION_MS};
@@ -42,10 +42,13 @@ pub(crate) async fn join(
     if !SESSION_MS.contains(&session_ms) {
         return refused(ErrorCode::INVALID_SESSION_TIMEOUT, &request.member_id);
     }
-    let client = client_name(header);
+    if request.protocol_type.is_empty() || request.protocols.is_empty() {
+        return refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id);
+    }
+    let (client, now_ms) = (client_name(header), kafka.context.clock().now().wall_ms);
     let is_new = request.member_id.is_empty();
     let member: Arc<str> = match is_new {
-        true => format!("{client}-{}", Uuid::new_v4()).into(),
+        true => joiner::new_id(&client, now_ms),
         false => (&*request.member_id).into(),
     };
     if is_new && request.group_instance_id.is_none() && header.version >= MEMBER_ID_REQUIRED_FROM {
@@ -71,11 +74,13 @@ pub(crate) async fn join(
         protocol_type: (&*request.protocol_type).into(),
         protocols: request.protocols.iter().map(protocol).collect(),
     };
-    if is_new && let Some(view) = restarts::resumed(kafka, &joining).await {
+    let may_enter = is_new || (joining.instance.is_none() && joiner::is_recent(&member, now_ms, session_ms));
+    let mut joiner = Joiner { joining, may_enter };
+    if is_new && let Some(view) = restarts::resumed(kafka, &mut joiner).await {
         return told(view, header.version);
     }
-    initial_delay::wait(kafka, &joining).await;
-    match joined(kafka, &joining).await {
+    initial_delay::wait(kafka, &mut joiner).await;
+    match joined(kafka, &mut joiner).await {
         Ok(view) => told(view, header.version),
         // It has partitions that its generation did not give it: it must join again without them.
         Err(Refusal::Group(GroupRefusal::FencedEpoch { .. })) => refused(ErrorCode::UNKNOWN_MEMBER_ID, ""),
@@ -89,10 +94,11 @@ pub(super) fn client_name(header: &RequestHeader) -> String {
 }
 
 /// Waits until the generation that a member joins has begun.
-async fn joined(kafka: &Kafka, joining: &Joining) -> Result<ClassicView, Refusal> {
+async fn joined(kafka: &Kafka, joiner: &mut Joiner) -> Result<ClassicView, Refusal> {
     loop {
         // Joining again changes nothing, and counts as a heartbeat.
-        let view = ask_to_join(kafka, joining).await?;
+        let view = joiner.join(kafka).await?;
+        let joining = &joiner.joining;
         if view.partitions.is_some() {
             // The coordinator assigns the partitions, so no protocol was agreed on: the answer has the member's own.
             let preferred = joining.protocols.first().map(|(name, _)| Arc::clone(name));
@@ -106,23 +112,6 @@ async fn joined(kafka: &Kafka, joining: &Joining) -> Result<ClassicView, Refusal
             return Ok(view);
         }
         news(kafka, &joining.group, &view, joining.session_timeout_ms).await?;
-    }
-}
-
-/// Joins the group, whatever its protocol is.
-pub(super) async fn ask_to_join(kafka: &Kafka, joining: &Joining) -> Result<ClassicView, Refusal> {
-    let mut reads = mixed_protocol::reads(kafka, joining);
-    if let Some(reads) = &mut reads {
-        // The join has no code for a forbidden topic: the client hears of it when it asks for the metadata.
-        reads.subscription.topics.retain(|topic| kafka.context.shows_topic(topic));
-    }
-    let join = || ClassicRequest::Join { joining: joining.clone(), reads: reads.clone() };
-    match kafka.context.classic_request(&joining.group, join()).await {
-        // The group may have changed its protocol at this moment.
-        Err(Refusal::Group(GroupRefusal::Inconsistent { .. })) => {
-            kafka.context.classic_request(&joining.group, join()).await
-        }
-        told => told,
     }
 }
 
@@ -172,17 +161,19 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
     let group = group_name(&request.group_id)?;
     let member: Arc<str> = (&*request.member_id).into();
     let (generation, mut synced) = (request.generation_id, false);
-    let protocol = request.protocol_name.as_deref().map(Arc::from);
+    let protocol: Option<Arc<str>> = request.protocol_name.as_deref().map(Arc::from);
+    let instance: Option<Arc<str>> = request.group_instance_id.as_deref().map(Arc::from);
     let copy = |given: sync_group::Assignment| {
         (Arc::from(&*given.member_id), Bytes::copy_from_slice(&given.assignment))
     };
     let mut assignments: Vec<Assignment> = request.assignments.into_iter().map(copy).collect();
-    if !assignments.is_empty() {
-        let look = ClassicRequest::Look { group: group.clone(), member: Arc::clone(&member) };
-        let all = kafka.context.classic_request(&group, look).await?.members;
+    if !assignments.is_empty() || protocol.is_some() || request.protocol_type.is_some() {
+        let beat = ClassicRequest::Beat { group: group.clone(), member: Arc::clone(&member), generation };
+        let view = kafka.context.member_request(&group, instance.clone(), beat).await?;
+        check_protocol(&group, &view, request.protocol_type.as_deref(), protocol.as_deref())?;
         // Members that the leader leaves out have no partitions from now on.
         let given: BTreeSet<_> = assignments.iter().map(|(id, _)| Arc::clone(id)).collect();
-        let left_out = all.into_iter().filter(|(id, ..)| !given.contains(id));
+        let left_out = view.members.into_iter().filter(|(id, ..)| !given.contains(id));
         let nothing: Vec<Assignment> = left_out.map(|(id, ..)| (id, Bytes::new())).collect();
         assignments.extend(nothing);
     }
@@ -190,7 +181,7 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
         let (group, member, assignments) =
             (group.clone(), Arc::clone(&member), std::mem::take(&mut assignments));
         let sync = ClassicRequest::Sync { group: group.clone(), member, generation, assignments };
-        let view = match kafka.context.classic_request(&group, sync).await {
+        let view = match kafka.context.member_request(&group, instance.clone(), sync).await {
             // While it waited, the next generation has begun.
             Err(Refusal::Group(GroupRefusal::FencedEpoch { .. })) if synced => {
                 return Err(GroupRefusal::Rebalancing { group: group.to_string() }.into());
@@ -216,6 +207,23 @@ async fn assigned(kafka: &Kafka, request: sync_group::Request) -> Result<Classic
     }
 }
 
+/// Errors: the member names another protocol type or protocol than its generation has.
+fn check_protocol(
+    group: &GroupName,
+    view: &ClassicView,
+    protocol_type: Option<&str>,
+    protocol: Option<&str>,
+) -> Result<(), GroupRefusal> {
+    // A group has no protocol while the coordinator assigns its partitions.
+    let differs =
+        |named: Option<&str>, agreed: &str| !agreed.is_empty() && named.is_some_and(|named| named != agreed);
+    if differs(protocol_type, &view.protocol_type) || differs(protocol, &view.protocol) {
+        let why = format!("its protocol is {:?} of type {:?}", view.protocol, view.protocol_type);
+        return Err(GroupRefusal::Inconsistent { group: group.to_string(), why });
+    }
+    Ok(())
+}
+
 /// Handles a heartbeat. The answer tells the member to join again if the group rebalances.
 pub(crate) async fn heartbeat(
     kafka: &Kafka,
@@ -225,10 +233,8 @@ pub(crate) async fn heartbeat(
     let beat = async {
         let group = group_name(&request.group_id)?;
         let (member, generation) = ((&*request.member_id).into(), request.generation_id);
-        kafka
-            .context
-            .classic_request(&group, ClassicRequest::Beat { group: group.clone(), member, generation })
-            .await
+        let beat = ClassicRequest::Beat { group: group.clone(), member, generation };
+        kafka.context.member_request(&group, request.group_instance_id.as_deref().map(Arc::from), beat).await
     };
     let error_code = match beat.await {
         Ok(view) if view.phase == ClassicPhase::Joining || view.generation != request.generation_id => {
@@ -281,7 +287,7 @@ async fn leave_one(kafka: &Kafka, group: &GroupName, member: &str, instance: Opt
         let Some((named, _)) = named else { return ErrorCode::UNKNOWN_MEMBER_ID };
         member = named;
     }
-    match kafka.context.leave_group(group, member, false).await {
+    match kafka.context.leave_group_as(group, member, instance.map(Arc::from), false).await {
         Ok(()) => ErrorCode::NONE,
         Err(refusal) => codes::group(&refusal),
     }

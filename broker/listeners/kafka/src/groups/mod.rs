@@ -9,6 +9,7 @@ pub(super) mod consumer;
 pub(super) mod coordinator;
 mod holdings;
 mod initial_delay;
+mod joiner;
 pub(super) mod members;
 mod mixed_protocol;
 pub(super) mod offsets;

@@ -1,6 +1,6 @@
 //! `OffsetCommit` and `OffsetFetch`: the committed offsets of a group.
 //!
-//! Offsets are not compared with the end of the log: clients may commit for an empty topic.
+//! Offsets are not compared with the end of the log: clients may commit for an empty topic, and negative offsets.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -30,16 +30,17 @@ pub(crate) async fn commit(
     use offset_commit::{PartitionResult, Response, TopicResult};
     let (mut offsets, mut topics) = (Vec::new(), Vec::with_capacity(request.topics.len()));
     let mut places: BTreeMap<PartitionId, (usize, usize)> = BTreeMap::new();
-    for topic in request.topics {
-        let found = topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
+    let allowed = kafka.context.on_group(&request.group_id);
+    for topic in &request.topics {
+        let found =
+            allowed.clone().and_then(|_| topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil()));
         let mut results = Vec::with_capacity(topic.partitions.len());
-        for asked in topic.partitions {
+        for asked in &topic.partitions {
             let id = found.clone().and_then(|topic| partition_id(&topic, Some(asked.partition_index)));
             let metadata = asked.committed_metadata.as_deref().unwrap_or_default();
             let error_code = match id {
                 Err(refusal) => codes::by_name(codes::group(&refusal)),
                 // An invalid offset does not affect the others.
-                Ok(_) if asked.committed_offset < 0 => ErrorCode::INVALID_REQUEST,
                 Ok(_) if metadata.len() > GROUP_METADATA_BYTES_MAX => ErrorCode::OFFSET_METADATA_TOO_LARGE,
                 Ok(partition) => {
                     offsets.push(NewOffset {
@@ -54,14 +55,11 @@ pub(crate) async fn commit(
             };
             results.push(PartitionResult { partition_index: asked.partition_index, error_code });
         }
-        topics.push(TopicResult { name: topic.name, partitions: results, ..TopicResult::default() });
+        topics.push(TopicResult { name: topic.name.clone(), partitions: results, ..TopicResult::default() });
     }
-    // Without a generation the client is no member: it reads on its own, or is an administrator.
-    let is_member = !request.member_id.is_empty() || request.generation_id_or_member_epoch >= 0;
-    let member = is_member.then(|| (Arc::from(&*request.member_id), request.generation_id_or_member_epoch));
     let mut outdated = None;
     for some in offsets.chunks(GROUP_OFFSETS_PER_REQUEST_MAX) {
-        for (id, refusal) in refused(kafka, &request.group_id, member.clone(), some).await {
+        for (id, refusal) in refused(kafka, &request, some).await {
             let Some((topic, partition)) = places.get(&id) else { continue };
             let code = match uncommitted(&refusal) {
                 ErrorCode::ILLEGAL_GENERATION | ErrorCode::STALE_MEMBER_EPOCH => match outdated {
@@ -98,11 +96,23 @@ async fn outdated_by(kafka: &Kafka, group: &str, member: &str) -> ErrorCode {
 /// The partitions whose offsets are refused, and why.
 async fn refused(
     kafka: &Kafka,
-    group: &str,
-    member: Option<(Arc<str>, i32)>,
+    request: &offset_commit::Request,
     offsets: &[NewOffset],
 ) -> Vec<(PartitionId, Refusal)> {
-    let commit = async { kafka.context.store_offsets(&group_name(group)?, member, offsets.to_vec()).await };
+    let commit = async {
+        let (group, generation) = (group_name(&request.group_id)?, request.generation_id_or_member_epoch);
+        let instance = request.group_instance_id.as_deref().map(Arc::from);
+        if generation < 0 {
+            // The client reads on its own, or is an administrator. Its ids matter only if the group has members.
+            let has_ids = !request.member_id.is_empty() || instance.is_some();
+            match kafka.context.store_offsets(&group, None, None, offsets.to_vec()).await {
+                Err(Refusal::Group(GroupRefusal::NotEmpty { .. })) if has_ids => {}
+                result => return result,
+            }
+        }
+        let member = Some((Arc::from(&*request.member_id), generation));
+        kafka.context.store_offsets(&group, member, instance, offsets.to_vec()).await
+    };
     match commit.await {
         Ok(refused) => refused.into_iter().map(|(id, refusal)| (id, refusal.into())).collect(),
         Err(refusal) => offsets.iter().map(|new| (new.partition, refusal.clone())).collect(),
@@ -254,21 +264,25 @@ pub(crate) async fn delete(
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let found = topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
-        let number = |asked: &offset_delete::Partition| asked.partition_index;
-        let deleted = async {
-            let id = found?.id;
-            read.check(&topic.name)?;
-            let partitions = topic.partitions.iter().map(number);
-            let partitions = partitions.map(|partition| PartitionId { topic: id, partition }).collect();
-            kafka.context.delete_committed(&group, partitions, false).await
+        let id = |index: i32| found.clone().and_then(|topic| partition_id(&topic, Some(index)));
+        let indexes: Vec<i32> = topic.partitions.iter().map(|partition| partition.partition_index).collect();
+        let existing: Vec<PartitionId> = indexes.iter().filter_map(|index| id(*index).ok()).collect();
+        let deleted = match read.check(&topic.name) {
+            Ok(()) if !existing.is_empty() => {
+                kafka.context.delete_committed(&group, existing, false).await.map(drop)
+            }
+            checked => checked,
         };
-        let error_code = match deleted.await.map_err(|refusal| codes::by_name(codes::group(&refusal))) {
-            Ok(_) => ErrorCode::NONE,
-            Err(ErrorCode::NON_EMPTY_GROUP) => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
-            Err(code) => code,
+        let result = |partition_index| {
+            let outcome = id(partition_index).and_then(|_| deleted.clone());
+            let error_code = match outcome.map_err(|refusal| codes::by_name(codes::group(&refusal))) {
+                Ok(()) => ErrorCode::NONE,
+                Err(ErrorCode::NON_EMPTY_GROUP) => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+                Err(code) => code,
+            };
+            PartitionResult { partition_index, error_code }
         };
-        let result = |partition_index| PartitionResult { partition_index, error_code };
-        let partitions = topic.partitions.iter().map(number).map(result).collect();
+        let partitions = indexes.into_iter().map(result).collect();
         topics.push(TopicResult { name: topic.name, partitions });
     }
     Response { topics, ..Response::default() }

@@ -13,7 +13,7 @@ use caudal_broker_api::groups::{CONSUMER, ClassicPhase, ClassicRequest, ClassicV
 use caudal_kafka::messages::consumer_protocol::{self, Subscription};
 use caudal_proto::name::GroupName;
 
-use super::members::ask_to_join;
+use super::joiner::Joiner;
 use crate::Kafka;
 
 /// A protocol, and a member's metadata for it.
@@ -23,7 +23,8 @@ type Said = (Arc<str>, Bytes);
 type Protocols = Vec<Said>;
 
 /// Joins with the earlier metadata for a member that restarts, if it subscribes to the same topics and its group is stable.
-pub(super) async fn resumed(kafka: &Kafka, joining: &Joining) -> Option<ClassicView> {
+pub(super) async fn resumed(kafka: &Kafka, joiner: &mut Joiner) -> Option<ClassicView> {
+    let joining = &joiner.joining;
     let instance = joining.instance.as_ref().filter(|_| *joining.protocol_type == *CONSUMER)?;
     let before = holder(kafka, &joining.group, instance).await.filter(|before| *before != joining.member)?;
     let look = ClassicRequest::Look { group: joining.group.clone(), member: before };
@@ -31,10 +32,13 @@ pub(super) async fn resumed(kafka: &Kafka, joining: &Joining) -> Option<ClassicV
     if !is_same(&before.protocols, &joining.protocols) {
         return None;
     }
-    let again = Joining { protocols: before.protocols, ..joining.clone() };
+    let mut again =
+        Joiner { joining: Joining { protocols: before.protocols, ..joining.clone() }, may_enter: true };
+    let view = again.join(kafka).await.ok()?;
+    joiner.may_enter = false;
     // If the group rebalances by now, the member joins once more with its own metadata. With the old one the leader would
     // believe that it still has its partitions, and wait for it to release them.
-    ask_to_join(kafka, &again).await.ok().filter(is_stable)
+    Some(view).filter(is_stable)
 }
 
 fn is_stable(view: &ClassicView) -> bool {

@@ -149,8 +149,10 @@ fn offsets_that_cannot_be() {
     let mut all = one_member();
     let metadata = |bytes| NewOffset { metadata: "x".repeat(bytes).into(), ..new_offset(part(1, 0), 6) };
     let good = new_offset(part(1, 1), 7);
+    let offsets = vec![good.clone(), new_offset(part(1, 0), -1)];
+    let seek = GroupRequest::Seek { group: name("h"), offsets, validate_only: false };
+    says(&all.ask_in_vain(seek), "neither may be negative");
     let bad = [
-        ("neither may be negative", vec![good.clone(), new_offset(part(1, 0), -1)]),
         ("neither may be negative", vec![new_offset(part(1, -1), 1)]),
         ("metadata: 1000000 bytes", vec![good.clone(), metadata(1_000_000)]),
         ("metadata: 4097 bytes", vec![metadata(GROUP_METADATA_BYTES_MAX + 1)]),
