@@ -2,6 +2,7 @@
 //!
 //! [`lex`] splits a format into tokens; [`Printer`] writes records with a format, and [`Parser`] reads them.
 
+mod blank_lines;
 mod lex;
 mod number;
 mod parser;

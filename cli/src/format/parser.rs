@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, Read};
 
+use super::blank_lines::BlankLines;
 use super::number::Form;
 use super::steps::{Extent, Field, Step, Steps, Target};
 use super::text::Coding;
@@ -55,8 +56,9 @@ pub(crate) enum InputError {
 
 /// Reads records from bytes.
 pub(crate) struct Parser<R> {
-    input: R,
+    input: BlankLines<R>,
     steps: Vec<Step>,
+    skips_blank_lines: bool,
     newlines: u64,
     consumed: u64,
     ended: bool,
@@ -88,16 +90,17 @@ impl From<io::Error> for StepError {
 impl<R: BufRead> Parser<R> {
     /// Reads `input` with a format.
     pub(crate) fn new(input: R, steps: Steps) -> Parser<R> {
-        Parser { input, steps: steps.steps, newlines: 0, consumed: 0, ended: false }
-    }
-
-    /// The input; used to check its buffer.
-    pub(crate) fn input(&self) -> &R {
-        &self.input
+        let (input, skips_blank_lines) = (BlankLines::new(input), steps.skips_blank_lines());
+        Parser { input, steps: steps.steps, skips_blank_lines, newlines: 0, consumed: 0, ended: false }
     }
 
     /// The next record; `None` at the end of the input.
     pub(crate) fn next_record(&mut self) -> Result<Option<Input>, InputError> {
+        if self.skips_blank_lines {
+            // A terminal reports the end of the input only once.
+            let Some(skipped) = self.input.skip()? else { return Ok(None) };
+            self.newlines += skipped;
+        }
         let line = self.newlines + 1;
         let began = self.consumed;
         let mut record = Input { line, ..Input::default() };
@@ -250,6 +253,14 @@ impl<R: BufRead> Parser<R> {
     fn count(&mut self, bytes: &[u8]) {
         self.consumed += bytes.len() as u64;
         self.newlines += bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
+    }
+}
+
+impl<R: Read> Parser<io::BufReader<R>> {
+    /// Whether nothing of the next record has arrived yet.
+    pub(crate) fn is_drained(&self) -> bool {
+        let is_skipped = |byte: &u8| self.skips_blank_lines && matches!(byte, b'\r' | b'\n');
+        self.input.get_ref().buffer().iter().all(is_skipped)
     }
 }
 

@@ -72,6 +72,12 @@ impl Steps {
         end.ends_with(b"\n") && !self.steps.iter().any(sized)
     }
 
+    /// Whether each record is a single line of text with a key. A blank line cannot be such a record.
+    pub(crate) fn skips_blank_lines(&self) -> bool {
+        let is_binary = matches!(self.steps.first(), Some(Step::Number(_, form)) if form.width().is_some());
+        self.has_key && self.reads_lines() && newlines(&self.steps) == 1 && !is_binary
+    }
+
     /// Parses a format. The error is one line.
     pub(crate) fn new(layout: &str) -> Result<Steps, String> {
         if layout == "json" {
@@ -89,6 +95,18 @@ impl Steps {
         }
         Ok(Steps { steps, has_key, has_topic })
     }
+}
+
+/// How many newlines the literals of a format contain.
+fn newlines(steps: &[Step]) -> usize {
+    let count = |step: &Step| match step {
+        Step::Literal(bytes) | Step::Text(_, _, Extent::Before(bytes)) => {
+            bytes.iter().filter(|byte| **byte == b'\n').count()
+        }
+        Step::Headers(inner) => newlines(inner),
+        _ => 0,
+    };
+    steps.iter().map(count).sum()
 }
 
 fn steps(layout: &str, in_headers: bool) -> Result<Vec<Step>, String> {

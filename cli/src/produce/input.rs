@@ -82,7 +82,7 @@ fn pump<R: Read>(mut parser: Parser<BufReader<R>>, look: &impl Fn(&Input), group
                 bytes += record.key.as_ref().map_or(0, Vec::len) + record.value.as_ref().map_or(0, Vec::len);
                 group.push(record);
                 // Records that have arrived do not wait for more input.
-                let waits = parser.input().buffer().is_empty();
+                let waits = parser.is_drained();
                 if !waits && group.len() < GROUP_RECORDS && bytes < GROUP_BYTES {
                     continue;
                 }

@@ -37,6 +37,35 @@ fn lines_are_values() {
 }
 
 #[test]
+fn blank_lines_are_skipped_in_line_formats_with_a_key() {
+    let both = [pair("a", "1"), pair("b", "2")];
+    assert_eq!(pairs("%k %v\\n", b"\na 1\n\n\r\nb 2\n\n"), both);
+    assert_eq!(pairs("%k %v\\r\\n", b"a 1\r\n\r\n\r\nb 2\r\n\r\n"), both);
+    assert_eq!(pairs("%p %v=%k\\n", b"0 1=a\n\n0 2=b"), both);
+    assert_eq!(pairs("%k\\n", b"a\n\n"), [pair("a", "")]);
+    assert_eq!(pairs("%k %v\\n", b"\n\n\r\ra 1\n \n"), [pair("\r\ra", "1"), pair("", "")]);
+    assert_eq!(parse("%k %v\\n", b"\n\r\na 1\n").unwrap()[0].line, 3);
+}
+
+#[test]
+fn other_formats_keep_their_newlines() {
+    assert_eq!(pairs("%k\\n%v\\n", b"\n1\n"), [pair("", "1")]);
+    assert_eq!(pairs("%k=%v;", b"\na=1;"), [pair("\na", "1")]);
+    assert_eq!(pairs("%K{1}%k%v\\n", b"\n1\n"), [pair("\n", "1")]);
+    assert_eq!(parse("%p{byte}%k %v\\n", b"\na 1\n").unwrap()[0].partition, Some(10));
+}
+
+#[test]
+fn a_record_does_not_wait_behind_blank_lines() {
+    let mut parser =
+        Parser::new(io::BufReader::new(&b"a 1\n\nb 2\n\r\n"[..]), Steps::new("%k %v\\n").unwrap());
+    for is_last in [false, true] {
+        assert!(parser.next_record().unwrap().is_some());
+        assert_eq!(parser.is_drained(), is_last);
+    }
+}
+
+#[test]
 fn keys_end_at_the_delimiter() {
     assert_eq!(pairs("%k %v\\n", b"a b c\n d\n"), [pair("a", "b c"), pair("", "d")]);
     assert_eq!(pairs("%k\\t%v\\n", b"a\tb\nc\td"), [pair("a", "b"), pair("c", "d")]);
