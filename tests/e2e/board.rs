@@ -26,7 +26,9 @@ fn shown() -> BTreeMap<String, String> {
 fn named(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !(c.is_ascii_lowercase() || c == '_' || c.is_ascii_digit()));
     let words = words.filter(|word| word.starts_with("caudal_") || word.starts_with("process_"));
-    words.map(|word| word.strip_suffix("_bucket").unwrap_or(word).to_owned()).collect()
+    words
+        .map(|word| word.strip_suffix("_bucket").or(word.strip_suffix("_count")).unwrap_or(word).to_owned())
+        .collect()
 }
 
 #[test]
@@ -52,6 +54,15 @@ fn the_board_asks_for_what_a_broker_shows() {
             panel["title"]
         );
     }
+}
+
+#[test]
+fn the_dashboard_shows_the_requests_of_every_listener() {
+    let queried = named(&file("config/grafana.json"));
+    let is_about_clients = |name: &String| name.contains("request") || name.starts_with("caudal_kafka_");
+    let missing: Vec<String> =
+        shown().into_keys().filter(|name| is_about_clients(name) && !queried.contains(name)).collect();
+    assert_eq!(missing, [] as [String; 0]);
 }
 
 #[test]
