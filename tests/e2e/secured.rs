@@ -8,9 +8,9 @@ use std::process::Command;
 use caudal_harness::broker_bin::{Broker, caudal, serve};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::cluster_key::KeyFile;
+use caudal_harness::wait::polls;
 
 use crate::api::start;
-use crate::load::pause;
 
 /// The error of a start that must fail as a configuration error does.
 pub(crate) fn rejected(data: &Path, settings: &[&str]) -> String {
@@ -32,8 +32,7 @@ fn as_operator(key: &KeyFile, broker: &Broker, arguments: &[&str]) -> String {
 }
 
 fn wait_for_audit_topic(key: &KeyFile, broker: &Broker) {
-    let exists = (0..600).any(|_| {
-        pause(100);
+    let exists = polls().any(|()| {
         key.caudal(broker.address(), &["topic", "describe", "__audit"], b"").unwrap().status.success()
     });
     assert!(exists, "{}", broker.log());
@@ -113,4 +112,26 @@ fn an_empty_broker_without_the_key_does_not_serve_a_cluster_with_users() {
         (folder.path().join("second"), format!("cluster.seeds={}", first.ready("peer").unwrap()));
     assert!(rejected(&data, &[&seeds]).contains("users or ACLs have been created"));
     start(&data, &[&seeds, &key.setting(), "security.require=false"]);
+}
+
+#[test]
+fn the_audit_trail_records_a_broker_that_joins_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let key = KeyFile::create(folder.path()).unwrap();
+    let mut cluster = Cluster::start_with(folder.path(), 1, &[&key.setting()]).unwrap();
+    cluster.join(folder.path(), 1).unwrap();
+    // Without its meta log, a member asks to be admitted again.
+    cluster.brokers[1].kill().unwrap();
+    fs::remove_file(cluster.brokers[1].data().join("meta.a")).unwrap();
+    cluster.brokers[1].restart().unwrap();
+    let (first, second) = (&cluster.brokers[0], &cluster.brokers[1]);
+    as_operator(&key, first, &["topic", "create", "last-event"]);
+    wait_for_audit_topic(&key, first);
+    let trail = polls().find_map(|()| {
+        Some(as_operator(&key, first, &["consume", "__audit", "-e"]))
+            .filter(|trail| trail.contains("last-event"))
+    });
+    let trail = trail.expect("the trail is written");
+    let joins: Vec<&str> = trail.lines().filter(|line| line.contains("broker 2 joined")).collect();
+    assert!(matches!(joins[..], [join] if join.contains(second.ready("peer").unwrap())), "{trail}");
 }

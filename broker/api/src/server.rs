@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use caudal_broker_base::ids::ShardId;
+use caudal_broker_base::ids::{NodeId, ShardId};
 use caudal_broker_runtime::clock::Clock;
 use caudal_broker_runtime::handle::Handle;
 use caudal_broker_runtime::lifecycle::Lifecycle;
@@ -115,6 +115,11 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
         tasks.spawn(survey::run(context.as_broker()));
     }
     tasks
+}
+
+/// Records in the audit trail that a new broker has joined the cluster.
+pub fn audit_join(context: &RequestContext, node: NodeId, peer_address: &str) {
+    context.security.audit_join(node, peer_address);
 }
 
 /// The state that clients are shown while the broker looks for its cluster.

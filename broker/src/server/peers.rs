@@ -10,7 +10,7 @@ use caudal_proto::peer::{
 };
 use uuid::Uuid;
 
-use crate::api;
+use crate::api::{self, RequestContext};
 use crate::config::Config;
 use crate::ids::{NodeId, PartitionId, ReplicaId};
 use crate::log::Home;
@@ -97,7 +97,7 @@ pub(super) struct ClusterQuestions {
     seeds: Vec<String>,
     home: OnceLock<Home>,
     /// Access to the control partition and its state, once the broker runs.
-    control: OnceLock<(Handle, Arc<Views>)>,
+    control: OnceLock<(Handle, Arc<Views>, RequestContext)>,
 }
 
 impl ClusterQuestions {
@@ -112,8 +112,8 @@ impl ClusterQuestions {
     }
 
     /// Called when the broker's threads run.
-    pub(super) fn runs(&self, handle: Handle, views: Arc<Views>) {
-        let _ = self.control.set((handle, views));
+    pub(super) fn runs(&self, handle: Handle, views: Arc<Views>, context: RequestContext) {
+        let _ = self.control.set((handle, views, context));
     }
 
     fn me(&self) -> answer::Kind {
@@ -135,7 +135,7 @@ impl ClusterQuestions {
     }
 
     async fn take_in(&self, join: Join) -> answer::Kind {
-        let (Some(home), Some((handle, views))) = (self.home.get(), self.control.get()) else {
+        let (Some(home), Some((handle, views, context))) = (self.home.get(), self.control.get()) else {
             return later("this broker has just started", String::new());
         };
         let Ok(uuid) = Uuid::from_slice(&join.node_uuid) else { return never("no identity was sent") };
@@ -149,7 +149,7 @@ impl ClusterQuestions {
         };
         let answer = match replaced {
             Ok(Reply::Done(Ok(())) | Reply::RegisterNode(_)) => {
-                handle.control(Request::RegisterNode(member)).await
+                register(handle, views, context, member).await
             }
             refused => refused,
         };
@@ -178,6 +178,26 @@ impl ClusterQuestions {
             Err(refusal) => later(&refusal.to_string(), String::new()),
         }
     }
+}
+
+/// Registers a broker, and records in the audit trail if it is new. That runs as a task of its own, so that a broker cannot stay out
+/// of the trail by disconnecting.
+async fn register(
+    handle: &Handle,
+    views: &Views,
+    context: &RequestContext,
+    member: NewMember,
+) -> Result<Reply, Refusal> {
+    let is_new = views.catalog().member_by_uuid(member.uuid).is_none();
+    let (handle, context, address) = (handle.clone(), context.clone(), member.peer_address.clone());
+    let task = tokio::spawn(async move {
+        let reply = handle.control(Request::RegisterNode(member)).await?;
+        if is_new && let Reply::RegisterNode(registered) = &reply {
+            api::server::audit_join(&context, registered.node, &address);
+        }
+        Ok(reply)
+    });
+    task.await.unwrap_or(Err(Refusal::UnknownOutcome))
 }
 
 /// The peer address of the control partition's leader; empty if it is not known.
@@ -210,7 +230,7 @@ impl Questions for ClusterQuestions {
     fn newcomers(&self) -> Newcomers<'_> {
         Box::pin(async move {
             match (self.home.get(), self.control.get()) {
-                (Some(home), Some((_, views))) => {
+                (Some(home), Some((_, views, _))) => {
                     api::server::newcomers(views, &home.cluster_id.to_string(), self.directory.tls()).await
                 }
                 _ => BTreeMap::new(),

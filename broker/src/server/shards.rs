@@ -75,9 +75,8 @@ impl Shards {
                 .map_err(ServeError::Thread)?;
         let mut shards = Shards { threads: vec![thread], rounds, peers, life };
         let handle = Handle::new(inboxes.clone());
-
-        broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views));
         let contexts = broker.contexts(handle.clone());
+        broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views), contexts[0].clone());
         state.set_running(broker.running(handle, &contexts[0]));
         let parts = (0..).zip(recovered).zip(listeners).zip(calls.into_iter().zip(completions)).zip(inboxes);
         for (((((number, recovered), listeners), (inbox, done)), own), written_ends) in parts.zip(written) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::Right;
 use caudal_broker_node::Now;
@@ -137,6 +138,17 @@ impl Security {
             let user = self.name(&caller.identity);
             tracing::info!(?user, address = %caller.host(), "{what}");
             self.record(Kind::Changed, caller, user, what);
+        }
+    }
+
+    pub(crate) fn audit_join(&self, node: NodeId, peer_address: &str) {
+        if self.mode != Mode::Open {
+            let what = format!("broker {node} joined the cluster, with the peer address {peer_address:?}");
+            let what: String = what.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
+            tracing::info!("{what}");
+            let user = self.name(&Identity::Broker);
+            let event = Event { event: Kind::Changed, user, address: None, listener: "peer", what };
+            self.audit.add(event, self.clock.now());
         }
     }
 
