@@ -178,6 +178,24 @@ async fn data_of_a_secured_broker_keeps_its_users_and_acls() {
     }
 }
 
+#[test]
+fn data_of_a_secured_broker_does_not_start_without_its_key() {
+    for release in releases::all().into_iter().filter(|release| release.has_archive(ARCHIVE)) {
+        let directory = tempfile::tempdir().unwrap();
+        release.unpack(directory.path(), ARCHIVE);
+        let data = directory.path().join(ARCHIVE).join("1");
+        let Err(error) = Broker::start(&data, &["security.allow_insecure=true"]) else {
+            panic!("the data of release {} starts without its key", release.commit);
+        };
+        let error = error.to_string();
+        assert!(
+            error.contains("exit status: 1") && error.contains("belongs to a secured cluster"),
+            "{error}"
+        );
+        Broker::start(&data, &["shards=1", "security.disabled=true"]).unwrap();
+    }
+}
+
 /// Writes the archive of a new release, if one is to be recorded.
 async fn record() {
     let Some(release) = releases::to_record() else { return };
