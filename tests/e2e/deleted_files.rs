@@ -5,31 +5,26 @@ use std::path::{Path, PathBuf};
 
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::wait::polls;
 
 use crate::api::start;
-use crate::load::pause;
 
-fn run(address: &str, arguments: &[&str], stdin: &str) -> String {
+pub(crate) fn run(address: &str, arguments: &[&str], stdin: &str) -> String {
     let output = caudal(address, &[arguments, &["--timeout", "60s"]].concat(), stdin.as_bytes()).unwrap();
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
 fn wait_for(file: &Path) {
-    let exists = (0..1200).any(|_| {
-        pause(50);
-        file.exists()
-    });
+    let exists = polls().any(|()| file.exists());
     assert!(exists, "{} does not appear", file.display());
 }
 
 /// The first segment of the only topic that is not internal.
 fn segment(broker: &Broker) -> PathBuf {
     let topics = || fs::read_dir(broker.data().join("topics")).unwrap().map(|entry| entry.unwrap().path());
-    let own = (0..1200).find_map(|_| {
-        pause(50);
-        topics().find(|topic| !topic.to_str().unwrap().contains("00000000-0000-0000-0000"))
-    });
+    let own = polls()
+        .find_map(|()| topics().find(|topic| !topic.to_str().unwrap().contains("00000000-0000-0000-0000")));
     let segment = own.expect("the broker has a replica").join("0/1/0000000001.log");
     wait_for(&segment);
     segment

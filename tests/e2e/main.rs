@@ -27,6 +27,7 @@ mod http2;
 mod idempotence;
 mod kafka;
 mod kill;
+mod leftovers;
 mod load;
 mod produce;
 mod recover;

@@ -176,6 +176,7 @@ fn letter(names: &Names, message: &ShardMessage) -> String {
                 .collect();
             format!("without a leader: {}", shown.join(", "))
         }
+        ShardMessage::CaughtUp(_) => "the catalog has caught up".to_owned(),
         ShardMessage::Draining(nodes) => format!("draining {nodes:?}"),
         ShardMessage::Registered(node) => format!("registered as node {node}"),
         ShardMessage::Topics(_) => "topics".to_owned(),

@@ -13,6 +13,7 @@ mod paced;
 mod quiet;
 mod removal;
 mod rest;
+mod stale_catalog;
 
 use bytes::Bytes;
 use caudal_broker::ids::PartitionId;

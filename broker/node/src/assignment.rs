@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{PartitionId, ReplicaId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::TopicConfig;
+use caudal_broker_state::{Catalog, TopicConfig};
 
-use super::Node;
 use super::event::Output;
 use super::partition::Partition;
 use super::placement::ReplicaPlacement;
+use super::{Node, shard_of};
 
 impl Node {
     /// Adds or updates a replica on this shard, as a committed command says.
@@ -58,6 +58,15 @@ impl Node {
         }
         self.forget(id);
         self.shard.outputs.push_back(Output::Delete { partition: id, replica });
+    }
+
+    /// Whether this shard should delete a log that it found on the disk. `replica` is `None` if the log has no record.
+    pub fn is_leftover(&self, catalog: &Catalog, id: PartitionId, replica: Option<ReplicaId>) -> bool {
+        let identity = &self.options.identity;
+        let moved_away = |replica| catalog.has_moved_away(id, replica, (identity.node, identity.control));
+        shard_of(id, self.options.shards) == self.options.shard
+            && !self.has(id)
+            && (catalog.is_gone(id.topic) || replica.is_some_and(moved_away))
     }
 
     /// Stops the replica here.

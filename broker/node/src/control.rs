@@ -44,6 +44,7 @@ pub(super) struct Control {
     /// The last command that this broker proposed without a request, since it became leader.
     pub(super) own_command: Index,
     told_number: bool,
+    told_caught_up: bool,
     changed: bool,
     /// Topics or brokers have changed, not just ids that were given out.
     reshaped: bool,
@@ -246,8 +247,21 @@ impl Node {
         if let Some(id) = control.catalog.member_by_uuid(uuid).map(|member| member.id) {
             self.tell_own_number(id);
         }
+        self.tell_caught_up();
         if ready {
             self.lead_cluster(now, disk);
+        }
+    }
+
+    fn tell_caught_up(&mut self) {
+        let Some(control) = self.control.as_mut().filter(|control| !control.told_caught_up) else { return };
+        if self.partitions.get(&PartitionId::CONTROL).is_some_and(Partition::is_caught_up) {
+            control.told_caught_up = true;
+            let catalog = Arc::new(Catalog::clone(&control.catalog));
+            for shard in 0..self.options.shards {
+                let message = ShardMessage::CaughtUp(Arc::clone(&catalog));
+                self.shard.tell(Effect::ToShard { shard: ShardId(shard), message });
+            }
         }
     }
 }

@@ -340,6 +340,8 @@ pub enum Output {
     Configure { partition: PartitionId, config: Arc<TopicConfig> },
     /// A committed command has deleted the partition, or removed its replica here: delete the log.
     Delete { partition: PartitionId, replica: ReplicaId },
+    /// Delete the logs whose deletion this broker has missed, as far as this catalog proves it.
+    RemoveLeftovers(Arc<Catalog>),
     /// Set the log start. Segments below it are deleted once `applied` is stored.
     SetLogStart {
         partition: PartitionId,

@@ -367,6 +367,10 @@ impl Node {
             }
             ShardMessage::Draining(nodes) => self.shard.unfit = nodes,
             ShardMessage::Topics(topics) => self.shard.topics = Some(topics),
+            ShardMessage::CaughtUp(catalog) => {
+                self.shard.is_caught_up = true;
+                self.shard.outputs.push_back(Output::RemoveLeftovers(catalog));
+            }
             ShardMessage::Reports { shard, reports } => self.own_reports(shard, reports),
         }
     }

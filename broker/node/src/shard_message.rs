@@ -32,6 +32,8 @@ pub enum ShardMessage {
     Draining(Arc<BTreeSet<NodeId>>),
     /// The catalog, for shards with partitions that hold consumer groups.
     Topics(Arc<Catalog>),
+    /// The catalog has every command that was committed before this broker started. Sent once, after their assignments.
+    CaughtUp(Arc<Catalog>),
     /// All replicas of a shard that have no leader or do not take part.
     Reports {
         shard: ShardId,

@@ -30,6 +30,8 @@ pub(super) struct ShardState {
     pub(super) stopping: bool,
     /// The catalog, for subscriptions of consumer groups; `None` until it is known.
     pub(super) topics: Option<Arc<Catalog>>,
+    /// Until the catalog has caught up after a start, topics may have a configuration that was replaced long ago.
+    pub(super) is_caught_up: bool,
     /// Brokers that are down.
     pub(super) down: BTreeSet<NodeId>,
     /// Brokers that should not lead.

@@ -9,6 +9,7 @@
 //!
 //! One round is at the disk at a time; what later passes write gathers for the next one.
 
+mod leftovers;
 mod log_restarts;
 mod outputs;
 mod paced;

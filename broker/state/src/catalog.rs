@@ -7,6 +7,7 @@
 //!   limits);
 //! * `apply.rs`: applies a command (`cluster.rs`: brokers, and the placement of replicas);
 //! * `groups.rs`: the topic that holds consumer groups;
+//! * `leftovers.rs`: which logs on a broker's disk may be deleted;
 //! * `levels.rs`: the command level that the cluster uses;
 //! * `rebuild.rs`: restores the catalog of a single broker after commands were lost;
 //! * `recover.rs`: partitions whose replicas lost synced entries;
@@ -28,6 +29,7 @@ mod bounds;
 mod cluster;
 mod groups;
 mod items;
+mod leftovers;
 mod levels;
 mod plan;
 mod rebuild;

@@ -9,7 +9,7 @@ use crate::agreement::catalog;
 
 impl World {
     /// Commands of the control partition, more than its log keeps.
-    fn outgrow_control(&mut self) {
+    pub(super) fn outgrow_control(&mut self) {
         for _ in 0..30 {
             self.ask_control(Waiting::Scene, Request::InitProducer { continue_from: None });
             self.pulses(2);

@@ -71,6 +71,16 @@ impl Partition {
         Some(view)
     }
 
+    /// Whether everything that was committed before this replica opened has been applied. A leader that was just elected may not
+    /// know how much that is, until it has committed an entry of its own term.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        let ReplicaState::OpenReplica(live) = &self.state else { return false };
+        let replica = &live.replica;
+        live.high_watermark.is_current()
+            && !replica.restarts_log()
+            && replica.term_of(replica.applied()) == Some(replica.term())
+    }
+
     /// The report for a replica that has no leader or does not take part; `None` for others.
     pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         match &self.state {

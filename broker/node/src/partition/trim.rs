@@ -73,7 +73,7 @@ impl Partition {
         disk: &mut dyn DiskSpace,
         shard: &mut ShardState,
     ) {
-        if shard.stopping {
+        if shard.stopping || !shard.is_caught_up {
             return;
         }
         let Ok(live) = self.writable() else { return };

@@ -73,6 +73,7 @@ impl Shard {
                 self.effects.push_back(ShardEffect::Configured { partition, config });
             }
             Output::Delete { partition, replica } => self.delete(partition, replica),
+            Output::RemoveLeftovers(catalog) => self.remove_leftovers(&catalog),
             Output::SetLogStart { partition, offset, applied } => {
                 self.set_log_start(partition, offset, applied)
             }
@@ -401,7 +402,7 @@ impl Shard {
         recovered.or(open).or(restarting).map(ReplicaId).or(taking_over)
     }
 
-    fn delete(&mut self, partition: PartitionId, replica: ReplicaId) {
+    pub(super) fn delete(&mut self, partition: PartitionId, replica: ReplicaId) {
         let creating = self.creating.get(&partition).map(|creating| creating.replica);
         if self.held(partition).max(creating) > Some(replica) {
             // An old command of the control log, applied again at a start: this replica is newer.
