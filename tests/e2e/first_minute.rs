@@ -14,7 +14,7 @@ use crate::api::start;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The blocks of shell and of output in a section of the README, in order.
-fn blocks(heading: &str) -> Vec<String> {
+pub(crate) fn blocks(heading: &str) -> Vec<String> {
     let readme = concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md");
     let readme = std::fs::read_to_string(readme).unwrap();
     let section = readme.split(&format!("## {heading}\n")).nth(1).expect("the section is there");

@@ -30,6 +30,7 @@ mod kill;
 mod leftovers;
 mod load;
 mod produce;
+mod readme;
 mod recover;
 mod rot;
 mod secured;
