@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::{AccessChange, Reply, Request, UserChange};
+use caudal_broker_state::{AccessChange, Quota, Reply, Request, SubjectKind, UserChange};
 use tokio::time::timeout;
 
 use crate::RequestContext;
@@ -102,7 +102,22 @@ fn of_user(change: &UserChange) -> String {
     for (mechanism, new) in &change.credentials {
         parts.push(format!("{} password for {}", if new.is_some() { "new" } else { "no" }, mechanism.name()));
     }
-    parts.extend(change.quotas.iter().map(|(quota, limit)| format!("quota {quota:?} {limit}")));
-    parts.extend(change.subjects.iter().map(|(kind, subjects)| format!("{kind:?} subjects {subjects:?}")));
+    parts.extend(change.quotas.iter().map(|(quota, limit)| {
+        let name = match quota {
+            Quota::ProduceBytes => "produced bytes per second",
+            Quota::FetchBytes => "fetched bytes per second",
+            Quota::Requests => "requests per second",
+            Quota::Connections => "connections",
+        };
+        format!("quota of {limit} {name}")
+    }));
+    parts.extend(change.subjects.iter().map(|(kind, subjects)| {
+        let kind = if *kind == SubjectKind::Oidc { "OIDC" } else { "certificate" };
+        let quoted: Vec<String> = subjects.iter().map(|subject| format!("{subject:?}")).collect();
+        format!(
+            "{kind} subjects {}",
+            if quoted.is_empty() { "none".to_owned() } else { quoted.join(" and ") }
+        )
+    }));
     parts.join(", ")
 }
