@@ -67,7 +67,7 @@ pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 
 /// One frame from a peer. The largest message is a snapshot with [`PRODUCERS_PER_PARTITION_MAX`] producers and
 /// [`PRODUCER_BATCHES_REMEMBERED`] batches of each; one with [`PEER_MESSAGE_BYTES_MAX`] of entries and a batch of
-/// [`BATCH_BYTES_CEILING`](BATCH_BYTES_CEILING) fits three times.
+/// [`BATCH_BYTES_CEILING`] fits three times.
 pub const PEER_FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// One frame of votes, heartbeats, answers and statuses.
