@@ -1,6 +1,6 @@
 //! Licences, banned crates and sources of everything that is built, read from `cargo metadata` and `Cargo.lock`.
 //!
-//! Why this is a test and what it leaves out (advisories): `docs/adr/0007-no-cargo-deny.md`.
+//! Why this is a test and what it leaves out (advisories): `docs/internals/adr/0007-no-cargo-deny.md`.
 
 #[path = "licences/expression.rs"]
 mod expression;

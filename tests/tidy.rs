@@ -1,4 +1,4 @@
-//! The architecture as a test: what `docs/ARCHITECTURE.md` and `docs/STYLE.md` say is so, or this fails.
+//! The architecture as a test: what `docs/internals/architecture.md` and `docs/internals/style.md` say is so, or this fails.
 //!
 //! Each check is a function from the files of the repository to the list of breaches, so that bad samples can show
 //! that it fails.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sets Caudal beside Kafka, NATS JetStream and Redis streams, and writes the tables of docs/FIGURES.md.
+"""Sets Caudal beside Kafka, NATS JetStream and Redis streams, and writes the tables of docs/reference/benchmarks.md.
 
 Results accumulate in the work folder: a row that is measured again replaces its last result. See benches/README.md.
 """
@@ -109,7 +109,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=2, help="of one run; default: %(default)s")
     parser.add_argument("--warm", type=float, default=90, help="seconds that a system may warm up for a row; default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, data and results; default: target/compare")
-    parser.add_argument("--page", type=Path, default=ROOT / "docs/FIGURES.md", help="gets the tables; default: docs/FIGURES.md")
+    parser.add_argument("--page", type=Path, default=ROOT / "docs/reference/benchmarks.md", help="gets the tables; default: docs/reference/benchmarks.md")
     parser.add_argument("--profile", action="store_true", help="record one more run with perf where a goal is missed")
     asked = parser.parse_args()
     if asked.repeats < 1 or not SECONDS_MIN <= asked.seconds <= SECONDS_MAX:

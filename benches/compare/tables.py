@@ -1,4 +1,4 @@
-"""Turns results into the tables of `docs/FIGURES.md`."""
+"""Turns results into the tables of `docs/reference/benchmarks.md`."""
 
 import textwrap
 from collections.abc import Iterable, Iterator

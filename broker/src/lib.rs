@@ -1,6 +1,6 @@
 //! The Caudal broker as a library: [`server`] starts and stops it. The crates below it are re-exported for the CLI and the tests.
 //!
-//! From the bottom up (`docs/ARCHITECTURE.md`):
+//! From the bottom up (`docs/internals/architecture.md`):
 //! * [`ids`], [`refusal`], [`rights`], [`nearest`], [`trusted_time`]: what all others use;
 //! * [`mod@log`]: segments on the disk; [`state`]: topics, groups, producers; [`consensus`]: one Raft group;
 //! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;

@@ -10,7 +10,7 @@ use caudal_client::{ErrorKind, Reason};
 use crate::context::tell;
 use crate::escape::is_plain;
 
-/// The exit codes other than 0, as `docs/CLI.md` lists them.
+/// The exit codes other than 0, as `docs/reference/cli.md` lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
     /// Refused, not found, or corrupt; for `serve`: the broker cannot start.

@@ -1,10 +1,10 @@
-//! `docs/CLI.md` and the commands must agree: the page documents everything that exists, and nothing else.
+//! `docs/reference/cli.md` and the commands must agree: the page documents everything that exists, and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Command;
 
-const DOCS: &str = include_str!("../../docs/CLI.md");
+const DOCS: &str = include_str!("../../docs/reference/cli.md");
 
 /// The flags of a command, as `-x` and `--long`.
 type Flags = BTreeSet<String>;
@@ -79,12 +79,13 @@ fn every_verb_has_a_section_with_all_its_flags_and_no_others() {
     let (_, verbs) = tree();
     let sections = sections(DOCS);
     for (verb, flags) in &verbs {
-        let text = sections.get(verb).unwrap_or_else(|| panic!("docs/CLI.md has no heading `{verb}`"));
+        let text =
+            sections.get(verb).unwrap_or_else(|| panic!("docs/reference/cli.md has no heading `{verb}`"));
         assert_eq!(&documented(text), flags, "flags in the section of `{verb}`, and in the program");
     }
     for name in sections.keys().filter(|name| name.starts_with("caudal ")) {
         let known = verbs.keys().any(|verb| verb == name || verb.starts_with(&format!("{name} ")));
-        assert!(known, "docs/CLI.md has a section for `{name}`, which does not exist");
+        assert!(known, "docs/reference/cli.md has a section for `{name}`, which does not exist");
     }
 }
 
@@ -107,7 +108,7 @@ fn every_flag_that_is_named_anywhere_exists() {
     // An offset has this form too.
     known.insert("-N".to_owned());
     for flag in mentioned(DOCS) {
-        assert!(known.contains(&flag), "docs/CLI.md names {flag}, which no verb has");
+        assert!(known.contains(&flag), "docs/reference/cli.md names {flag}, which no verb has");
     }
 }
 

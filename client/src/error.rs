@@ -151,7 +151,7 @@ impl Error {
         self.0.kind
     }
 
-    /// The broker's reason, if it gave one; docs/ERRORS.md explains each.
+    /// The broker's reason, if it gave one; docs/reference/errors.md explains each.
     pub fn reason(&self) -> Option<Reason> {
         self.0.reason
     }
@@ -161,7 +161,7 @@ impl Error {
         &self.0.message
     }
 
-    /// The values behind the message, with the names that docs/ERRORS.md lists; also `topic`, `partition` and `offset` if the
+    /// The values behind the message, with the names that docs/reference/errors.md lists; also `topic`, `partition` and `offset` if the
     /// client knows them.
     pub fn metadata(&self) -> &BTreeMap<String, String> {
         &self.0.metadata

@@ -1,5 +1,5 @@
 //! The receiving side of a stream with batches. tonic's decoder copies every message out of its HTTP/2 frames. Here a batch that
-//! has arrived in one frame stays there (`docs/adr/0006-generated-stream-services.md`).
+//! has arrived in one frame stays there (`docs/internals/adr/0006-generated-stream-services.md`).
 
 mod frames;
 

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use caudal_proto::batch::Producer;
 
-/// The positions of a batch's checksum, of the bytes that it covers, and of the producer fields; see `FORMAT.md`.
+/// The positions of a batch's checksum, of the bytes that it covers, and of the producer fields; see `docs/internals/on-disk-format.md`.
 const CRC: std::ops::Range<usize> = 17..21;
 const CHECKED_FROM: usize = 21;
 const PRODUCER_ID: std::ops::Range<usize> = 43..51;

@@ -1,6 +1,6 @@
 """A small client of Caudal, to copy: it asks each partition's leader, follows leaders that move, and reads in groups.
 
-It needs grpcio and the modules that are generated from proto/caudal/v1/; docs/PYTHON.md says how.
+It needs grpcio and the modules that are generated from proto/caudal/v1/; docs/guides/python.md says how.
 """
 
 import time
@@ -22,7 +22,7 @@ IN_DOUBT = (error_pb2.UNKNOWN_OUTCOME, error_pb2.TIMED_OUT)
 
 
 class Refused(Exception):
-    """What docs/ERRORS.md explains: `error.reason` is its number there, `error.metadata` the values behind the message."""
+    """What docs/reference/errors.md explains: `error.reason` is its number there, `error.metadata` the values behind the message."""
 
     def __init__(self, error):
         super().__init__(f"{error_pb2.Reason.Name(error.reason)}: {error.message}")

@@ -1,4 +1,4 @@
-"""TLS and a login for caudal_client.py, from a profile or the environment. Profiles need Python 3.11; docs/CLI.md has the keys."""
+"""TLS and a login for caudal_client.py, from a profile or the environment. Profiles need Python 3.11; docs/reference/cli.md has the keys."""
 
 import base64
 import hashlib

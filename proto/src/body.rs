@@ -1,5 +1,5 @@
 //! The HTTP body of gRPC messages with batches. tonic's encoder copies every message; here large batches go to the socket as
-//! they are (`docs/adr/0006-generated-stream-services.md`).
+//! they are (`docs/internals/adr/0006-generated-stream-services.md`).
 
 use std::collections::VecDeque;
 use std::mem::take;

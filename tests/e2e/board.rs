@@ -68,7 +68,7 @@ fn the_dashboard_shows_the_requests_of_every_listener() {
 #[test]
 fn the_page_explains_every_metric_with_its_type_and_no_other() {
     let shown = shown();
-    let page = file("docs/OPERATIONS.md");
+    let page = file("docs/guides/deployment.md");
     let rows = page.lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.split('|');
         let name = cells.next()?.trim().trim_end_matches('`').to_owned();

@@ -1,4 +1,4 @@
-//! Reads the segments on the disk by itself, from what `docs/FORMAT.md` says and not with the broker's code: frames lie
+//! Reads the segments on the disk by itself, from what `docs/internals/on-disk-format.md` says and not with the broker's code: frames lie
 //! back to back, each with its checksum and the chain to the one before, and after the last one there are zeros.
 
 use std::path::{Path, PathBuf};

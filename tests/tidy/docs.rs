@@ -15,7 +15,9 @@ const FILE_ENDS: &[&str] = &[".rs", ".md", ".toml", ".proto", ".sh", ".py"];
 pub(crate) fn missing_paths(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
     // The samples of this very test name pages that must not exist.
-    for source in sources.iter().filter(|s| !s.path.starts_with("tests/tidy")) {
+    // The frozen files of releases name pages where they were then.
+    let is_exempt = |path: &str| path.starts_with("tests/tidy") || path.starts_with("tests/compat/releases/");
+    for source in sources.iter().filter(|s| !is_exempt(&s.path)) {
         let document = source.path == "README.md" || source.path == "CHANGELOG.md" || in_docs(source);
         for (at, line) in source.text.lines().enumerate() {
             let mut names = if document { ticked(line) } else { Vec::new() };
@@ -138,11 +140,11 @@ pub(crate) fn is_test(file: &Source, name: &str) -> bool {
 /// The promises and invariants, one numbered heading or item each, that name no proof.
 pub(crate) fn unproven(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
-    if let Some(page) = sources.iter().find(|s| s.path == "docs/GUARANTEES.md") {
+    if let Some(page) = sources.iter().find(|s| s.path == "docs/reference/guarantees.md") {
         let parts: Vec<&str> = page.text.split("\n## ").skip(1).filter(|part| numbered(part)).collect();
         found.extend(without_proof(&page.path, &parts, 10));
     }
-    if let Some(page) = sources.iter().find(|s| s.path == "docs/ARCHITECTURE.md") {
+    if let Some(page) = sources.iter().find(|s| s.path == "docs/internals/architecture.md") {
         let list = page.text.split("\n## Invariants\n").nth(1).unwrap_or_default();
         let list = list.split("\n## ").next().unwrap_or_default();
         let parts: Vec<&str> = list.split("\n\n").filter(|part| numbered(part)).collect();
@@ -168,7 +170,7 @@ fn without_proof(path: &str, parts: &[&str], least: usize) -> Vec<String> {
     found
 }
 
-/// Reasons of `error.proto` that `docs/ERRORS.md` does not explain, and explained ones that do not exist.
+/// Reasons of `error.proto` that `docs/reference/errors.md` does not explain, and explained ones that do not exist.
 pub(crate) fn unexplained(sources: &[Source]) -> Vec<String> {
     let text = |path: &str| sources.iter().find(|s| s.path == path).map_or("", |s| s.text.as_str());
     let proto = text("proto/caudal/v1/error.proto");
@@ -178,12 +180,17 @@ pub(crate) fn unexplained(sources: &[Source]) -> Vec<String> {
         body.lines().filter(|line| !line.trim().starts_with("//")).filter_map(|line| line.split_once(" = "));
     let reasons: BTreeSet<&str> =
         values.map(|(name, _)| name.trim()).filter(|name| *name != "REASON_UNSPECIFIED").collect();
-    let rows =
-        text("docs/ERRORS.md").lines().filter_map(|line| line.strip_prefix("### `")?.strip_suffix('`'));
+    let rows = text("docs/reference/errors.md")
+        .lines()
+        .filter_map(|line| line.strip_prefix("### `")?.strip_suffix('`'));
     let explained: BTreeSet<&str> = rows.collect();
-    let mut found: Vec<String> =
-        reasons.difference(&explained).map(|name| format!("docs/ERRORS.md: no word on {name}")).collect();
-    found.extend(explained.difference(&reasons).map(|name| format!("docs/ERRORS.md: {name} is no reason")));
+    let mut found: Vec<String> = reasons
+        .difference(&explained)
+        .map(|name| format!("docs/reference/errors.md: no word on {name}"))
+        .collect();
+    found.extend(
+        explained.difference(&reasons).map(|name| format!("docs/reference/errors.md: {name} is no reason")),
+    );
     if reasons.is_empty() {
         found.push("proto/caudal/v1/error.proto: no reasons found".to_owned());
     }

@@ -50,20 +50,21 @@ fn proofs_that_are_not_there_are_named() {
 fn a_promise_needs_a_proof() {
     let promise = |n: usize| format!("\n## {n}. A promise\n`broker/log/src/mmap.rs::maps`\n");
     let ten: String = (1..=10).map(promise).collect();
-    let bare = |text: &str| unproven(&tree(&[("docs/GUARANTEES.md", text)]));
+    let bare = |text: &str| unproven(&tree(&[("docs/reference/guarantees.md", text)]));
     assert!(bare(&ten).is_empty());
     assert_eq!(bare(&format!("{ten}\n## 11. Empty\nNothing.\n")).len(), 1);
     assert_eq!(bare(&ten[..ten.len() / 2]).len(), 1);
     let page = "# A\n\n## Invariants\n\n1. One. `broker/log/src/mmap.rs::maps`\n\n2. Two.\n\n## End\n";
-    let found = unproven(&tree(&[("docs/ARCHITECTURE.md", page)]));
+    let found = unproven(&tree(&[("docs/internals/architecture.md", page)]));
     assert!(found.len() == 2 && found[0].ends_with("2. Two."), "{found:?}");
 }
 
 #[test]
 fn every_reason_is_explained_and_no_other() {
     let proto = "enum Reason {\n  REASON_UNSPECIFIED = 0;\n  // A = 1\n  GONE = 1;\n  FULL = 2;\n}\n";
-    let found =
-        |page: &str| unexplained(&tree(&[("proto/caudal/v1/error.proto", proto), ("docs/ERRORS.md", page)]));
+    let found = |page: &str| {
+        unexplained(&tree(&[("proto/caudal/v1/error.proto", proto), ("docs/reference/errors.md", page)]))
+    };
     assert_eq!(found("### `GONE`\n### `FULL`\n").len(), 0);
     assert_eq!(found("### `GONE`\n").len(), 1);
     assert_eq!(found("### `GONE`\n### `FULL`\n### `OTHER`\n").len(), 1);

@@ -73,7 +73,7 @@ fn unfinished(source: &Source, found: &mut Vec<String>) {
             } else {
                 has_word(line, word)
             };
-            if there && source.path != "docs/STYLE.md" {
+            if there && source.path != "docs/internals/style.md" {
                 found.push(format!("{}:{}: `{word}`: finish it or write an issue", source.path, at + 1));
             }
         }

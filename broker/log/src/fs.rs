@@ -1,6 +1,6 @@
 //! What the log needs from a file system. Tests can replace it to simulate failures.
 //!
-//! All calls block. A failed `write_at` or `sync` is final for the process (`docs/GUARANTEES.md`): nothing is tried again, and
+//! All calls block. A failed `write_at` or `sync` is final for the process (`docs/reference/guarantees.md`): nothing is tried again, and
 //! the next start reads the disk.
 
 use std::io::{self, IoSlice};

@@ -2,7 +2,7 @@
 //!
 //! The shard itself writes to its segment files, and collects what must become durable. The disk thread takes the rounds of all
 //! shards, appends to the one meta log, syncs, and reports the results. While it syncs one round, the shard collects the next:
-//! that is the group commit. The order within a round keeps the files consistent after a crash (`docs/FORMAT.md`):
+//! that is the group commit. The order within a round keeps the files consistent after a crash (`docs/internals/on-disk-format.md`):
 //!
 //! 1. meta changes are appended to the meta log, in the order of the round;
 //! 2. the segment files are synced;

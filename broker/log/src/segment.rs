@@ -1,6 +1,6 @@
 //! A segment: one file of a partition's log. It is prepared without frames, then active, then sealed.
 //!
-//! A segment file is durable before its first frame is written (`docs/FORMAT.md`), so changing to the next segment only changes
+//! A segment file is durable before its first frame is written (`docs/internals/on-disk-format.md`), so changing to the next segment only changes
 //! a pointer. What a file is depends on its header, never on its name.
 
 mod active;

@@ -1,6 +1,6 @@
 //! The snapshot file of a state machine. If a file has this name, it is complete.
 //!
-//! A header of 72 bytes, then the snapshot, whose content does not matter here. Numbers are little-endian (`docs/FORMAT.md`).
+//! A header of 72 bytes, then the snapshot, whose content does not matter here. Numbers are little-endian (`docs/internals/on-disk-format.md`).
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};

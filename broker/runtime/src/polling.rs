@@ -1,5 +1,5 @@
 //! While requests follow each other closely, a shard polls for a moment before it sleeps: waking a thread on an idle core takes
-//! a large part of a small request's time (`docs/adr/0015-shards-poll.md`).
+//! a large part of a small request's time (`docs/internals/adr/0015-shards-poll.md`).
 
 use std::convert::Infallible;
 

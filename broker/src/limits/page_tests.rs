@@ -1,10 +1,10 @@
-//! `docs/LIMITS.md` says what holds.
+//! `docs/reference/limits.md` says what holds.
 
 use super::*;
 
 #[test]
 fn the_page_of_limits_says_what_holds() {
-    let page = include_str!("../../../docs/LIMITS.md");
+    let page = include_str!("../../../docs/reference/limits.md");
     let number = |number: usize| {
         let digits = number.to_string();
         let groups = digits.as_bytes().rchunks(3).rev().map(|some| String::from_utf8_lossy(some));

@@ -104,7 +104,7 @@ impl Settings {
     }
 }
 
-/// How to reach a cluster and log in: what `caudal user create --save` writes. `docs/CLI.md` lists the keys.
+/// How to reach a cluster and log in: what `caudal user create --save` writes. `docs/reference/cli.md` lists the keys.
 ///
 /// ```no_run
 /// # async fn run() -> Result<(), caudal_client::Error> {

@@ -1,6 +1,6 @@
 //! Bounds what clients make the broker hold in memory, and how long one of them may use a shard's thread.
 //!
-//! The values are in `limits.rs`, and for users in `docs/LIMITS.md`.
+//! The values are in `limits.rs`, and for users in `docs/reference/limits.md`.
 
 pub(crate) mod clients;
 pub(crate) mod inflating;

@@ -1,6 +1,6 @@
 //! Translates each refusal for clients of every listener: its reason, its metadata, and whether to send the request again.
 //!
-//! `docs/ERRORS.md` has the same for users.
+//! `docs/reference/errors.md` has the same for users.
 
 use std::collections::BTreeMap;
 
@@ -134,7 +134,7 @@ fn of_batch(error: &batch::Error) -> Reason {
     }
 }
 
-/// The values behind a refusal's message, by the names that `docs/ERRORS.md` lists.
+/// The values behind a refusal's message, by the names that `docs/reference/errors.md` lists.
 pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
     match refusal {
         Refusal::InvalidArgument { field, .. } => values([("field", field)]),

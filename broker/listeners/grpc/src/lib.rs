@@ -3,7 +3,7 @@
 //! Each shard serves its own connections with its own services. Record batches are passed on unchanged.
 //!
 //! # Invariants
-//! * Invalid requests are refused before they reach a shard, with a reason of `docs/ERRORS.md`.
+//! * Invalid requests are refused before they reach a shard, with a reason of `docs/reference/errors.md`.
 //! * The refusal of one partition is part of the answer, beside the results of the others.
 //! * A client that vanishes, does not read or sends nonsense costs a limited amount of memory, and does not delay others.
 

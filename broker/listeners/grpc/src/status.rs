@@ -1,4 +1,4 @@
-//! Turns refusals into gRPC statuses, for all calls. `docs/ERRORS.md` has the same for users.
+//! Turns refusals into gRPC statuses, for all calls. `docs/reference/errors.md` has the same for users.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use caudal_proto::batch::Error;
 use super::*;
 use crate::status::status;
 
-const DOCUMENT: &str = include_str!("../../../../docs/ERRORS.md");
+const DOCUMENT: &str = include_str!("../../../../docs/reference/errors.md");
 
 fn text() -> String {
     "x".to_owned()

@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_every_request_with_its_versions() {
-        let page = include_str!("../../../../docs/KAFKA.md");
+        let page = include_str!("../../../../docs/reference/kafka-protocol.md");
         let rows: BTreeSet<String> = page
             .lines()
             .filter_map(|line| line.strip_prefix("| ")?.split_once(" | "))

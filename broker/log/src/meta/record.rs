@@ -1,6 +1,6 @@
 //! The bytes of a meta log file: its header, its records, and the checks of a file that was found on the disk.
 //!
-//! All numbers are little-endian. `docs/FORMAT.md` shows both layouts, and explains why they are sufficient.
+//! All numbers are little-endian. `docs/internals/on-disk-format.md` shows both layouts, and explains why they are sufficient.
 
 use std::collections::BTreeMap;
 use std::io;

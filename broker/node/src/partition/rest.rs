@@ -1,5 +1,5 @@
 //! On a shard with many replicas, idle partitions rest: Raft's clock stands still on all their replicas, so heartbeats are rare
-//! (`docs/adr/0009-quiet-partitions-rest.md`). A leader offers a rest with a heartbeat, and rests when all followers accept.
+//! (`docs/internals/adr/0009-quiet-partitions-rest.md`). A leader offers a rest with a heartbeat, and rests when all followers accept.
 //!
 //! Raft is safe with any clocks. A mistake here can only cause or delay an election.
 

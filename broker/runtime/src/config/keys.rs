@@ -103,7 +103,7 @@ pub(super) const KEYS: &[Key] = &[
         example: "",
         doc: "Where Kafka's clients connect: IP:PORT; several with commas. Empty is nowhere. Where it is not set, a \
               broker whose port is taken, or that has a peer.listen for other machines and no node.host, starts \
-              without it. docs/KAFKA.md says what they can do.",
+              without it. docs/reference/kafka-protocol.md says what they can do.",
         set: |config, text| {
             let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty());
             config.kafka_listen = addresses.map(listen).collect::<Result<_, _>>()?;
@@ -282,7 +282,7 @@ pub(super) const KEYS: &[Key] = &[
         example: "/etc/caudal/cluster.key",
         doc: "The file of the cluster key, which `caudal security init` makes. It turns on TLS and logins. Where this is \
               not set, the key is taken from the variable CAUDAL_CLUSTER_KEY, or from a file cluster.key among systemd's \
-              credentials, beside this file, or in the working folder. See docs/TLS.md.",
+              credentials, beside this file, or in the working folder. See docs/guides/tls.md.",
         set: |config, text| path(text).map(|path| config.security.key = Some(KeySource::File(path))),
     },
     Key {

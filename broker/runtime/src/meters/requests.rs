@@ -1,5 +1,5 @@
 //! Counts requests by method and outcome. An outcome is 0 for success, and otherwise the number of its reason
-//! (`docs/ERRORS.md`).
+//! (`docs/reference/errors.md`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

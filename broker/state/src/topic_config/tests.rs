@@ -38,7 +38,7 @@ fn the_table_is_sound_and_its_defaults_are_the_built_in_ones() {
 
 #[test]
 fn the_manual_has_every_key_and_its_default() {
-    let page = include_str!("../../../../docs/TOPICS.md");
+    let page = include_str!("../../../../docs/reference/settings.md");
     let sections: Vec<&str> = page.split("\n## ").collect();
     for key in KEYS {
         let title = match key.effect {
