@@ -1,5 +1,5 @@
-//! What the Grafana board, the alerts and the page about operations name, a running broker shows; and the page explains
-//! everything that it shows.
+//! A running broker exports every metric that the Grafana dashboard, the alerts and the monitoring guide name, and the guide
+//! documents every metric that it exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -68,7 +68,7 @@ fn the_dashboard_shows_the_requests_of_every_listener() {
 #[test]
 fn the_page_explains_every_metric_with_its_type_and_no_other() {
     let shown = shown();
-    let page = file("docs/guides/deployment.md");
+    let page = file("docs/guides/monitoring.md");
     let rows = page.lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.split('|');
         let name = cells.next()?.trim().trim_end_matches('`').to_owned();

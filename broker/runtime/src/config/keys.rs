@@ -282,7 +282,7 @@ pub(super) const KEYS: &[Key] = &[
         example: "/etc/caudal/cluster.key",
         doc: "The file of the cluster key, which `caudal security init` makes. It turns on TLS and logins. Where this is \
               not set, the key is taken from the variable CAUDAL_CLUSTER_KEY, or from a file cluster.key among systemd's \
-              credentials, beside this file, or in the working folder. See docs/guides/tls.md.",
+              credentials, beside this file, or in the working folder. See docs/guides/security.md.",
         set: |config, text| path(text).map(|path| config.security.key = Some(KeySource::File(path))),
     },
     Key {
