@@ -52,18 +52,19 @@ fn sections(page: &str) -> BTreeMap<String, String> {
     sections
 }
 
-/// The flags in the first column of a section's table of flags.
+/// The flags that a section defines: in the synopsis that opens it, and before the colon of each list item.
 fn documented(text: &str) -> Flags {
-    let lines = text.lines().skip_while(|line| !line.starts_with("| flag |"));
-    let rows = lines.take_while(|line| line.starts_with('|'));
-    let cells = rows.filter_map(|row| row.split(" | ").next());
-    cells.flat_map(mentioned).collect()
+    let first = text.lines().skip(1).find(|line| !line.is_empty());
+    let synopsis = first.filter(|line| line.starts_with("`caudal ")).and_then(|line| line.split("` ").next());
+    let items = text.lines().filter(|line| line.starts_with("* `-"));
+    let terms = items.filter_map(|item| item.split("`: ").next());
+    synopsis.into_iter().chain(terms).flat_map(mentioned).collect()
 }
 
 /// The flags that a text contains in backticks.
 fn mentioned(text: &str) -> Flags {
     let ticked = text.split('`').skip(1).step_by(2);
-    let words = ticked.flat_map(str::split_whitespace);
+    let words = ticked.flat_map(|code| code.split([' ', '\n', '[', ']', '|']));
     let flag = |word: &&str| {
         let name = word.trim_start_matches('-');
         let dashes = word.len() - name.len();
@@ -96,7 +97,7 @@ fn the_global_flags_are_documented() {
     let sections = sections(DOCS);
     let mut expected = flags(&command);
     expected.retain(|flag| !matches!(flag.as_str(), "-V" | "--version"));
-    assert_eq!(documented(&sections["Everywhere"]), expected);
+    assert_eq!(documented(&sections["Global options"]), expected);
 }
 
 #[test]
@@ -134,10 +135,10 @@ fn cut((at, part): (usize, &str)) -> Vec<String> {
 
 #[test]
 fn a_page_that_lies_is_found_out() {
-    let page = "# Page\n## `caudal x`\nsee `caudal x --more`\n| flag | meaning |\n|---|---|\n\
-                | `-a`, `--all N` | not `--other` |\n\n| `-z` | no flag |\n";
+    let page = "# Page\n## `caudal x`\n\n`caudal x [-y|--yes]` is not `--more`\n\
+                * `-a`, `--all N`: not `--other`\n\n`caudal x -z` is an example\n";
     let sections = sections(page);
     let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Flags>();
-    assert_eq!(documented(&sections["caudal x"]), set(&["-a", "--all"]));
-    assert_eq!(mentioned(page), set(&["-a", "--all", "--more", "--other", "-z"]));
+    assert_eq!(documented(&sections["caudal x"]), set(&["-a", "--all", "-y", "--yes"]));
+    assert_eq!(mentioned(page), set(&["-a", "--all", "--more", "--other", "-y", "--yes", "-z"]));
 }

@@ -214,7 +214,7 @@ fn keeps(release: &Release, list: &str, now: &BTreeSet<String>, who: &str) {
     assert!(
         broken.is_empty(),
         "{who} of release {} breaks when they upgrade:\n  {}\nLeave it as it was, and give what is new a name of its own: \
-         docs/reference/compatibility.md.",
+         docs/internals/releases.md.",
         release.commit,
         broken.join("\n  ")
     );

@@ -182,7 +182,7 @@ pub(crate) fn unexplained(sources: &[Source]) -> Vec<String> {
         values.map(|(name, _)| name.trim()).filter(|name| *name != "REASON_UNSPECIFIED").collect();
     let rows = text("docs/reference/errors.md")
         .lines()
-        .filter_map(|line| line.strip_prefix("### `")?.strip_suffix('`'));
+        .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let explained: BTreeSet<&str> = rows.collect();
     let mut found: Vec<String> = reasons
         .difference(&explained)

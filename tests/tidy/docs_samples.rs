@@ -65,8 +65,8 @@ fn every_reason_is_explained_and_no_other() {
     let found = |page: &str| {
         unexplained(&tree(&[("proto/caudal/v1/error.proto", proto), ("docs/reference/errors.md", page)]))
     };
-    assert_eq!(found("### `GONE`\n### `FULL`\n").len(), 0);
-    assert_eq!(found("### `GONE`\n").len(), 1);
-    assert_eq!(found("### `GONE`\n### `FULL`\n### `OTHER`\n").len(), 1);
+    assert_eq!(found("| `GONE` |\n| `FULL` |\n").len(), 0);
+    assert_eq!(found("| `GONE` |\n").len(), 1);
+    assert_eq!(found("| `GONE` |\n| `FULL` |\n| `OTHER` |\n").len(), 1);
     assert_eq!(unexplained(&tree(&[])).len(), 1);
 }

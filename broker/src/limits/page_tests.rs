@@ -16,41 +16,45 @@ fn the_page_of_limits_says_what_holds() {
         bytes => format!("{} bytes", number(bytes)),
     };
     let says = [
-        ("users of a cluster", number(USERS_MAX)),
-        ("rules of a cluster", number(RULES_MAX)),
-        ("a message before the login", bytes(LOGIN_MESSAGE_BYTES_MAX)),
-        ("a record batch, as it is sent", bytes(BATCH_BYTES_DEFAULT)),
-        ("what a compressed batch inflates to", bytes(INFLATE_BYTES_MAX)),
-        ("plain records in one item", number(PLAIN_RECORDS_MAX)),
-        ("producers remembered for each", number(PRODUCERS_PER_PARTITION_MAX)),
-        ("a gRPC message", bytes(GRPC_MESSAGE_BYTES_MAX)),
-        ("a message to the health", bytes(SMALL_MESSAGE_BYTES_MAX)),
-        ("what a message takes in memory", bytes(REQUEST_BYTES_MAX)),
-        ("fields of a message", number(REQUEST_FIELDS_MAX)),
-        ("the same of one message of a stream", number(STREAM_MESSAGE_FIELDS_MAX)),
-        ("one text", bytes(TEXT_BYTES_MAX)),
-        ("topics named in a request", number(TOPICS_PER_REQUEST_MAX)),
-        ("partitions that an answer", number(PARTITIONS_TOLD_MAX)),
-        ("partitions named in a produce", number(ITEMS_PER_REQUEST_MAX)),
-        ("subscriptions of a fetch stream", number(SUBSCRIPTIONS_PER_STREAM_MAX)),
-        ("batches in the answer to a fetch", bytes(FETCH_BYTES_MAX)),
-        ("memory for the plain records", bytes(FETCH_BYTES_MAX)),
-        ("requests and streams at a time", number(REQUESTS_PER_SHARD_MAX)),
-        ("the same of one client", number(REQUESTS_PER_CLIENT_MAX)),
-        ("streams of one connection", number(STREAMS_PER_CONNECTION_MAX as usize)),
-        ("connections", number(CONNECTIONS_PER_SHARD_MAX)),
-        ("bytes of messages that are not whole", bytes(INCOMPLETE_BYTES_MAX)),
-        ("the same of one client", bytes(INCOMPLETE_BYTES_PER_CLIENT_MAX)),
-        ("answers that a connection has not taken", bytes(RESPONSE_BYTES_MAX)),
-        ("the same of one client", bytes(RESPONSE_BYTES_PER_CLIENT_MAX)),
-        ("what a gRPC stream may send", bytes(STREAM_WINDOW_BYTES as usize)),
-        ("members of a group", number(GROUP_MEMBERS_MAX)),
-        ("partitions of a group", number(GROUP_PARTITIONS_MAX)),
-        ("groups of each", number(GROUPS_MAX)),
+        ("Users", number(USERS_MAX)),
+        ("ACLs", number(RULES_MAX)),
+        ("Message before authentication", bytes(LOGIN_MESSAGE_BYTES_MAX)),
+        ("Record batch", bytes(BATCH_BYTES_DEFAULT)),
+        ("Decompressed batch", bytes(INFLATE_BYTES_MAX)),
+        ("Plain records per produce item", number(PLAIN_RECORDS_MAX)),
+        ("Producer ids per partition", number(PRODUCERS_PER_PARTITION_MAX)),
+        ("gRPC message", bytes(GRPC_MESSAGE_BYTES_MAX)),
+        ("Health or reflection message", bytes(SMALL_MESSAGE_BYTES_MAX)),
+        ("Decoded message", bytes(REQUEST_BYTES_MAX)),
+        ("Fields per message", number(REQUEST_FIELDS_MAX)),
+        ("Fields per stream message", number(STREAM_MESSAGE_FIELDS_MAX)),
+        ("String", bytes(TEXT_BYTES_MAX)),
+        ("Topics per request", number(TOPICS_PER_REQUEST_MAX)),
+        ("Partitions per metadata response", number(PARTITIONS_TOLD_MAX)),
+        ("Partitions per produce, fetch or offsets request", number(ITEMS_PER_REQUEST_MAX)),
+        ("Subscriptions per fetch stream", number(SUBSCRIPTIONS_PER_STREAM_MAX)),
+        ("Batches per fetch response", bytes(FETCH_BYTES_MAX)),
+        ("Plain records per fetch response", bytes(FETCH_BYTES_MAX)),
+        ("Open requests and streams", number(REQUESTS_PER_SHARD_MAX)),
+        ("Open requests per client", number(REQUESTS_PER_CLIENT_MAX)),
+        ("Streams per connection", number(STREAMS_PER_CONNECTION_MAX as usize)),
+        ("Connections", number(CONNECTIONS_PER_SHARD_MAX)),
+        ("Incomplete requests", bytes(INCOMPLETE_BYTES_MAX)),
+        ("Incomplete requests per client and broker", bytes(INCOMPLETE_BYTES_PER_CLIENT_MAX)),
+        ("Unread responses per connection", bytes(RESPONSE_BYTES_MAX)),
+        ("Unread responses per client and broker", bytes(RESPONSE_BYTES_PER_CLIENT_MAX)),
+        ("gRPC stream window", bytes(STREAM_WINDOW_BYTES as usize)),
+        ("Members per group", number(GROUP_MEMBERS_MAX)),
+        ("Partitions per group", number(GROUP_PARTITIONS_MAX)),
+        ("Groups in each of the 16 partitions of `__groups`", number(GROUPS_MAX)),
+        ("Clock leeway for OIDC tokens", format!("{} s", OIDC_LEEWAY_MS / 1000)),
     ];
     for (limit, value) in says {
-        let row = format!("| {limit}");
-        let told = |line: &str| line.starts_with(&row) && line.contains(&format!("| {value}"));
-        assert!(page.lines().any(told), "{limit}: {value}");
+        let row = format!("| {limit} | {value}");
+        let has_value = |line: &str| {
+            line.strip_prefix(&row)
+                .is_some_and(|rest| [" ", "; ", ", "].iter().any(|end| rest.starts_with(end)))
+        };
+        assert!(page.lines().any(has_value), "{limit}: {value}");
     }
 }

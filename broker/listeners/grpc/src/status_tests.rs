@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use caudal_broker_api::access::{Operation, ResourceType};
 use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::errors::{
-    AccessRefusal, DOMAIN, GroupRefusal, Refusal, classify, metadata, partition_error,
+    AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, classify, metadata, partition_error,
 };
 use caudal_broker_api::records::Offset;
 use caudal_broker_api::topics::PartitionId;
@@ -120,13 +120,12 @@ fn of_groups() -> impl Iterator<Item = GroupRefusal> {
     samples.into_iter()
 }
 
-/// The row of the document for a reason: code, advice, metadata.
-fn line(reason: Reason) -> &'static str {
-    let heading = format!("### `{}`\n", reason.as_str_name());
-    let section =
-        DOCUMENT.split(&heading).nth(1).unwrap_or_else(|| panic!("{heading} is not in the document"));
-    let section = section.split("\n###").next().unwrap();
-    section.lines().rfind(|line| line.starts_with('*')).unwrap()
+/// The cells of the document's row for a reason: code, action and metadata.
+fn row(reason: Reason) -> [&'static str; 3] {
+    let start = format!("| `{}` |", reason.as_str_name());
+    let row = DOCUMENT.lines().find_map(|line| line.strip_prefix(&start));
+    let mut cells = row.unwrap_or_else(|| panic!("{start} is not in the document")).split('|');
+    [(); 3].map(|()| cells.next().unwrap().trim())
 }
 
 #[test]
@@ -134,7 +133,7 @@ fn every_refusal_is_what_the_document_says() {
     for refusal in samples() {
         let (reason, advice) = classify(&refusal);
         let code = code(reason);
-        let line = line(reason);
+        let [documented_code, documented_action, keys] = row(reason);
         let code = format!("{code:?}").chars().fold(String::new(), |mut text, c| {
             if c.is_uppercase() && !text.is_empty() {
                 text.push('_');
@@ -142,13 +141,15 @@ fn every_refusal_is_what_the_document_says() {
             text.push(c.to_ascii_uppercase());
             text
         });
-        assert!(line.starts_with(&format!("*{code}*")), "{refusal:?}: {code} against {line}");
-        let word = format!("{advice:?}").to_lowercase();
-        assert!(line.contains(&format!("· {word}")), "{refusal:?}: {word} against {line}");
-        let said: BTreeSet<&str> = line
-            .split("metadata:")
-            .nth(1)
-            .map_or_else(BTreeSet::new, |list| list.split('`').skip(1).step_by(2).collect());
+        assert_eq!(documented_code, code, "{refusal:?}");
+        let action = match advice {
+            Advice::Wrong => "fix",
+            Advice::Again => "retry",
+            Advice::Elsewhere => "redirect",
+            Advice::Operator => "operator",
+        };
+        assert_eq!(documented_action, action, "{refusal:?}");
+        let said: BTreeSet<&str> = keys.split('`').skip(1).step_by(2).collect();
         let given: BTreeSet<&str> = metadata(&refusal).into_keys().collect();
         if refusal == Refusal::Batch(Error::Timestamps { max: 0, found: 1 }) {
             continue; // the same reason for two refusals; this one has no clock to tell of

@@ -54,6 +54,24 @@ fn the_file_that_is_shipped_has_every_key_with_its_documentation() {
 }
 
 #[test]
+fn the_manual_lists_every_broker_setting_with_its_default_and_no_others() {
+    let page = include_str!("../../../../docs/reference/settings.md");
+    let section = page.split("\n## ").find(|section| section.starts_with("Broker settings")).unwrap();
+    let mut documented = Vec::new();
+    for row in section.lines().filter(|line| line.starts_with("| `")) {
+        let cells: Vec<&str> = row.split('|').collect();
+        let default = cells[2].trim().trim_matches('`');
+        documented.extend(cells[1].split('`').skip(1).step_by(2).map(|name| (name, default)));
+    }
+    for key in keys::KEYS {
+        // The server applies this default, so the table of keys has it only as an example.
+        let default = if key.name == "oidc.refresh" { key.example } else { key.default.unwrap_or_default() };
+        assert!(documented.contains(&(key.name, default)), "settings.md lacks {} = {default:?}", key.name);
+    }
+    assert_eq!(documented.len(), keys::KEYS.len(), "settings.md has an unknown or repeated setting");
+}
+
+#[test]
 fn the_defaults_are_those_of_the_design() {
     let config = Config::default();
     assert_eq!(config.data_dir, PathBuf::from("./caudal-data"));

@@ -39,20 +39,19 @@ fn the_table_is_sound_and_its_defaults_are_the_built_in_ones() {
 #[test]
 fn the_manual_has_every_key_and_its_default() {
     let page = include_str!("../../../../docs/reference/settings.md");
-    let sections: Vec<&str> = page.split("\n## ").collect();
+    let sections: Vec<&str> = page.split("\n### ").collect();
     for key in KEYS {
         let title = match key.effect {
-            Effect::Acts(_) | Effect::ActsWhereSet(_) => "Keys that act",
-            Effect::Only { .. } => "Keys with one value",
-            Effect::Stored => "Keys that are kept",
+            Effect::Acts(_) | Effect::ActsWhereSet(_) => "Supported settings",
+            Effect::Only { .. } => "Fixed settings",
+            Effect::Stored => "Settings without effect",
         };
         let section = sections.iter().find(|section| section.starts_with(title)).unwrap();
         let name = format!("`{}`", key.name);
         let line =
             section.lines().find(|line| line.split('|').nth(1).is_some_and(|cell| cell.contains(&name)));
         let line = line.unwrap_or_else(|| panic!("{} is not in the table of {title:?}", key.name));
-        let default =
-            if key.default.is_empty() { "nothing".to_owned() } else { format!("`{}`", key.default) };
+        let default = if key.default.is_empty() { "empty".to_owned() } else { format!("`{}`", key.default) };
         assert!(line.split('|').nth(2).is_some_and(|cell| cell.contains(&default)), "{}: {line}", key.name);
     }
 }
