@@ -207,6 +207,7 @@ fn run_boxed(
     let readers = Readers::start(clock).map_err(ServeError::Thread)?;
     let broker = Broker {
         about: Arc::new(About {
+            topic_defaults: config.topic.clone(),
             cluster: home.cluster_id.to_string(),
             address: address.clone(),
             endpoints,

@@ -13,7 +13,7 @@ use caudal_broker_runtime::peers::{Directory, Me};
 use caudal_broker_runtime::readers::Readers;
 use caudal_broker_runtime::tls::Tls;
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::LEVEL;
+use caudal_broker_state::{LEVEL, TopicDefaults};
 use tokio::task::JoinSet;
 
 use crate::RequestContext;
@@ -58,6 +58,7 @@ pub struct About {
     /// The same for the endpoints of each listener, by the name of its protocol.
     pub endpoints: BTreeMap<&'static str, Vec<String>>,
     pub data_dir: PathBuf,
+    pub topic_defaults: TopicDefaults,
     /// The identity and TLS settings of this broker, and the addresses of the others.
     pub directory: Arc<Directory>,
 }
@@ -135,6 +136,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
     let (uuid, clock) = (uuid::Uuid::nil(), Clock::start());
     let me = Me { uuid, boot: uuid, peer_address: String::new(), kafka_address: String::new(), level: LEVEL };
     let about = About {
+        topic_defaults: TopicDefaults::default(),
         cluster: String::new(),
         address: String::new(),
         endpoints: BTreeMap::new(),

@@ -65,6 +65,6 @@ pub use request::{
 pub use topic::{PartitionPlacement, Topic};
 pub use topic_config::{
     Accepts, ConfigSource, ConfigValue, Durability, Effect, KEYS as TOPIC_KEYS, TopicConfig, TopicKey,
-    Values as TopicValues, check as check_topic_value,
+    Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,
 };
 pub use topic_defaults::TopicDefaults;

@@ -127,7 +127,7 @@ pub fn check(name: &str, value: &str) -> Result<String, Refusal> {
 
 /// The values of a new topic: its own, then the broker's defaults, then the built-in ones. All keys are checked, alone and
 /// together.
-pub(super) fn resolve(set: &BTreeMap<String, String>, defaults: &TopicDefaults) -> Result<Values, Refusal> {
+pub fn resolve(set: &BTreeMap<String, String>, defaults: &TopicDefaults) -> Result<Values, Refusal> {
     let mut values = Values::new();
     for (name, value) in set {
         let value = check(name, value)?;
@@ -160,15 +160,20 @@ impl TopicConfig {
                 set(&mut config, number);
             }
         }
-        let eighth = config.segment_bytes / 8 + keys::EIGHTH_SLACK_BYTES;
-        if config.max_message_bytes as u64 > eighth {
+        let limit = TopicConfig::message_bytes_limit(config.segment_bytes);
+        if config.max_message_bytes as u64 > limit {
             let why = format!(
-                "at segment.bytes={} it is at most {eighth}, an eighth of a segment: set both",
+                "with segment.bytes={} it is at most {limit}, an eighth of a segment; lower it, or raise segment.bytes",
                 config.segment_bytes
             );
             return Err(invalid(keys::MAX_MESSAGE_BYTES, &config.max_message_bytes.to_string(), why));
         }
         Ok(config)
+    }
+
+    /// The largest `max.message.bytes` that is allowed with a `segment.bytes`.
+    pub fn message_bytes_limit(segment_bytes: u64) -> u64 {
+        segment_bytes / 8 + keys::EIGHTH_SLACK_BYTES
     }
 
     /// Whether syncs may wait, and readers see what a majority has written.

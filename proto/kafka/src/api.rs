@@ -66,7 +66,7 @@ apis! {
     Fetch                         1, 4..=18, flexible 12, fetch;
     ListOffsets                   2, 1..=11, flexible 6, list_offsets;
     Metadata                      3, 0..=13, flexible 9, metadata;
-    OffsetCommit                  8, 2..=10, flexible 8, offset_commit;
+    OffsetCommit                  8, 1..=10, flexible 8, offset_commit;
     OffsetFetch                   9, 1..=10, flexible 6, offset_fetch;
     FindCoordinator              10, 0..=6, flexible 3, find_coordinator;
     JoinGroup                    11, 0..=9, flexible 6, join_group;

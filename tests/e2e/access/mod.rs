@@ -4,6 +4,7 @@ mod certificates;
 mod client_settings;
 mod grpc;
 mod kafka;
+mod kafka_admin;
 mod oidc;
 mod pki;
 mod table;

@@ -365,6 +365,10 @@ async fn every_kafka_request_needs_its_rights_and_no_others() {
     );
     for call @ KafkaCall { api, .. } in &calls {
         for (user, lacks) in users.around(&call.rights).await {
+            if *api == Api::DeleteTopics {
+                // The previous user may have deleted it, and a missing topic needs no permission to delete.
+                secured.operator().create(&[TOPIC]).await.unwrap();
+            }
             let heard = call.heard(secured.kafka(0, user).await).await.unwrap();
             let codes = [
                 (ErrorCode::TOPIC_AUTHORIZATION_FAILED, ResourceType::Topic),

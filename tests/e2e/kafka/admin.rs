@@ -16,12 +16,12 @@ use crate::api::{Api, Stage};
 use crate::batches::batch;
 use crate::load::pause;
 
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const TOPIC: i8 = 2;
+pub(super) const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
 /// The configuration of a resource, by key: value and source.
-async fn configs(client: &mut Client, of_type: i8, name: &str) -> Vec<(String, String, i8)> {
+pub(super) async fn configs(client: &mut Client, of_type: i8, name: &str) -> Vec<(String, String, i8)> {
     let resource = describe_configs::Resource {
         resource_type: of_type,
         resource_name: name.into(),
@@ -35,13 +35,13 @@ async fn configs(client: &mut Client, of_type: i8, name: &str) -> Vec<(String, S
         .collect()
 }
 
-fn value<'a>(configs: &'a [(String, String, i8)], key: &str) -> (&'a str, i8) {
+pub(super) fn value<'a>(configs: &'a [(String, String, i8)], key: &str) -> (&'a str, i8) {
     let (_, value, source) = configs.iter().find(|(name, ..)| name == key).unwrap();
     (value, *source)
 }
 
 /// Sets, deletes, appends or subtracts; what went wrong.
-async fn alter_some(client: &mut Client, name: &str, changes: &[Change<'_>]) -> ErrorCode {
+pub(super) async fn alter_some(client: &mut Client, name: &str, changes: &[Change<'_>]) -> ErrorCode {
     alter_some_of(client, (TOPIC, name), changes).await
 }
 
@@ -65,7 +65,7 @@ async fn alter_some_of(
 }
 
 /// Set, deleted or changed, what, and to what.
-type Change<'a> = (i8, &'a str, Option<&'a str>);
+pub(super) type Change<'a> = (i8, &'a str, Option<&'a str>);
 
 #[tokio::test]
 async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brokers() {
@@ -87,7 +87,7 @@ async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brok
         (&[(0, "retention.m", Some("1"))], ErrorCode::INVALID_CONFIG),
         (&[(0, "retention.ms", Some("soon"))], ErrorCode::INVALID_CONFIG),
         (&[(2, "cleanup.policy", Some("compact"))], ErrorCode::INVALID_CONFIG),
-        (&[(2, "retention.ms", Some("1"))], ErrorCode::INVALID_REQUEST),
+        (&[(2, "retention.ms", Some("1"))], ErrorCode::INVALID_CONFIG),
         (&[(0, "retention.ms", None)], ErrorCode::INVALID_REQUEST),
         (&[(0, "retention.ms", Some("1")), (1, "retention.ms", None)], ErrorCode::INVALID_REQUEST),
     ];
@@ -210,7 +210,7 @@ async fn consoles_find_what_there_is_and_hear_what_there_is_not() {
         assert_eq!(client.ask(13, &asked).await.topics[0].topic_authorized_operations, told);
     }
     let controllers = describe_cluster::Request { endpoint_type: 2, ..Default::default() };
-    assert_eq!(client.ask(1, &controllers).await.error_code, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE);
+    assert_eq!(client.ask(1, &controllers).await.error_code, ErrorCode::MISMATCHED_ENDPOINT_TYPE);
 
     let quorum = quorum(&mut client).await;
     let voters: Vec<_> = quorum.current_voters.iter().map(|voter| voter.replica_id).collect();

@@ -13,9 +13,11 @@ mod group_client;
 mod group_validation;
 mod groups;
 mod isolation;
+mod old_versions;
 mod sessions;
 mod static_members;
 mod stored;
+mod topics;
 
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::port;

@@ -26,6 +26,12 @@ impl RequestContext {
         self.views.catalog().members().cloned().collect()
     }
 
+    /// How many brokers can hold replicas of a new topic.
+    pub fn brokers_for_replicas(&self) -> i32 {
+        let takers = self.views.catalog().takers(|_| true);
+        i32::try_from(takers.up.len() + takers.spare.len()).unwrap_or(i32::MAX)
+    }
+
     pub fn rack(&self, node: NodeId) -> Option<String> {
         self.views.catalog().member(node)?.rack.clone()
     }

@@ -4,11 +4,12 @@ use caudal_broker_base::ids::{NodeId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
     ConfigChange, CreatedTopic, DeletedTopic, GROWTH_CHECKED_LEVEL, NewPartitions, NewTopic,
-    PLACEMENT_CHOSEN_LEVEL, Reply, Request as ControlRequest, TopicAlteration,
+    PLACEMENT_CHOSEN_LEVEL, Reply, Request as ControlRequest, TopicAlteration, TopicValues,
+    resolve_topic_values,
 };
 use caudal_proto::v1;
 
-use super::{leaders, locate};
+use super::{leaders, locate, segment_fit};
 use crate::cluster::control;
 use crate::cluster::forward::{self, answered};
 use crate::errors::reasons::partition_error;
@@ -20,14 +21,27 @@ fn check_topics(count: usize) -> Result<(), Refusal> {
 }
 
 impl RequestContext {
+    /// The values that a new topic gets, by this broker's defaults.
+    ///
+    /// # Errors
+    /// A setting is unknown or invalid.
+    pub fn new_topic_values(&self, mut topic: v1::NewTopic) -> Result<TopicValues, Refusal> {
+        segment_fit::creation(&mut topic, &self.about.topic_defaults);
+        resolve_topic_values(&topic.configs.into_iter().collect(), &self.about.topic_defaults)
+    }
+
     /// Creates topics, and waits until they accept records.
     ///
     /// # Errors
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
     pub async fn create_topics(
         &self,
-        request: v1::CreateTopicsRequest,
+        mut request: v1::CreateTopicsRequest,
     ) -> Result<v1::CreateTopicsResponse, Failed> {
+        check_topics(request.topics.len())?;
+        for topic in &mut request.topics {
+            segment_fit::creation(topic, &self.about.topic_defaults);
+        }
         if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
             // An older leader would ignore the placements.
             self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
@@ -35,7 +49,6 @@ impl RequestContext {
         if let Some(leader) = self.decider_elsewhere()? {
             return answered(forward::topics(leader).create_topics(self.forward(request))).await;
         }
-        check_topics(request.topics.len())?;
         let topics = request.topics.into_iter().map(|topic| NewTopic {
             id: TopicId(uuid::Uuid::new_v4()),
             name: topic.name,
@@ -101,12 +114,17 @@ impl RequestContext {
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
     pub async fn alter_topics(
         &self,
-        request: v1::AlterTopicsRequest,
+        mut request: v1::AlterTopicsRequest,
     ) -> Result<v1::AlterTopicsResponse, Failed> {
+        check_topics(request.topics.len())?;
+        for change in &mut request.topics {
+            if let Some(topic) = self.views.topic_by_name(&change.name) {
+                segment_fit::alteration(change, &topic.values, &self.about.topic_defaults);
+            }
+        }
         if let Some(leader) = self.decider_elsewhere()? {
             return answered(forward::topics(leader).alter_topics(self.forward(request))).await;
         }
-        check_topics(request.topics.len())?;
         let topics = request.topics.into_iter().map(|topic| TopicAlteration {
             name: topic.name,
             set: topic.set.into_iter().collect(),

@@ -17,10 +17,18 @@ pub(super) fn on_topic(kafka: &Kafka, name: &str, asked: bool) -> i32 {
 }
 
 pub(super) fn on_group(kafka: &Kafka, name: &str, asked: bool) -> i32 {
-    bits(kafka, &[Read, Delete, Describe].map(|operation| Right::group(operation, name)), asked)
+    bits(
+        kafka,
+        &[Read, Delete, Describe, DescribeConfigs, AlterConfigs]
+            .map(|operation| Right::group(operation, name)),
+        asked,
+    )
 }
 
 pub(super) fn on_cluster(kafka: &Kafka, asked: bool) -> i32 {
+    if asked && !kafka.context.may(Right::cluster(Describe)) {
+        return 0;
+    }
     let all = [Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite];
     bits(kafka, &all.map(Right::cluster), asked)
 }

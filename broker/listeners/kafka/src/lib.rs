@@ -14,6 +14,7 @@ mod allowed;
 mod brokers;
 mod codes;
 mod connection;
+mod duplicates;
 mod epochs;
 mod fetch;
 mod groups;

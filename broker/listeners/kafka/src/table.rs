@@ -46,7 +46,7 @@ offered! {
     Fetch            4..=18, fetch::fetch;
     ListOffsets      1..=11, list_offsets::list;
     Metadata         0..=13, metadata::tell;
-    OffsetCommit     2..=9,  groups::offsets::commit;
+    OffsetCommit     1..=9,  groups::offsets::commit;
     OffsetFetch      1..=9,  groups::offsets::fetch;
     FindCoordinator  0..=6,  groups::coordinator::find;
     JoinGroup        0..=9,  groups::members::join;

@@ -13,7 +13,7 @@ message! {
         generation_id_or_member_epoch: i32 = -1,
         member_id: ByteString,
         group_instance_id: Option<ByteString> [7..],
-        retention_time_ms: i64 [..=4] = -1,
+        retention_time_ms: i64 [2..=4] = -1,
         topics: Vec<Topic>,
     }
 
@@ -27,6 +27,8 @@ message! {
         partition_index: i32,
         committed_offset: i64,
         committed_leader_epoch: i32 [6..] = -1,
+        /// Brokers ignore it. Kafka 4 has dropped version 1, which sarama 1.38 sends by default.
+        commit_timestamp: i64 [..=1] = -1,
         committed_metadata: Option<ByteString>,
     }
 

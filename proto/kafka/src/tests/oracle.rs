@@ -2,7 +2,6 @@
 //! the meaning.
 
 use std::fmt::Debug;
-use std::ops::RangeInclusive;
 
 use bytes::BytesMut;
 use kafka_protocol::messages as theirs;
@@ -19,15 +18,15 @@ const SAMPLES: u64 = 8;
 
 /// The differences between the two crates, because one is newer: versions to skip, and fields that only one has. `vectors.rs`
 /// tests what is skipped here.
-const DIFFERENT: &[(Api, RangeInclusive<i16>, &[&str])] = &[
-    (Api::Produce, 0..=2, &[]),
-    (Api::ListOffsets, 11..=11, &[]),
-    (Api::OffsetCommit, 10..=10, &[]),
-    (Api::OffsetFetch, 10..=10, &["topic_id: 00000000-0000-0000-0000-000000000000"]),
-    (Api::ApiVersions, 5..=5, &["node_id: -1"]),
+const DIFFERENT: &[(Api, &[i16], &[&str])] = &[
+    (Api::Produce, &[0, 1, 2], &[]),
+    (Api::ListOffsets, &[11], &[]),
+    (Api::OffsetCommit, &[1, 10], &["commit_timestamp: -1"]),
+    (Api::OffsetFetch, &[10], &["topic_id: 00000000-0000-0000-0000-000000000000"]),
+    (Api::ApiVersions, &[5], &["node_id: -1"]),
     (
         Api::InitProducerId,
-        6..=6,
+        &[6],
         &[
             "enable_2_pc: false",
             "keep_prepared_txn: false",
@@ -35,9 +34,9 @@ const DIFFERENT: &[(Api, RangeInclusive<i16>, &[&str])] = &[
             "ongoing_txn_producer_epoch: -1",
         ],
     ),
-    (Api::TxnOffsetCommit, 6..=6, &["topic_id: 00000000-0000-0000-0000-000000000000"]),
-    (Api::DescribeLogDirs, 5..=5, &["is_cordoned: false"]),
-    (Api::DeleteGroups, 3..=3, &[]),
+    (Api::TxnOffsetCommit, &[6], &["topic_id: 00000000-0000-0000-0000-000000000000"]),
+    (Api::DescribeLogDirs, &[5], &["is_cordoned: false"]),
+    (Api::DeleteGroups, &[3], &[]),
 ];
 
 /// Fields for which the two crates have different names.

@@ -25,7 +25,7 @@ fn newest_versions() {
         Api::OffsetCommit,
         10,
         "026700000003026d0269020102030405060708090a0b0c0d0e0f1002000000010000000000000002000000040278000000",
-        r#"group_id: "g", generation_id_or_member_epoch: 3, member_id: "m", group_instance_id: "i", retention_time_ms: -1, topic_id: 01020304-0506-0708-090a-0b0c0d0e0f10, partition_index: 1, committed_offset: 2, committed_leader_epoch: 4, committed_metadata: "x""#,
+        r#"group_id: "g", generation_id_or_member_epoch: 3, member_id: "m", group_instance_id: "i", retention_time_ms: -1, topic_id: 01020304-0506-0708-090a-0b0c0d0e0f10, partition_index: 1, committed_offset: 2, committed_leader_epoch: 4, commit_timestamp: -1, committed_metadata: "x""#,
     );
     check::<offset_fetch::Request>(
         Api::OffsetFetch,
@@ -106,4 +106,14 @@ fn produce_before_version_3() {
     assert_eq!(error(0), oldest[..]);
     assert_eq!(error(1), [&oldest[..], &[0; 4]].concat());
     assert_eq!(error(2), [&oldest[..], &[0xff; 8], &[0; 4]].concat());
+}
+
+#[test]
+fn offset_commit_version_1() {
+    check::<offset_commit::Request>(
+        Api::OffsetCommit,
+        1,
+        "0001670000000300016d00000001000174000000010000000100000000000000020000000000000004000178",
+        r#"group_id: "g", generation_id_or_member_epoch: 3, member_id: "m", retention_time_ms: -1, name: "t", topic_id: 00000000-0000-0000-0000-000000000000, partition_index: 1, committed_offset: 2, committed_leader_epoch: -1, commit_timestamp: 4, committed_metadata: "x""#,
+    );
 }

@@ -124,7 +124,8 @@ async fn alter(
 
 fn matching(context: &RequestContext, filter: &Filter) -> Result<Vec<Rule>, Refusal> {
     let access = context.users_and_acls()?;
-    let host = filter.host_filter.as_deref().map(parse_host).transpose()?;
+    // No ACL has a host that is not an address.
+    let Ok(host) = filter.host_filter.as_deref().map(parse_host).transpose() else { return Ok(Vec::new()) };
     let is = |wanted: i8, number: i8| wanted == ANY || wanted == number;
     let is_wanted = |rule: &&Rule| {
         let (name, pattern, permission) = in_kafkas_words(rule);

@@ -43,8 +43,10 @@ pub(super) fn entries(kafka: &Kafka) -> Vec<Entry> {
         ("node.id", node.to_string().into()),
         ("num.partitions", kafka.settings.new_topics.partitions.to_string().into()),
     ];
-    let built_in: [(&'static str, ByteString); 9] = [
+    let replication_factor = if kafka.context.brokers_for_replicas() >= 3 { "3" } else { "1" };
+    let built_in: [(&'static str, ByteString); 10] = [
         ("connections.max.idle.ms", IDLE_MS.to_string().into()),
+        ("default.replication.factor", replication_factor.into()),
         ("delete.topic.enable", "true".into()),
         ("group.max.session.timeout.ms", SESSION_MS.end().to_string().into()),
         ("group.max.size", GROUP_MEMBERS_MAX.to_string().into()),

@@ -8,8 +8,9 @@ use caudal_kafka::{ErrorCode, RequestHeader};
 
 use crate::{Kafka, allowed, codes};
 
-/// The endpoint type of brokers; the other type is controllers.
+/// The types of endpoints.
 const BROKERS: i8 = 1;
+const CONTROLLERS: i8 = 2;
 
 /// Kafka's name for the topic of the control partition.
 const CONTROL: &str = "__cluster_metadata";
@@ -19,7 +20,10 @@ pub(crate) async fn describe(kafka: &Kafka, header: &RequestHeader, request: Req
     if header.version > 0 && request.endpoint_type != BROKERS {
         let why = "the brokers decide among themselves: there are no controllers beside them";
         return Response {
-            error_code: ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
+            error_code: match request.endpoint_type {
+                CONTROLLERS => ErrorCode::MISMATCHED_ENDPOINT_TYPE,
+                _ => ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
+            },
             error_message: Some(why.into()),
             endpoint_type: request.endpoint_type,
             ..Response::default()

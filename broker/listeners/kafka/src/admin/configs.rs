@@ -7,11 +7,15 @@ use std::sync::Arc;
 use bytestring::ByteString;
 use caudal_broker_api::access::{self, Right};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
-use caudal_broker_api::topics::{Accepts, ConfigSource, ConfigValue, TOPIC_KEYS, Topic, TopicKey, topic_ref};
+use caudal_broker_api::topics::{
+    Accepts, ConfigSource, ConfigValue, TOPIC_KEYS, Topic, TopicKey, TopicValues, topic_ref,
+};
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
 };
-use caudal_kafka::messages::{alter_configs, incremental_alter_configs, list_config_resources};
+use caudal_kafka::messages::{
+    alter_configs, create_topics, incremental_alter_configs, list_config_resources,
+};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 use uuid::Uuid;
@@ -135,15 +139,18 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
     let mut results = Vec::with_capacity(asked.len());
     for (of, topic) in asked.iter().zip(found) {
         let entries = match (topic, of.resource_type, &doubt) {
-            (Ok(topic), ..) => Ok(of_topic(&topic)),
+            (Ok(topic), ..) => Ok(of_topic(&topic.values)),
             (Err(_), BROKER, _) if too_many.is_none() => of_broker(kafka, &of.resource_name),
-            (Err(_), GROUP | SUBSCRIPTION_TO_METRICS, _) if too_many.is_none() => Ok(Vec::new()),
+            (Err(_), GROUP | SUBSCRIPTION_TO_METRICS, _) if too_many.is_none() => {
+                let resource = (of.resource_type, &*of.resource_name);
+                check_permission(kafka, resource, access::Operation::DescribeConfigs).map(|()| Vec::new())
+            }
             (Err(Refusal::UnknownTopic { .. }), _, Some(doubt)) => Err(doubt.clone()),
             (Err(refusal), ..) => Err(refusal),
         };
         let is_wanted = |entry: &Entry| {
             let keys = of.configuration_keys.as_ref();
-            keys.is_none_or(|keys| keys.iter().any(|key| **key == *entry.name))
+            keys.is_none_or(|keys| keys.is_empty() || keys.iter().any(|key| **key == *entry.name))
         };
         let told = |entry: Entry| entry.told(request.include_synonyms, request.include_documentation);
         let (error_code, error_message, configs) = match entries {
@@ -157,8 +164,38 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
     Response { results, ..Response::default() }
 }
 
-fn of_topic(topic: &Topic) -> Vec<Entry> {
-    TOPIC_KEYS.iter().map(|key| Entry::of_key(key, topic.values.get(key.name).cloned())).collect()
+fn of_topic(values: &TopicValues) -> Vec<Entry> {
+    TOPIC_KEYS.iter().map(|key| Entry::of_key(key, values.get(key.name).cloned())).collect()
+}
+
+/// A topic's settings as `CreateTopics` returns them.
+pub(crate) fn of_new_topic(values: &TopicValues) -> Vec<create_topics::ConfigResult> {
+    let result = |entry: Entry| create_topics::ConfigResult {
+        name: ByteString::from_static(entry.name),
+        value: Some(entry.value),
+        config_source: number(entry.source),
+        ..Default::default()
+    };
+    of_topic(values).into_iter().map(result).collect()
+}
+
+/// Kafka accepts several spellings of some values; topics store one.
+pub(crate) fn canonical(key: &str, value: &str) -> String {
+    match key {
+        "retention.bytes" if value.trim().parse::<i64>().is_ok_and(i64::is_negative) => "-1".to_owned(),
+        "cleanup.policy" if value.split(',').all(|policy| policy.trim() == "delete") => "delete".to_owned(),
+        _ => value.to_owned(),
+    }
+}
+
+/// Checks the permission for the configuration of something other than a topic.
+fn check_permission(
+    kafka: &Kafka,
+    (kind, name): (i8, &str),
+    operation: access::Operation,
+) -> Result<(), Refusal> {
+    let right = if kind == GROUP { Right::group(operation, name) } else { Right::cluster(operation) };
+    kafka.context.check(right).map(drop)
 }
 
 /// Errors: it is another broker, which must be asked itself.
@@ -268,7 +305,7 @@ pub(crate) async fn alter(
         let mut alteration = v1::TopicAlteration { name: topic.name.to_string(), ..Default::default() };
         for config in &of.configs {
             let value = config.value.as_ref().ok_or_else(|| no_value(&config.name))?;
-            alteration.set.insert(config.name.to_string(), value.to_string());
+            alteration.set.insert(config.name.to_string(), canonical(&config.name, value));
         }
         let set_before = topic.values.iter().filter(|(_, value)| value.source == ConfigSource::Topic);
         let left_out = set_before.map(|(key, _)| key).filter(|key| !alteration.set.contains_key(*key));
@@ -298,7 +335,8 @@ pub(crate) async fn alter_some(
         };
         if of.resource_type != TOPIC && of.configs.iter().all(takes_back) {
             // Nothing is ever set on brokers: tools use this request to remove throttles.
-            return Ok(None);
+            let resource = (of.resource_type, &*of.resource_name);
+            return check_permission(kafka, resource, access::Operation::AlterConfigs).map(|()| None);
         }
         let keys = of.configs.iter().map(|config| &config.name);
         let topic = changeable(kafka, (of.resource_type, &of.resource_name), keys)?;
@@ -308,11 +346,13 @@ pub(crate) async fn alter_some(
             let operation = Operation::of(config.config_operation)?;
             let value = match (operation, value) {
                 (Operation::Delete, _) => {
-                    alteration.unset.push(name.to_string());
+                    // An unknown setting is not set. MirrorMaker removes all that the source topic does not set.
+                    let known = TOPIC_KEYS.iter().find(|key| key.name == &**name);
+                    alteration.unset.extend(known.map(|key| key.name.to_owned()));
                     continue;
                 }
                 (_, None) => return Err(no_value(name)),
-                (Operation::Set, Some(value)) => value.to_owned(),
+                (Operation::Set, Some(value)) => canonical(name, value),
                 (Operation::Append | Operation::Subtract, Some(value)) => {
                     edited(&topic, name, operation, value)?
                 }
@@ -358,8 +398,8 @@ impl Operation {
 fn edited(topic: &Topic, name: &str, operation: Operation, elements: &str) -> Result<String, Refusal> {
     let key = TOPIC_KEYS.iter().find(|key| key.name == name);
     let Some(key) = key.filter(|key| matches!(key.accepts, Accepts::Several(_) | Accepts::Replicas)) else {
-        let why = format!("{:?} is no list: it can be set and deleted", shown(name));
-        return Err(invalid("config_operation", why));
+        let why = "only a list can be appended to or subtracted from; set the value instead".to_owned();
+        return Err(Refusal::InvalidConfigValue { key: shown(name), value: shown(elements), why });
     };
     let before = topic.values.get(name).map_or(key.default, |value| &value.value);
     let split = |text: &str| -> BTreeSet<String> {

@@ -23,7 +23,13 @@ type Elected = Result<(), (ErrorCode, String)>;
 /// Hands leaderships to the first replicas, and waits until these lead.
 pub(crate) async fn elect(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     if let Some(error_code) = super::denied(kafka) {
-        return Response { error_code, ..Response::default() };
+        // Version 0 has errors only for partitions.
+        let partition = |partition_id| PartitionResult { partition_id, error_code, error_message: None };
+        let topics = request.topic_partitions.into_iter().flatten().map(|topic| TopicResult {
+            topic: topic.topic,
+            partition_result: topic.partitions.into_iter().map(partition).collect(),
+        });
+        return Response { error_code, replica_election_results: topics.collect(), ..Response::default() };
     }
     let is_preferred = request.election_type == PREFERRED;
     let all = request.topic_partitions.is_none();

@@ -10,7 +10,7 @@ use caudal_proto::v1;
 use uuid::Uuid;
 
 use super::each;
-use crate::{Kafka, codes, topic_lookup};
+use crate::{Kafka, codes, duplicates, topic_lookup};
 
 /// This offset stands for the high watermark: deletes all committed records.
 const ALL: i64 = -1;
@@ -18,17 +18,22 @@ const ALL: i64 = -1;
 /// Adds partitions to topics, up to the requested number.
 pub(crate) async fn create(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let validate_only = request.validate_only;
-    let grow = |topic: Topic| {
+    let grow = |(topic, is_duplicate): (Topic, bool)| {
         let context = kafka.context.clone();
         async move {
-            let (error_code, error_message) = match grown(&context, &topic, validate_only).await {
+            let result = match is_duplicate {
+                true => Err((ErrorCode::INVALID_REQUEST, duplicates::MESSAGE.to_owned())),
+                false => grown(&context, &topic, validate_only).await,
+            };
+            let (error_code, error_message) = match result {
                 Ok(()) => (ErrorCode::NONE, None),
                 Err((code, why)) => (code, Some(why.into())),
             };
             TopicResult { name: topic.name, error_code, error_message }
         }
     };
-    Response { results: each(request.topics, grow).await, ..Response::default() }
+    let topics = duplicates::mark(request.topics, |topic| topic.name.clone());
+    Response { results: each(topics, grow).await, ..Response::default() }
 }
 
 async fn grown(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{NewCredential, scram_credential, scram_mechanism};
-use caudal_broker_api::errors::{Failed, Refusal, check_count, invalid};
+use caudal_broker_api::errors::{Failed, Refusal, invalid};
 use caudal_kafka::messages::alter_user_scram_credentials::{self as alter, Upsertion};
 use caudal_kafka::messages::describe_user_scram_credentials::{Credential, Request, Response, UserResult};
 use caudal_kafka::{ErrorCode, RequestHeader};
@@ -69,7 +69,12 @@ pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: alter::Requ
         by_user.entry(new.name.clone()).or_default().push((new.mechanism, Some(new)));
     }
     let mut results = Vec::with_capacity(by_user.len());
+    let is_allowed = kafka.context.users_and_acls().is_ok();
     for (user, changes) in by_user {
+        if let Some((error_code, message)) = malformed(&changes).filter(|_| is_allowed) {
+            results.push(alter::UserResult { user, error_code, error_message: Some(message.into()) });
+            continue;
+        }
         let ((), code, error_message) = outcome(alter_one(&kafka.context, user.to_string(), changes).await);
         let error_code =
             if code == ErrorCode::INVALID_REQUEST { ErrorCode::UNACCEPTABLE_CREDENTIAL } else { code };
@@ -79,10 +84,18 @@ pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: alter::Requ
     alter::Response { results, ..Default::default() }
 }
 
+fn malformed(changes: &[Change]) -> Option<(ErrorCode, &'static str)> {
+    let mechanisms: BTreeSet<i8> = changes.iter().map(|(mechanism, _)| *mechanism).collect();
+    if !mechanisms.iter().all(|mechanism| Mechanism::ALL.map(number).contains(mechanism)) {
+        return Some((ErrorCode::UNSUPPORTED_SASL_MECHANISM, "use SCRAM-SHA-256 or SCRAM-SHA-512"));
+    }
+    let message = "the request changes the same password more than once";
+    (mechanisms.len() < changes.len()).then_some((ErrorCode::DUPLICATE_RESOURCE, message))
+}
+
 async fn alter_one(context: &RequestContext, name: String, changes: Vec<Change>) -> Result<(), Failed> {
     let is_new =
         context.users_and_acls()?.named(&name).is_err() && changes.iter().all(|(_, new)| new.is_some());
-    check_count("changes of one user", changes.len(), Mechanism::ALL.len())?;
     let credentials = changes.into_iter().map(credential).collect::<Result<_, _>>()?;
     let change = Some(v1::UserChange { credentials, ..Default::default() });
     match is_new {

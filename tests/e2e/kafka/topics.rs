@@ -1,0 +1,165 @@
+//! Requests about topics that Kafka accepts, or rejects in a certain way.
+
+use caudal_harness::broker_bin::caudal;
+use caudal_harness::cluster_bin::Cluster;
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::{create_partitions, create_topics, delete_topics, describe_configs};
+
+use super::LISTEN;
+use super::admin::{BROKER, Change, TOPIC, alter_some, configs, value};
+use super::client::Client;
+use crate::api::{Api, Stage};
+
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+const SEGMENT: &str = "segment.bytes";
+const MESSAGE: &str = "max.message.bytes";
+
+/// `max.message.bytes` and its source: for segments of 1 MiB, and by default.
+const LOWERED: (&str, i8) = ("132096", 1);
+const DEFAULT: (&str, i8) = ("1048588", 5);
+
+fn topic(name: &str, replication_factor: i16, configs: &[(&str, &str)]) -> create_topics::Topic {
+    let config = |&(name, value): &(&str, &str)| create_topics::Config {
+        name: name.into(),
+        value: Some(value.into()),
+    };
+    let configs = configs.iter().map(config).collect();
+    create_topics::Topic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor,
+        configs,
+        ..Default::default()
+    }
+}
+
+async fn create(
+    client: &mut Client,
+    topic: create_topics::Topic,
+    validate_only: bool,
+) -> create_topics::TopicResult {
+    let request = create_topics::Request { topics: vec![topic], validate_only, ..Default::default() };
+    client.ask(7, &request).await.topics.remove(0)
+}
+
+#[tokio::test]
+async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
+    let stage = Stage::with(&[LISTEN]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    let small = [(SEGMENT, "1048576")];
+    assert_eq!(create(&mut client, topic("kafka", 1, &small), false).await.error_code, ErrorCode::NONE);
+    stage.api.create("grpc", 1, &small).await;
+    stage.api.create("altered", 1, &[]).await;
+    for line in ["topic create cli -c segment.bytes=1MiB", "topic alter altered --set segment.bytes=1MiB"] {
+        let output = caudal(stage.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+    for name in ["kafka", "grpc", "cli", "altered"] {
+        assert_eq!(value(&configs(&mut client, TOPIC, name).await, MESSAGE), LOWERED, "{name}");
+    }
+    let both = topic("both", 1, &[small[0], (MESSAGE, "1000000")]);
+    assert_eq!(create(&mut client, both, false).await.error_code, ErrorCode::INVALID_CONFIG);
+}
+
+#[tokio::test]
+async fn the_message_size_follows_the_segment_size_unless_it_was_chosen() {
+    let stage = Stage::with(&[LISTEN]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    stage.api.create("t", 1, &[]).await;
+    let small = (SET, SEGMENT, Some("1048576"));
+    let steps: [(&[Change], _); 9] = [
+        (&[small], LOWERED),
+        (&[(DELETE, MESSAGE, None)], LOWERED),
+        (&[(SET, SEGMENT, Some("2097152"))], ("263168", 1)),
+        (&[(SET, SEGMENT, Some("8388608"))], DEFAULT),
+        (&[small, (DELETE, MESSAGE, None)], LOWERED),
+        (&[(DELETE, SEGMENT, None)], DEFAULT),
+        (&[small, (SET, MESSAGE, Some("5000"))], ("5000", 1)),
+        (&[(DELETE, SEGMENT, None)], ("5000", 1)),
+        (&[(SET, MESSAGE, Some("2000000"))], ("2000000", 1)),
+    ];
+    for (changes, expected) in steps {
+        assert_eq!(alter_some(&mut client, "t", changes).await, ErrorCode::NONE, "{changes:?}");
+        assert_eq!(value(&configs(&mut client, TOPIC, "t").await, MESSAGE), expected, "{changes:?}");
+    }
+    assert_eq!(alter_some(&mut client, "t", &[small]).await, ErrorCode::INVALID_CONFIG);
+}
+
+#[tokio::test]
+async fn unknown_settings_can_be_removed_and_equivalent_values_are_accepted() {
+    let stage = Stage::with(&[LISTEN]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    stage.api.create("t", 1, &[]).await;
+    let unknown = (DELETE, "message.format.version", None);
+    assert_eq!(alter_some(&mut client, "t", &[unknown]).await, ErrorCode::NONE);
+    assert_eq!(alter_some(&mut client, "missing", &[unknown]).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let changes =
+        [unknown, (SET, "retention.bytes", Some("-2")), (SET, "cleanup.policy", Some("delete, delete"))];
+    assert_eq!(alter_some(&mut client, "t", &changes).await, ErrorCode::NONE);
+    let stored = configs(&mut client, TOPIC, "t").await;
+    assert_eq!(
+        (value(&stored, "retention.bytes"), value(&stored, "cleanup.policy")),
+        (("-1", 1), ("delete", 1))
+    );
+
+    let configuration_keys = Some(Vec::new());
+    let resource =
+        describe_configs::Resource { resource_type: TOPIC, resource_name: "t".into(), configuration_keys };
+    let request = describe_configs::Request { resources: vec![resource], ..Default::default() };
+    assert_eq!(client.ask(4, &request).await.results[0].configs.len(), stored.len(), "no keys means all");
+}
+
+#[tokio::test]
+async fn create_topics_returns_the_settings_that_describe_configs_shows() {
+    let stage = Stage::with(&[LISTEN, "topic.segment.ms=1000000"]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    let new = topic("t", 1, &[(SEGMENT, "1048576"), ("durability", "memory")]);
+    let results = [create(&mut client, new.clone(), true).await, create(&mut client, new, false).await];
+    assert_eq!(results.each_ref().map(|result| result.error_code), [ErrorCode::NONE; 2]);
+    let described = configs(&mut client, TOPIC, "t").await;
+    for result in results {
+        let entry = |config: create_topics::ConfigResult| {
+            (config.name.to_string(), config.value.unwrap().to_string(), config.config_source)
+        };
+        assert_eq!(Vec::from_iter(result.configs.unwrap().into_iter().map(entry)), described);
+    }
+}
+
+#[tokio::test]
+async fn replication_factor_2_becomes_3_if_there_are_three_brokers() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    // The first broker knows all others when it has leaders for this topic.
+    Api::connect(&cluster.brokers[0]).await.create("ready", 3, &[]).await;
+    let mut client = Client::connect(&cluster.brokers[0]).await;
+    let created = create(&mut client, topic("t", 2, &[("min.insync.replicas", "2")]), false).await;
+    assert_eq!((created.error_code, created.replication_factor), (ErrorCode::NONE, 3));
+    let rejected = create(&mut client, topic("four", 4, &[]), false).await;
+    assert_eq!(rejected.error_code, ErrorCode::INVALID_REPLICATION_FACTOR);
+    let node = cluster.brokers[0].ready("node").unwrap();
+    assert_eq!(value(&configs(&mut client, BROKER, node).await, "default.replication.factor").0, "3");
+}
+
+#[tokio::test]
+async fn ambiguous_requests_get_one_error_and_change_nothing() {
+    let stage = Stage::with(&[LISTEN]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    let topic_id = create(&mut client, topic("t", 1, &[]), false).await.topic_id;
+    let invalid = [ErrorCode::INVALID_REQUEST];
+
+    let grow = create_partitions::Topic { name: "t".into(), count: 2, assignments: None };
+    let request = create_partitions::Request { topics: vec![grow; 2], ..Default::default() };
+    assert_eq!(Vec::from_iter(client.ask(3, &request).await.results.iter().map(|of| of.error_code)), invalid);
+    let request = create_topics::Request { topics: vec![topic("new", 1, &[]); 2], ..Default::default() };
+    assert_eq!(Vec::from_iter(client.ask(7, &request).await.topics.iter().map(|of| of.error_code)), invalid);
+    let by_name = delete_topics::Topic { name: Some("t".into()), ..Default::default() };
+    let both = delete_topics::Topic { name: Some("other".into()), topic_id };
+    for topics in [vec![by_name.clone(); 2], vec![both], vec![delete_topics::Topic::default()]] {
+        let results = client.ask(6, &delete_topics::Request { topics, ..Default::default() }).await.responses;
+        assert_eq!(Vec::from_iter(results.iter().map(|result| result.error_code)), invalid);
+    }
+    assert_eq!(client.topics(&["t"], false).await.topics[0].partitions.len(), 1);
+    let request = delete_topics::Request { topics: vec![by_name], ..Default::default() };
+    assert_eq!(client.ask(6, &request).await.responses[0].topic_id, topic_id);
+}
