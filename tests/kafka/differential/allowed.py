@@ -1,10 +1,10 @@
-"""Reads `allowed.txt`, the deliberate differences, and checks that docs/KAFKA.md lists the same ones."""
+"""Reads `allowed.txt`, the deliberate differences, and checks that docs/reference/kafka-protocol.md lists the same ones."""
 
 import re
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-MANUAL = HERE.parents[2] / "docs" / "KAFKA.md"
+MANUAL = HERE.parents[2] / "docs" / "reference" / "kafka-protocol.md"
 
 
 def _read():
@@ -36,4 +36,4 @@ def find(difference):
 def undocumented():
     section = MANUAL.read_text().partition("\n### Responses that differ\n")[2].partition("\n#")[0]
     documented = set(re.findall(r"^\| \*\*(.+?)\*\* \|", section, re.MULTILINE))
-    return [f"{heading!r} must be in both allowed.txt and docs/KAFKA.md" for heading in sorted(documented ^ set(PATTERNS))]
+    return [f"{heading!r} must be in both allowed.txt and docs/reference/kafka-protocol.md" for heading in sorted(documented ^ set(PATTERNS))]

@@ -1,4 +1,4 @@
-"""Sends the same seeded requests to Apache Kafka and to Caudal, and fails on any difference that docs/KAFKA.md does not list."""
+"""Sends the same seeded requests to Apache Kafka and to Caudal, and fails on any difference that docs/reference/kafka-protocol.md does not list."""
 
 import argparse
 import contextlib
