@@ -6,7 +6,8 @@
 //!
 //! * [`Builder`] builds a batch. [`check`] does a broker's checks of one, and [`inflates_within`] and [`check_inflated`] those
 //!   of a compressed one. [`records`] reads a batch, and [`batches`] splits several.
-//! * [`recompress`] and [`date`] are the changes that a broker makes, if the topic is configured so.
+//! * [`recompress`] and [`date`] are the changes that a broker makes, if the topic is configured so. [`check_and_correct`]
+//!   repairs the timestamp in a header.
 //! * Nothing here panics. No memory is allocated for a claimed size before that size is known to be true.
 //!
 //! ```
@@ -51,7 +52,7 @@ mod snappy;
 
 pub use builder::{Builder, Producer, gap};
 pub use change::{date, recompress};
-pub use check::{check, check_inflated, inflates_within, stamp};
+pub use check::{check, check_and_correct, check_inflated, inflates_within, stamp};
 pub use codec::{Codec, UnknownCodecName};
 pub use error::{Error, Lie};
 pub use header::{HEADER_BYTES, Header, STAMP_BYTES};

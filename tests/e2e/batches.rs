@@ -21,7 +21,7 @@ pub(crate) fn batch(values: &[&[u8]], codec: Codec) -> Bytes {
 }
 
 /// The batch with other bytes at a place, and a checksum that fits them.
-fn forged(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
+pub(crate) fn forged(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut forged = batch.to_vec();
     forged[at..at + bytes.len()].copy_from_slice(bytes);
     let crc = crc32c(&forged[21..]);
@@ -40,11 +40,11 @@ fn crc32c(bytes: &[u8]) -> u32 {
 const LENGTH: usize = 8;
 const MAGIC: usize = 16;
 const CRC: usize = 17;
-const ATTRIBUTES: usize = 21;
-const LAST_OFFSET_DELTA: usize = 23;
-const MAX_TIMESTAMP: usize = 35;
-const PRODUCER_ID: usize = 43;
-const COUNT: usize = 57;
+pub(crate) const ATTRIBUTES: usize = 21;
+pub(crate) const LAST_OFFSET_DELTA: usize = 23;
+pub(crate) const MAX_TIMESTAMP: usize = 35;
+pub(crate) const PRODUCER_ID: usize = 43;
+pub(crate) const COUNT: usize = 57;
 
 /// A batch of a producer, marked as part of a transaction.
 fn transactional() -> Bytes {

@@ -224,7 +224,7 @@ impl World {
         if transactional {
             header.attributes |= TRANSACTIONAL;
         }
-        let batch = Batch { header, bytes };
+        let batch = Batch::new(header, bytes);
         self.ask(partition, |ticket| {
             ShardInput::Machine(Input::Call(ticket, Call::Produce { partition, batch, acks }))
         })

@@ -99,7 +99,7 @@ impl Writer {
         let bytes = builder.finish(Codec::None, producer).expect("a small batch");
         let header = batch::check(&bytes).expect("a whole batch");
         self.made += 1;
-        Outstanding { number: self.made, records, batch: Batch { header, bytes }, ticket: None }
+        Outstanding { number: self.made, records, batch: Batch::new(header, bytes), ticket: None }
     }
 }
 

@@ -222,3 +222,10 @@ pub const HTTP_WAIT_MS: u64 = 2_000;
 
 /// Inputs in a shard's mailbox; when it is full, senders wait.
 pub const SHARD_INBOX_MAX: usize = 16 * 1024;
+
+/// The first compressed batches of a connection are inflated to verify their largest timestamp. If none of these is wrong, the
+/// client is trusted: whether it sets that field depends on its library.
+pub const VERIFIED_BATCHES: u32 = 100;
+
+/// Partitions whose next batch does not fit into the rest of a response, before the others are not looked at any more.
+pub const FETCH_MISSES_MAX: usize = 16;

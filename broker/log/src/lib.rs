@@ -56,7 +56,7 @@ pub use meta::MetaLog;
 pub use meta_change::{Inherited, Jumped, MARK_UNKNOWN, MetaChange, MetaField, PartitionMeta, Voters};
 pub use peek::{Peeked, peek};
 pub use producers::ProducerFrame;
-pub use reader::{Dates, ReadBatches, ReadError, Reader, UncommittedTail};
+pub use reader::{Dates, ReadBatches, ReadError, ReadLimit, Reader, UncommittedTail};
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
 pub use round::{Job, JobDone, LogStart, Round, RoundDone, SyncFile};

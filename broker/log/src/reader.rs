@@ -43,6 +43,28 @@ pub struct ReadBatches {
     pub bytes: usize,
 }
 
+/// How many bytes a read returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadLimit {
+    /// At least one batch; the last one may exceed the limit.
+    About(usize),
+    /// At least one batch; only the first one may exceed the limit.
+    FirstOrAtMost(usize),
+    /// No batch at all if the first one exceeds the limit.
+    AtMost(usize),
+}
+
+impl ReadLimit {
+    /// Whether a batch of `bytes` may follow what has been read.
+    fn allows(self, read: &ReadBatches, bytes: usize) -> bool {
+        match self {
+            ReadLimit::About(max) => read.batches.is_empty() || read.bytes < max,
+            ReadLimit::FirstOrAtMost(max) => read.batches.is_empty() || read.bytes + bytes <= max,
+            ReadLimit::AtMost(max) => read.bytes + bytes <= max,
+        }
+    }
+}
+
 /// Why a read returns nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -113,6 +135,20 @@ impl Reader {
         max_bytes: usize,
         cold: bool,
     ) -> Result<ReadBatches, ReadError> {
+        self.read_limited(from, end, ReadLimit::About(max_bytes), cold)
+    }
+
+    /// As [`Reader::read`], with any kind of limit. A batch that does not fit is not touched.
+    ///
+    /// # Errors
+    /// As [`Reader::read`].
+    pub fn read_limited(
+        &self,
+        from: Offset,
+        end: Offset,
+        limit: ReadLimit,
+        cold: bool,
+    ) -> Result<ReadBatches, ReadError> {
         let (end, hold) = match self.hold(end) {
             Err(ReadError::Withdrawn { committed }) if from < committed => (committed, None),
             hold => (end, hold?),
@@ -123,7 +159,7 @@ impl Reader {
         let mut segments = self.shared.segments();
         let mut out = ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 };
         let mut reloaded = false;
-        while out.next_offset < end && (out.bytes < max_bytes || out.batches.is_empty()) {
+        while out.next_offset < end && limit.allows(&out, 1) {
             if from < segments.log_start {
                 return Err(below_start(&segments));
             }
@@ -142,7 +178,7 @@ impl Reader {
                 }
                 Err(error) => return Err(error),
             };
-            if !self.read_segment(&view, &known, end, max_bytes, cold, &mut out)? {
+            if !self.read_segment(&view, &known, end, limit, cold, &mut out)? {
                 break;
             }
         }
@@ -156,6 +192,11 @@ impl Reader {
     /// thread may read them.
     pub fn is_recent(&self, from: Offset) -> bool {
         from >= self.shared.recent_from()
+    }
+
+    /// The offset after the last record that is written, committed or not.
+    pub fn written_end(&self) -> Offset {
+        self.shared.segments().active.next_offset()
     }
 
     /// The damaged offsets that are known.
@@ -212,13 +253,13 @@ impl Reader {
         view: &View,
         known: &Damage,
         end: Offset,
-        max_bytes: usize,
+        limit: ReadLimit,
         cold: bool,
         out: &mut ReadBatches,
     ) -> Result<bool, ReadError> {
         let damaged = |from: Offset, to: Offset| known.from(from).filter(|range| range.first < to);
         let mut walk = Walk::from_offset(view, out.next_offset, cold);
-        while out.next_offset < end && (out.bytes < max_bytes || out.batches.is_empty()) {
+        while out.next_offset < end && limit.allows(out, 1) {
             let bad = match walk.step(end)? {
                 Step::End => {
                     // The segment has nothing more below `end`.
@@ -246,6 +287,9 @@ impl Reader {
                 }
                 Step::Frame { header, .. } if header.next_offset() > end => {
                     out.next_offset = out.next_offset.max(header.base_offset.min(end));
+                    return Ok(false);
+                }
+                Step::Frame { header, .. } if !limit.allows(out, header.payload_len as usize) => {
                     return Ok(false);
                 }
                 Step::Frame { header, position } => match damaged(out.next_offset, header.next_offset()) {

@@ -39,6 +39,26 @@ pub struct Batch {
     pub header: Header,
     /// The batch as the producer made it.
     pub bytes: Bytes,
+    pub first_sequence: FirstSequence,
+}
+
+impl Batch {
+    /// A batch whose producer, if the partition does not know it, must begin with sequence 0.
+    pub fn new(header: Header, bytes: Bytes) -> Batch {
+        Batch { header, bytes, first_sequence: FirstSequence::Zero }
+    }
+}
+
+/// The sequence with which a producer may begin in a partition that does not know it. Only the leader decides this: other
+/// replicas, of any release, take the producer's sequence from whichever batch they find in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstSequence {
+    Zero,
+    /// Any sequence: no earlier batch of the producer is outstanding.
+    Any,
+    /// Any sequence, when the batch arrives for the second time. An earlier batch may be outstanding at another broker; a
+    /// producer retries in order, so it would resend that one first.
+    AnyOnRetry,
 }
 
 /// A client's request to a shard. It is passed unchanged to the partition that it concerns; the answer is the [`Reply`] for it.

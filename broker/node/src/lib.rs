@@ -56,7 +56,8 @@ use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
-    Acks, Batch, Call, DiskSpace, Effect, Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
+    Acks, Batch, Call, DiskSpace, Effect, FirstSequence, Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output,
+    ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
 pub use partition::Elsewhere;

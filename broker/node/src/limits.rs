@@ -122,3 +122,6 @@ pub const REPLACEMENTS_AT_ONCE: usize = 64;
 
 /// Seconds for which entries may block a partition because most voters have no space for them. Then its leader gives them up.
 pub const STUCK_SECONDS: u64 = 3;
+
+/// Batches of unknown producers whose retry a partition waits for. Beyond that, some producers must retry more than once.
+pub const AWAITED_RETRIES_MAX: usize = 1024;

@@ -3,13 +3,14 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs` |
+//! | `produce.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
 
+mod first_batches;
 mod full_disks;
 mod groups;
 mod high_watermark;
@@ -40,6 +41,7 @@ use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, LogStart, ProducerFrame};
 use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
 
+use self::first_batches::FirstBatches;
 use self::full_disks::FullDisks;
 use self::high_watermark::HighWatermark;
 use self::idle_timer::IdleTimer;
@@ -75,6 +77,7 @@ pub(super) struct Partition {
     panicked_ms: Option<u64>,
     published: Option<Published>,
     idle_timer: IdleTimer,
+    first_batches: FirstBatches,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
     /// Replicas of the control partition that have sent messages but are not in the placement known here, by broker.
@@ -134,6 +137,7 @@ impl Partition {
             panicked_ms: None,
             published: None,
             idle_timer: IdleTimer::default(),
+            first_batches: FirstBatches::default(),
             left: None,
             strangers: BTreeMap::new(),
         }

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::Offset;
-use caudal_broker_log::{ReadBatches, ReadError, Reader};
+use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Reader};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
@@ -68,7 +68,7 @@ impl Readers {
         result.await.map_err(|_| NotRead)
     }
 
-    /// Reads whole batches, from the one that contains `from`, all below `end`: about `max_bytes`, and at least one batch.
+    /// Reads whole batches, from the one that contains `from`, all below `end`.
     ///
     /// # Errors
     /// [`NotRead`]; the inner result has the log's error.
@@ -77,13 +77,13 @@ impl Readers {
         reader: &Arc<Reader>,
         from: Offset,
         end: Offset,
-        max_bytes: usize,
+        limit: ReadLimit,
     ) -> Result<Result<ReadBatches, ReadError>, NotRead> {
         if reader.is_recent(from) {
-            return Ok(reader.read(from, end, max_bytes, false));
+            return Ok(reader.read_limited(from, end, limit, false));
         }
         let reader = Arc::clone(reader);
-        self.run(move || reader.read(from, end, max_bytes, true)).await
+        self.run(move || reader.read_limited(from, end, limit, true)).await
     }
 
     /// The first record at or after `from` and below `end`: its offset and append time.

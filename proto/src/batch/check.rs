@@ -1,5 +1,7 @@
 //! The checks that a broker makes before it accepts a batch, and the fields that it sets.
 
+use bytes::Bytes;
+
 use super::header::{CODEC_BITS, CONTROL_BIT, TRANSACTIONAL_BIT};
 use super::layout::{self, RawRecord};
 use super::{Codec, Error, HEADER_BYTES, Header, Lie, STAMP_BYTES, compression, plain};
@@ -15,11 +17,7 @@ use super::{Codec, Error, HEADER_BYTES, Header, Lie, STAMP_BYTES, compression, p
 pub fn check(bytes: &[u8]) -> Result<Header, Error> {
     let header = Header::parse(bytes)?;
     header.matches(bytes)?;
-    check_attributes(&header)?;
-    let codec = header.codec()?;
-    if header.count < 1 || header.last_offset_delta != header.count - 1 {
-        return Err(Error::Count { count: header.count, last_offset_delta: header.last_offset_delta });
-    }
+    let codec = check_layout(&header)?;
     if header.base_timestamp > header.max_timestamp {
         return Err(Error::Timestamps { max: header.max_timestamp, found: header.base_timestamp });
     }
@@ -28,6 +26,34 @@ pub fn check(bytes: &[u8]) -> Result<Header, Error> {
         check_records(&header, bytes.get(HEADER_BYTES..).unwrap_or_default())?;
     }
     Ok(header)
+}
+
+/// As [`check`], but corrects what Kafka's brokers correct: the header gets the largest timestamp of the records, and loses the
+/// attribute that claims an append time. Only a batch that changes is copied, and gets a new checksum.
+///
+/// Compressed records are read only if `inflate_max` is given. Otherwise their header is trusted as far as it is consistent.
+///
+/// # Errors
+/// Those of [`check`] and of [`check_inflated`].
+pub fn check_and_correct(batch: Bytes, inflate_max: Option<usize>) -> Result<(Header, Bytes), Error> {
+    let sent = Header::parse(&batch)?;
+    sent.matches(&batch)?;
+    let unbounded = sent.with_create_time(i64::MAX);
+    let codec = check_layout(&unbounded)?;
+    check_producer(&unbounded)?;
+    let records = batch.get(HEADER_BYTES..).unwrap_or_default();
+    let max_timestamp = match (codec, inflate_max) {
+        (Codec::None, _) => check_records(&unbounded, records)?,
+        (codec, Some(max)) => check_records(&unbounded, &compression::inflate(codec, records, max)?)?,
+        (_, None) => sent.max_timestamp.max(sent.base_timestamp),
+    };
+    let correct = sent.with_create_time(max_timestamp);
+    if correct == sent {
+        return Ok((sent, batch));
+    }
+    let mut batch = batch.to_vec();
+    correct.seal(&mut batch);
+    Ok((Header::parse(&batch)?, batch.into()))
 }
 
 /// Whether the records of a batch certainly have at most `max` bytes after decompression, according to the frames of the codec.
@@ -59,9 +85,17 @@ fn compressed(batch: &[u8]) -> Result<Option<(Codec, &[u8])>, Error> {
     Ok((codec != Codec::None).then(|| (codec, batch.get(HEADER_BYTES..).unwrap_or_default())))
 }
 
-fn check_attributes(header: &Header) -> Result<(), Error> {
+/// Checks the attributes and the count. Returns the codec.
+fn check_layout(header: &Header) -> Result<Codec, Error> {
     let bits = header.bits() & !(CODEC_BITS | TRANSACTIONAL_BIT | CONTROL_BIT);
-    if bits != 0 { Err(Error::Attributes { bits }) } else { Ok(()) }
+    if bits != 0 {
+        return Err(Error::Attributes { bits });
+    }
+    let codec = header.codec()?;
+    if header.count < 1 || header.last_offset_delta != header.count - 1 {
+        return Err(Error::Count { count: header.count, last_offset_delta: header.last_offset_delta });
+    }
+    Ok(codec)
 }
 
 /// Without a producer id, the epoch and the sequence number have no meaning and any value is accepted: some clients send 0.
@@ -82,15 +116,16 @@ fn check_producer(header: &Header) -> Result<(), Error> {
     })
 }
 
-fn check_records(header: &Header, mut rest: &[u8]) -> Result<(), Error> {
+/// Returns the largest timestamp of the records.
+fn check_records(header: &Header, mut rest: &[u8]) -> Result<i64, Error> {
+    let mut largest = i64::MIN;
     for at in 0..header.count {
         if let Some(record) = plain::record(rest)
             && record.offset_delta == i64::from(at)
-            && header
-                .base_timestamp
-                .checked_add(record.timestamp_delta)
-                .is_some_and(|time| time <= header.max_timestamp)
+            && let Some(timestamp) = header.base_timestamp.checked_add(record.timestamp_delta)
+            && timestamp <= header.max_timestamp
         {
+            largest = largest.max(timestamp);
             rest = record.rest;
             continue;
         }
@@ -103,12 +138,13 @@ fn check_records(header: &Header, mut rest: &[u8]) -> Result<(), Error> {
         if timestamp > header.max_timestamp {
             return Err(Error::Timestamps { max: header.max_timestamp, found: timestamp });
         }
+        largest = largest.max(timestamp);
     }
     if !rest.is_empty() {
         let lie = Lie::Follows { bytes: rest.len() };
         return Err(Error::Record { record: header.count.unsigned_abs(), lie });
     }
-    Ok(())
+    Ok(largest)
 }
 
 /// The timestamp of a record of this batch, in ms since the epoch.

@@ -130,6 +130,10 @@ impl Header {
         Header { attributes: (self.bits() | APPEND_TIME_BIT) as i16, max_timestamp, ..self }
     }
 
+    pub(super) fn with_create_time(self, max_timestamp: i64) -> Header {
+        Header { attributes: (self.bits() & !APPEND_TIME_BIT) as i16, max_timestamp, ..self }
+    }
+
     fn claimed(&self) -> i64 {
         i64::from(self.length) + UNCOUNTED_BYTES as i64
     }

@@ -8,6 +8,7 @@ mod kafka_admin;
 mod oidc;
 mod pki;
 mod table;
+mod throttle;
 
 use base64::Engine;
 use caudal_harness::cluster_bin::Cluster;

@@ -45,9 +45,9 @@ async fn batches_that_cannot_be_are_refused_by_their_codes_and_nothing_of_them_i
     let mut old = good.to_vec();
     old[16] = 1;
     let refused = [
-        ([&good[..], &good].concat(), ErrorCode::INVALID_REQUEST),
+        ([&good[..], &good].concat(), ErrorCode::INVALID_RECORD),
         (torn, ErrorCode::CORRUPT_MESSAGE),
-        (old, ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT),
+        (old, ErrorCode::INVALID_RECORD),
         (batch(&[&[b'x'; 3000]], Codec::None).to_vec(), ErrorCode::MESSAGE_TOO_LARGE),
     ];
     for (records, code) in refused {

@@ -29,7 +29,7 @@ async fn what_was_read_ahead_answers_only_the_fetch_that_it_was_read_for() {
     for _ in 0..40 {
         client.produce("t", 0, batch(&[&vec![7; 500_000]], Codec::None)).await;
     }
-    let (one, two) = (500_000, 1_000_000);
+    let (one, two) = (501_000, 1_002_000);
     // On, on, elsewhere, back, on with another limit, and on.
     for (offset, limit, batches) in
         [(0, two, 2), (2, two, 2), (9, two, 2), (4, two, 2), (6, one, 1), (7, one, 1)]

@@ -6,7 +6,7 @@ use caudal_harness::broker_bin::caudal;
 use caudal_proto::batch::Header;
 
 use super::LISTEN;
-use super::client::Client;
+use super::client::{Client, fetch_request};
 use crate::api::Stage;
 
 /// What a command prints.
@@ -42,10 +42,18 @@ async fn readers_and_groups_go_on_behind_skipped_offsets() {
     let mut client = Client::connect(&stage.broker).await;
     let empty = Header::parse(&client.fetch("t", 0, 5, 0).await.records.0.concat()).unwrap();
     assert_eq!((empty.count, empty.base_offset + i64::from(empty.last_offset_delta) + 1), (0, next));
+    // The versions of kafka-python 2.0 and kafka-go, which cannot read an empty batch.
+    for version in [4, 10] {
+        let old =
+            client.ask(version, &fetch_request("t", 0, 2, 0)).await.responses.remove(0).partitions.remove(0);
+        assert_eq!((old.records.0.concat().len(), old.high_watermark), (0, 2), "version {version}");
+    }
 
     assert_eq!(stage.api.send_values("t", 0, &["c"]).await.base_offset, next);
     let behind = Header::parse(&client.fetch("t", 0, 5, 0).await.records.0.concat()).unwrap();
     assert_eq!((behind.count, behind.base_offset), (1, next));
+    let old = client.ask(4, &fetch_request("t", 0, 2, 0)).await.responses.remove(0).partitions.remove(0);
+    assert_eq!(Header::parse(&old.records.0.concat()), Ok(behind));
     assert_eq!(run(&stage, "consume t --group g -n 1"), "c");
 
     let file = written_ends(&stage);

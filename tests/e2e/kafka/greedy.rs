@@ -47,7 +47,7 @@ async fn a_long_name_is_not_copied_for_each_partition() {
     let topic = list_offsets::Topic { name: "x".repeat(32_767).into(), partitions: vec![partition; 10_000] };
     let request = list_offsets::Request { replica_id: -1, topics: vec![topic], ..Default::default() };
     let told = client.ask(6, &request).await.topics.remove(0).partitions;
-    assert_eq!((told.len(), told[0].error_code), (10_000, ErrorCode::INVALID_TOPIC_EXCEPTION));
+    assert_eq!((told.len(), told[0].error_code), (10_000, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     beside.end(300 << 20).await;
     assert!(peak(&stage) < 500 << 20, "{}", peak(&stage));
 }

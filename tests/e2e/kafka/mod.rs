@@ -7,6 +7,8 @@ mod catch_up;
 pub(crate) mod client;
 mod commits;
 mod consumer_groups;
+mod fetch_limits;
+mod first_sequences;
 mod gaps;
 pub(crate) mod greedy;
 mod group_client;
@@ -14,9 +16,11 @@ mod group_validation;
 mod groups;
 mod isolation;
 mod old_versions;
+mod record_errors;
 mod sessions;
 mod static_members;
 mod stored;
+mod timestamps;
 mod topics;
 
 use caudal_harness::cluster_bin::Cluster;
@@ -198,9 +202,8 @@ async fn a_batch_that_an_idempotent_producer_sends_again_is_written_once() {
         assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, i64::from(sequence)));
     }
     assert_eq!(client.produce("t", 0, of(5)).await.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
-    // One that was forgotten hears where the log begins: Java's clients go on when they know that.
     let forgotten = client.produce("t", 0, of_other(given.producer_id + 1, 5)).await;
-    assert_eq!((forgotten.error_code, forgotten.log_start_offset), (ErrorCode::UNKNOWN_PRODUCER_ID, 0));
+    assert_eq!((forgotten.error_code, forgotten.base_offset), (ErrorCode::NONE, 2));
     let transactional =
         init_producer_id::Request { transactional_id: Some("t".into()), ..Default::default() };
     assert_eq!(client.ask(4, &transactional).await.error_code, ErrorCode::INVALID_REQUEST);

@@ -1,4 +1,4 @@
-//! What each user has used of this broker. A user above a rate waits; only connections are refused.
+//! What each user has used of this broker. A user above a rate waits; each listener decides how.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_node::{Acks, Receipt};
+use caudal_broker_node::{Acks, FirstSequence, Receipt};
 use caudal_broker_runtime::handle::Pending;
 use caudal_broker_runtime::tickets::Sent;
 use caudal_broker_state::Quota;
@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::batches;
+use super::corrections::Corrections;
 use super::counted::Ending;
 use super::partition::PartitionHandle;
 use crate::RequestContext;
@@ -59,7 +60,7 @@ impl RequestContext {
     ) -> Result<Begun, Refusal> {
         let (partition, batch) = batch?;
         let bytes = batch.len() as u64;
-        let admitted = batches::admitted(self, &partition.0, batch).await?;
+        let admitted = batches::admitted(self, &partition.0, batch, None).await?;
         let records = u64::try_from(admitted.batch.header.count).unwrap_or(0);
         let pending = self.shards.produce(partition.id(), admitted, acks).await?;
         Ok(Begun { partition, bytes, records, pending })
@@ -106,6 +107,7 @@ pub struct Appender<T> {
     in_flight: Vec<Option<InFlight<T>>>,
     /// The numbers that are not in use.
     free: Vec<usize>,
+    corrections: Option<Corrections>,
 }
 
 struct InFlight<T> {
@@ -126,7 +128,12 @@ impl<T> Appender<T> {
     pub fn new(context: &RequestContext) -> Appender<T> {
         let (to, outcomes) = mpsc::channel(PRODUCE_IN_FLIGHT_MAX);
         let sent_ahead = SentAhead::new(Arc::clone(&context.meter));
-        Appender { to, outcomes, sent_ahead, in_flight: Vec::new(), free: Vec::new() }
+        Appender { to, outcomes, sent_ahead, in_flight: Vec::new(), free: Vec::new(), corrections: None }
+    }
+
+    /// As [`Appender::new`], but a wrong largest timestamp in a batch's header is corrected.
+    pub fn correcting(context: &RequestContext) -> Appender<T> {
+        Appender { corrections: Some(Corrections::default()), ..Appender::new(context) }
     }
 
     /// How many batches have no outcome yet.
@@ -156,6 +163,22 @@ impl<T> Appender<T> {
         batch: Bytes,
         acks: Acks,
     ) -> Result<(), Refusal> {
+        self.submit_with(context, key, partition, batch, acks, FirstSequence::Zero).await
+    }
+
+    /// As [`Appender::submit`], for a producer that may continue its sequence in a partition that does not know it.
+    ///
+    /// # Errors
+    /// As [`Appender::submit`].
+    pub async fn submit_with(
+        &mut self,
+        context: &RequestContext,
+        key: T,
+        partition: &PartitionHandle,
+        batch: Bytes,
+        acks: Acks,
+        first_sequence: FirstSequence,
+    ) -> Result<(), Refusal> {
         let (bytes, number) = (batch.len() as u64, self.free.last().copied().unwrap_or(self.in_flight.len()));
         // The batch is in memory while it waits to be decompressed, too.
         self.sent_ahead.add(bytes);
@@ -163,7 +186,15 @@ impl<T> Appender<T> {
             if self.in_flight.len() - self.free.len() >= PRODUCE_IN_FLIGHT_MAX {
                 return Err(Refusal::Throttled { limit: "the number of batches in flight" });
             }
-            let admitted = batches::admitted(context, &partition.0, batch).await?;
+            let mut admitted =
+                batches::admitted(context, &partition.0, batch, self.corrections.as_mut()).await?;
+            admitted.batch.first_sequence = match first_sequence {
+                // The listener knows only what the producer has sent to this broker.
+                FirstSequence::Any if context.views.catalog().members().len() > 1 => {
+                    FirstSequence::AnyOnRetry
+                }
+                first_sequence => first_sequence,
+            };
             context.shards.submit(partition.id(), admitted, acks, &self.to, number as u64).await
         };
         if let Err(refusal) = submitted.await {

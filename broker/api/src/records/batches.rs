@@ -7,6 +7,7 @@ use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_broker_state::{Quota, TopicConfig};
 use caudal_proto::batch::{self, Header};
 
+use super::corrections::Corrections;
 use crate::access::check::Allowed;
 use crate::{RequestContext, limits};
 
@@ -16,7 +17,8 @@ pub(crate) struct Admitted {
     pub(crate) allowed: Allowed,
 }
 
-/// Checks a batch as far as that needs no partition's state, and compresses it as its topic wants.
+/// Checks a batch as far as that needs no partition's state, and compresses it as its topic wants. Without `corrections`, a
+/// largest timestamp that is too small is an error.
 ///
 /// # Errors
 /// A missing right, what `check_form` and `inflate_and_check` refuse, and a batch that readers could not inflate.
@@ -24,11 +26,19 @@ pub(crate) async fn admitted(
     context: &RequestContext,
     view: &PartitionView,
     bytes: Bytes,
+    corrections: Option<&mut Corrections>,
 ) -> Result<Admitted, Refusal> {
     let allowed = context.on_topic(&view.topic)?;
     context.security.charge(&context.caller, Quota::ProduceBytes, bytes.len() as u64);
     let (config, now) = (*view.config(), context.clock.now());
-    let batch = check_form(view, bytes, now)?;
+    let batch = match corrections {
+        Some(corrections) => {
+            fits(view, bytes.len())?;
+            let (header, bytes) = corrections.check(context, bytes).await?;
+            check_header(view, header, bytes, now)?
+        }
+        None => check_form(view, bytes, now)?,
+    };
     if !must_inflate(&config, &batch.header) {
         context.inflating.check(context.caller.address, &batch.bytes).await?;
         return Ok(Admitted { batch, allowed });
@@ -64,7 +74,8 @@ fn inflate_and_check(batch: Batch, config: &TopicConfig, now: Now) -> Result<Bat
     let Some(codec) = wanted else { return Ok(batch) };
     let bytes = batch::recompress(&batch.bytes, codec, limits::INFLATE_BYTES_MAX)?;
     // Compressed records are checked for the first time now that they are inflated.
-    Ok(Batch { header: batch::check(&bytes)?, bytes })
+    let (header, bytes) = batch::check_and_correct(bytes, None)?;
+    Ok(Batch::new(header, bytes))
 }
 
 /// Checks the size of a batch against its topic's limit.
@@ -83,7 +94,11 @@ pub(crate) fn fits(view: &PartitionView, bytes: usize) -> Result<(), Refusal> {
 /// Checks size, form, checksum, kind and timestamp.
 fn check_form(view: &PartitionView, bytes: Bytes, now: Now) -> Result<Batch, Refusal> {
     fits(view, bytes.len())?;
-    let header = batch::check(&bytes)?;
+    check_header(view, batch::check(&bytes)?, bytes, now)
+}
+
+/// Checks kind and timestamp.
+fn check_header(view: &PartitionView, header: Header, bytes: Bytes, now: Now) -> Result<Batch, Refusal> {
     if header.is_control() || header.is_transactional() {
         return Err(Refusal::TransactionsUnsupported);
     }
@@ -91,7 +106,7 @@ fn check_form(view: &PartitionView, bytes: Bytes, now: Now) -> Result<Batch, Ref
         return Err(Refusal::InvalidTimestamp { timestamp_ms: header.max_timestamp, now_ms: now.wall_ms });
     }
     let bytes = if bytes.len() < limits::COPY_BELOW_BYTES { Bytes::copy_from_slice(&bytes) } else { bytes };
-    Ok(Batch { header, bytes })
+    Ok(Batch::new(header, bytes))
 }
 
 #[cfg(test)]
@@ -157,7 +172,7 @@ mod tests {
                 builder.push(timestamp, None, Some(&[b'x'; 100]), std::iter::empty()).unwrap();
             }
             let bytes = builder.finish(codec, None).unwrap();
-            Batch { header: batch::check(&bytes).unwrap(), bytes }
+            Batch::new(batch::check(&bytes).unwrap(), bytes)
         };
         let oldest = NOW.wall_ms - 1000;
         for codec in [Codec::None, Codec::Gzip] {
@@ -180,7 +195,7 @@ mod tests {
         let header = batch::check(&bytes).unwrap();
         assert!(!must_inflate(&config(None), &header) && !must_inflate(&config(Some(Codec::Gzip)), &header));
         assert!(must_inflate(&config(Some(Codec::None)), &header));
-        let stored = inflate_and_check(Batch { header, bytes }, &config(Some(Codec::None)), NOW).unwrap();
+        let stored = inflate_and_check(Batch::new(header, bytes), &config(Some(Codec::None)), NOW).unwrap();
         assert_eq!((stored.header.codec(), stored.bytes.len() > 1000), (Ok(Codec::None), true));
     }
 }

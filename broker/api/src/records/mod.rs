@@ -3,6 +3,7 @@
 mod append;
 pub(crate) mod batches;
 pub(crate) mod cluster_offsets;
+mod corrections;
 pub(crate) mod counted;
 pub(crate) mod list_offsets;
 mod partition;
@@ -13,14 +14,14 @@ pub(crate) mod reading;
 mod stream;
 
 pub use caudal_broker_base::ids::Offset;
-pub use caudal_broker_node::{Acks, Receipt};
+pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
 pub use caudal_broker_runtime::partition_view::Watch;
 pub use caudal_broker_runtime::watcher::Watcher;
 
 pub use self::append::{Appended, Appender};
 pub use self::list_offsets::{Time, Times};
 pub use self::partition::PartitionHandle;
-pub use self::poll::{Item, Poll, PollResult};
+pub use self::poll::{Item, Poll, PollResult, Sizes};
 pub use self::read_ahead::ReadAhead;
 pub use self::reading::Readable;
 pub use self::stream::{FinishedRead, StreamRead};

@@ -41,6 +41,11 @@ impl PartitionHandle {
         self.0.config().append_time
     }
 
+    /// Whether other brokers have replicas of it.
+    pub fn is_replicated(&self) -> bool {
+        self.0.state().replicas.len() > 1
+    }
+
     /// Whether the topic was deleted, or the replica was moved or replaced.
     pub fn is_gone(&self) -> bool {
         self.0.is_gone()

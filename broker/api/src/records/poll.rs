@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{ReadBatches, ReadLimit};
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::partition_view::{PartitionView, Watch};
 use caudal_broker_runtime::watcher::Watcher;
 use caudal_broker_state::Quota;
+use caudal_proto::batch::HEADER_BYTES;
 use tokio::time::{Sleep, sleep};
 
 use super::partition::PartitionHandle;
@@ -26,7 +28,7 @@ pub struct Item {
     pub offset: Offset,
     /// The leader epoch that the client knows.
     pub epoch: Option<i32>,
-    /// How many bytes to read, about.
+    /// How many bytes to read; with 0 the item is left out.
     pub max_bytes: usize,
 }
 
@@ -48,8 +50,19 @@ pub enum PollResult {
     Batches(Vec<Bytes>),
     /// The offsets before this one were skipped, and no record follows yet.
     Gap(Offset),
+    /// There are records, but the next batch does not fit. Only with [`Sizes::Exact`].
+    NoRoom,
     /// The item cannot be read.
     Refused(Refusal),
+}
+
+/// How a poll keeps to its limits in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sizes {
+    /// The last batch of each item may exceed them.
+    About,
+    /// Only the first batch of the whole response may exceed them.
+    Exact,
 }
 
 /// One long poll.
@@ -62,8 +75,11 @@ pub struct Poll<'a> {
     pub max_wait: Duration,
     /// Bytes with which the poll is answered at once.
     pub min_bytes: usize,
-    /// How many bytes all items together may return, about.
+    /// How many bytes all items together may return.
     pub max_bytes: usize,
+    pub sizes: Sizes,
+    /// How long to wait if the caller is above its quota. After that the poll returns no records.
+    pub quota_wait: Duration,
     /// Set if the next poll of the same connection is likely to go on after this one.
     pub ahead: Option<&'a ReadAhead>,
 }
@@ -83,7 +99,7 @@ impl Poll<'_> {
     pub async fn run_beside(&self, others: &Watcher, mut over: Pin<&mut Sleep>) -> (Vec<PollResult>, bool) {
         let delay = || self.context.security.delay(&self.context.caller, Quota::FetchBytes);
         if let Some(wait) = delay() {
-            sleep(wait.min(Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS))).await;
+            sleep(wait.min(self.quota_wait)).await;
             if delay().is_some() {
                 return (self.items.iter().map(Item::unread).collect(), false);
             }
@@ -91,31 +107,34 @@ impl Poll<'_> {
         let patience = sleep(Duration::from_millis(limits::REPAIR_WAIT_MS));
         let stopping = self.context.life.reached(Phase::Stopping);
         tokio::pin!(patience, stopping);
-        let mut found = self.read_all().await;
-        let waits = self.min_bytes > 0 && !self.max_wait.is_zero();
+        let mut round = self.read_all().await;
+        // Items that are left out may have records.
+        let waits = self.min_bytes > 0
+            && !self.max_wait.is_zero()
+            && self.items.iter().all(|item| item.max_bytes > 0);
         let watcher = Watcher::new();
-        while !self.is_enough(&found) && (waits || is_held_up(&found)) {
+        while !self.is_enough(&round) && (waits || is_held_up(&round.found)) {
             // Read again after watching: records that arrived in between wake nothing.
-            let _watches = self.watch(&watcher, &found);
-            found = self.read_all().await;
-            let held_up = is_held_up(&found);
-            if self.is_enough(&found) || !(waits || held_up) {
+            let _watches = self.watch(&watcher, &round.found);
+            round = self.read_all().await;
+            let held_up = is_held_up(&round.found);
+            if self.is_enough(&round) || !(waits || held_up) {
                 break;
             }
             tokio::select! {
                 () = watcher.woken() => watcher.take(&mut Vec::new()),
-                () = others.woken() => return (found, true),
+                () = others.woken() => return (round.found, true),
                 () = &mut over, if !held_up => break,
                 () = &mut patience, if held_up => break,
                 () = &mut stopping => break,
             }
         }
-        for (item, found) in self.items.iter().zip(&found) {
+        for (item, found) in self.items.iter().zip(&round.found) {
             if let (Ok(partition), PollResult::Batches(batches)) = (&item.view, found) {
                 self.context.note_fetched(&partition.0, batches);
             }
         }
-        (found, false)
+        (round.found, false)
     }
 
     fn watch(&self, watcher: &Arc<Watcher>, found: &[PollResult]) -> Vec<Watch> {
@@ -128,61 +147,92 @@ impl Poll<'_> {
         views.map(watch).collect()
     }
 
-    fn is_enough(&self, found: &[PollResult]) -> bool {
-        let bytes: usize = found.iter().map(PollResult::bytes).sum();
-        let refused = found.iter().any(|found| matches!(found, PollResult::Refused(_)));
-        refused || (bytes >= self.min_bytes && !is_held_up(found))
+    fn is_enough(&self, round: &Round) -> bool {
+        let bytes: usize = round.found.iter().map(PollResult::bytes).sum();
+        let refused = round.found.iter().any(|found| matches!(found, PollResult::Refused(_)));
+        // Exact limits may keep a response below `min_bytes` however many records arrive.
+        let is_full = self.sizes == Sizes::Exact && round.is_cut;
+        refused || is_full || (bytes >= self.min_bytes && !is_held_up(&round.found))
     }
 
-    async fn read_all(&self) -> Vec<PollResult> {
-        let mut left = self.max_bytes;
-        let (mut all, mut next) = (Vec::with_capacity(self.items.len()), Vec::new());
-        let mut steps = self.context.steps();
+    async fn read_all(&self) -> Round {
+        let mut round = Round {
+            found: Vec::with_capacity(self.items.len()),
+            left: self.max_bytes,
+            is_cut: false,
+            next: Vec::new(),
+        };
+        let (mut steps, mut misses) = (self.context.steps(), 0);
         for item in &self.items {
             steps.item().await;
-            let found = match left {
-                0 => item.unread(),
-                _ => self.read(item, left, &mut next).await.unwrap_or_else(PollResult::Refused),
+            let found = if item.max_bytes == 0 || (round.left == 0 && self.sizes == Sizes::About) {
+                item.unread()
+            } else {
+                self.read(item, &mut round).await.unwrap_or_else(PollResult::Refused)
             };
-            left = left.saturating_sub(found.bytes());
-            all.push(found);
+            misses += usize::from(matches!(found, PollResult::NoRoom) && round.left < item.max_bytes);
+            round.left =
+                if misses < limits::FETCH_MISSES_MAX { round.left.saturating_sub(found.bytes()) } else { 0 };
+            round.found.push(found);
         }
         // After a full answer other partitions have their turn.
-        if let Some(ahead) = self.ahead.filter(|_| left > 0 && !next.is_empty()) {
-            ahead.begin(&self.context.readers, next);
+        if let Some(ahead) = self.ahead.filter(|_| round.left > 0 && misses == 0 && !round.next.is_empty()) {
+            ahead.begin(&self.context.readers, std::mem::take(&mut round.next));
         }
-        all
+        if self.sizes == Sizes::Exact {
+            self.limit_gaps(&mut round);
+        }
+        round
     }
 
-    /// Reads one item. If it is worth reading ahead, `next` gets the read that follows.
-    async fn read(
-        &self,
-        item: &Item,
-        left: usize,
-        next: &mut Vec<(Wanted, Offset)>,
-    ) -> Result<PollResult, Refusal> {
+    /// A gap may be sent as an empty batch, so it needs room too. Records come first.
+    fn limit_gaps(&self, round: &mut Round) {
+        for found in round.found.iter_mut().filter(|found| matches!(found, PollResult::Gap(_))) {
+            if round.left < HEADER_BYTES && round.left < self.max_bytes {
+                *found = PollResult::Nothing;
+            }
+            round.left = round.left.saturating_sub(HEADER_BYTES);
+        }
+    }
+
+    /// Reads one item.
+    async fn read(&self, item: &Item, round: &mut Round) -> Result<PollResult, Refusal> {
         let view = &item.view.as_ref().map_err(Clone::clone)?.0;
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch)? else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });
         };
-        let (reader, from, max_bytes) = (readable.reader, item.offset, item.max_bytes.min(left));
+        let (reader, from, max_bytes) = (readable.reader, item.offset, item.max_bytes.min(round.left));
+        let limit = match self.sizes {
+            Sizes::About => ReadLimit::About(max_bytes),
+            Sizes::Exact if round.left == self.max_bytes => ReadLimit::FirstOrAtMost(max_bytes),
+            Sizes::Exact => ReadLimit::AtMost(max_bytes),
+        };
+        let is_strict = matches!(limit, ReadLimit::AtMost(_));
         let wanted = Wanted { partition: view.id, reader, from, max_bytes };
-        let read = if let Some(ahead) = self.ahead
+        let read = if is_strict && max_bytes < HEADER_BYTES {
+            Ok(ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 })
+        } else if let Some(ahead) = self.ahead
             && let Some(read) = ahead.take(&wanted).await
+            && !(is_strict && read.bytes > max_bytes)
         {
             Ok(read)
         } else {
-            let read = self.context.readers.read(&wanted.reader, from, readable.end, max_bytes).await;
+            let read = self.context.readers.read(&wanted.reader, from, readable.end, limit).await;
             read.map_err(|error| Refusal::Internal { why: error.to_string() })?
         };
         match read {
+            Ok(read) if read.batches.is_empty() && is_strict && read.next_offset < readable.end => {
+                round.is_cut = true;
+                Ok(PollResult::NoRoom)
+            }
             Ok(read) if read.batches.is_empty() && read.next_offset > item.offset => {
                 Ok(PollResult::Gap(read.next_offset))
             }
             Ok(read) => {
+                round.is_cut |= read.bytes > 0 && read.next_offset < readable.end;
                 if read.bytes >= limits::READ_AHEAD_FROM_BYTES {
-                    next.push((Wanted { from: read.next_offset, ..wanted }, readable.end));
+                    round.next.push((Wanted { from: read.next_offset, ..wanted }, readable.end));
                 }
                 Ok(PollResult::Batches(read.batches))
             }
@@ -194,6 +244,17 @@ impl Poll<'_> {
     }
 }
 
+/// One pass over the items of a poll.
+struct Round {
+    found: Vec<PollResult>,
+    /// The bytes that the response still has room for.
+    left: usize,
+    /// Whether a partition has more records than were read.
+    is_cut: bool,
+    /// The reads that are worth beginning for the next poll, with their ends.
+    next: Vec<(Wanted, Offset)>,
+}
+
 impl PollResult {
     fn bytes(&self) -> usize {
         match self {
@@ -202,6 +263,7 @@ impl PollResult {
             | PollResult::Damage
             | PollResult::Leaderless
             | PollResult::Gap(_)
+            | PollResult::NoRoom
             | PollResult::Refused(_) => 0,
         }
     }

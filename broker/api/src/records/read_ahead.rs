@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
-use caudal_broker_log::{ReadBatches, Reader};
+use caudal_broker_log::{ReadBatches, ReadLimit, Reader};
 use caudal_broker_runtime::readers::Readers;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -51,7 +51,8 @@ impl ReadAhead {
                 (readers.clone(), Arc::downgrade(&reader), oneshot::channel());
             let task = tokio::spawn(async move {
                 // The fetch meets an error again, and handles it.
-                let read = readers.read(&reader, from, end, max_bytes).await.ok()?.ok()?;
+                let read =
+                    readers.read(&reader, from, end, ReadLimit::FirstOrAtMost(max_bytes)).await.ok()?.ok()?;
                 timeout(Duration::from_millis(READ_AHEAD_KEPT_MS), asked).await.ok()?.ok()?;
                 Some(read).filter(|read| !read.batches.is_empty())
             });
@@ -60,7 +61,7 @@ impl ReadAhead {
         *self.0.lock() = reads.into_iter().filter_map(begin).collect();
     }
 
-    /// The batches of this read, if it was begun lately and has succeeded.
+    /// The batches of this read, if it was begun lately and has succeeded. A single one may exceed the limit.
     pub(super) async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
         let begun = self.0.lock().remove(&wanted.partition)?;
         let is_same = begun.reader.as_ptr() == Arc::as_ptr(&wanted.reader)

@@ -77,7 +77,9 @@ pub(crate) fn readable(
     }
     let Some(reader) = view.reader() else { return check_opened(view, &state).map(|()| None) };
     let (log_start, high_watermark) = (view.log_start(), view.high_watermark());
-    if offset < log_start || offset > high_watermark {
+    // A leader acknowledges records with `acks=leader` before readers may see them: a reader that follows such a receipt waits.
+    let is_past_end = offset > high_watermark && !(state.ready && offset <= reader.written_end());
+    if offset < log_start || is_past_end {
         return Err(Refusal::OffsetOutOfRange { offset, log_start, high_watermark });
     }
     Ok((offset < high_watermark).then_some(Readable { reader, from: offset, end: high_watermark }))

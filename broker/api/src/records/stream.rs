@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadBatches, ReadError};
+use caudal_broker_log::{ReadBatches, ReadError, ReadLimit};
 use caudal_broker_runtime::partition_view::Watch;
 use caudal_broker_runtime::readers::NotRead;
 use caudal_broker_runtime::watcher::Watcher;
@@ -49,7 +49,12 @@ impl RequestContext {
         max_bytes: usize,
     ) -> impl Future<Output = FinishedRead> + Send + use<> {
         let (readers, Readable { reader, from, end }) = (self.readers.clone(), readable);
-        async move { FinishedRead { from, outcome: readers.read(&reader, from, end, max_bytes).await } }
+        async move {
+            FinishedRead {
+                from,
+                outcome: readers.read(&reader, from, end, ReadLimit::About(max_bytes)).await,
+            }
+        }
     }
 
     /// Hands out the records of a read, and charges them to the caller's quota.

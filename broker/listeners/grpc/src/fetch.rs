@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes};
 use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_service_server::FetchService;
@@ -76,6 +76,8 @@ impl<'a> Call<'a> {
             max_wait: Duration::from_millis(u64::from(request.max_wait_ms)),
             min_bytes: request.min_bytes as usize,
             max_bytes: at_most(request.max_bytes),
+            sizes: Sizes::About,
+            quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
         };
         Ok(Call { poll, format })
@@ -98,7 +100,7 @@ impl<'a> Call<'a> {
         };
 
         match found {
-            PollResult::Nothing | PollResult::Damage | PollResult::Gap(_) => {}
+            PollResult::Nothing | PollResult::Damage | PollResult::Gap(_) | PollResult::NoRoom => {}
             PollResult::Leaderless => result.error = Some(partition_error(&Refusal::LeaderNotReady)),
             PollResult::Refused(refusal) => result.error = Some(partition_error(&refusal)),
             PollResult::Batches(batches) if self.format != v1::FetchFormat::Records => {

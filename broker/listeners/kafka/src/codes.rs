@@ -119,6 +119,14 @@ pub(super) fn data(refusal: &Refusal) -> ErrorCode {
     not_allowed(refusal).unwrap_or_else(|| of_data(reason(refusal)))
 }
 
+/// The code for a request that writes or reads a partition. A name that no topic can have is just an unknown one.
+pub(super) fn partition(refusal: &Refusal) -> ErrorCode {
+    match refusal {
+        Refusal::InvalidTopicName { .. } => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        refusal => data(refusal),
+    }
+}
+
 /// The code for a request that names topics by name: its client cannot handle "unknown topic id".
 pub(super) fn by_name(code: ErrorCode) -> ErrorCode {
     match code {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{ClientConnection, Quota};
+use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::budget::{LOOK, RequestSlot};
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::listener::Connection;
@@ -22,6 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES};
 use super::produce::Produces;
+use super::throttle::Throttle;
 use super::{Kafka, sasl, table};
 use crate::limits::LOGIN_MESSAGE_BYTES_MAX;
 use crate::permissions;
@@ -58,6 +59,7 @@ pub(super) async fn serve(kafka: Kafka, io: Connection, client: ClientConnection
         received: BytesMut::new(),
         output: Output::default(),
         produces: Produces::default(),
+        throttle: Throttle::default(),
         partial: Partial { client, slot: None, last: None },
         answer: None,
     };
@@ -81,6 +83,7 @@ struct Session {
     /// Answers that are not sent yet.
     output: Output,
     produces: Produces,
+    throttle: Throttle,
     partial: Partial,
     /// The slot of the last request that was answered alone; held until its answer is sent.
     answer: Option<RequestSlot>,
@@ -97,11 +100,11 @@ impl Session {
         // out; nothing more is read.
         let mut ends = false;
         loop {
-            let mut is_over_quota = false;
+            let mut muted = None;
             while next.is_none() && self.produces.has_room() {
                 self.check_size()?;
-                is_over_quota = self.is_over_quota();
-                if is_over_quota {
+                muted = self.muted();
+                if muted.is_some() {
                     break;
                 }
                 let Some(frame) = next_request(&mut self.received)? else { break };
@@ -118,7 +121,7 @@ impl Session {
             self.produces.tell(&self.kafka, &mut self.output);
             // Sent before the next request is answered, which may have to wait for records or for other members of a group.
             self.send().await?;
-            let (is_told, has_room) = (self.produces.is_told(), self.produces.has_room() && !is_over_quota);
+            let (is_told, has_room) = (self.produces.is_told(), self.produces.has_room() && muted.is_none());
             if is_told && let Some(asked) = next.take() {
                 let is_there = self.answer(asked).await?;
                 // If `left` stopped reading early, the client's last requests may still be in the socket.
@@ -136,7 +139,7 @@ impl Session {
                 sent = self.produces.next(&self.kafka) => self.produces.finish(&self.kafka, sent)?,
                 () = &mut stopping, if !ends => ends = true,
                 () = async { sleep(redirect.unwrap_or_default()).await }, if redirect.is_some() => {}
-                () = async { sleep(LOOK).await }, if !has_room => {}
+                () = async { sleep(muted.map_or(LOOK, |wait| wait.min(LOOK))).await }, if !has_room => {}
                 read = read_more(&self.kafka.context, &mut self.io, &mut self.received, &mut self.partial), if reads => {
                     if read? == 0 {
                         return Ok(());
@@ -157,13 +160,9 @@ impl Session {
         }
     }
 
-    /// Whether the request that comes next must wait for its user's quota.
-    fn is_over_quota(&self) -> bool {
-        let is_over = |quota| self.kafka.context.quota_delay(quota).is_some();
-        let key = self.received.get(4..6).map(|mut key| key.get_i16());
-        key.is_some_and(|key| {
-            is_over(Quota::Requests) || (key == Api::Produce as i16 && is_over(Quota::ProduceBytes))
-        })
+    /// How long the next request must wait for its user's quota. Until one arrives the socket is read, to notice a disconnect.
+    fn muted(&self) -> Option<Duration> {
+        if self.received.is_empty() { None } else { self.throttle.wait(&self.kafka.context) }
     }
 
     /// Begins a `Produce` request. Any other request is returned, to be answered after the earlier ones.
@@ -183,7 +182,7 @@ impl Session {
         if api != Api::Produce {
             return Ok(Some(SingleRequest::Request(header, body)));
         }
-        self.produces.begin(&self.kafka, &header, body).await?;
+        self.produces.begin(&self.kafka, &header, body, &mut self.throttle).await?;
         Ok(None)
     }
 
@@ -227,7 +226,8 @@ impl Session {
             self.kafka.context.end_step().await;
         }
         // Boxed: otherwise every idle connection would have room for the largest of all handlers.
-        let answering = Box::pin(table::answer(&self.kafka, &header, body, &mut self.output));
+        let answering =
+            Box::pin(table::answer(&self.kafka, &header, body, &mut self.output, &mut self.throttle));
         let answered = tokio::select! {
             biased;
             answered = answering => answered.map(|()| true)?,

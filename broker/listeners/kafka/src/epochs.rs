@@ -32,7 +32,7 @@ pub(super) async fn ends(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
                 },
                 Ok(None) => PartitionResult { partition, ..PartitionResult::default() },
                 Err(refusal) => {
-                    let error_code = codes::by_name(codes::data(&refusal));
+                    let error_code = codes::by_name(codes::partition(&refusal));
                     PartitionResult { partition, error_code, ..PartitionResult::default() }
                 }
             });

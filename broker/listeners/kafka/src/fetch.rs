@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes};
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::{ErrorCode, Records, RequestHeader};
@@ -16,6 +16,10 @@ use crate::topic_lookup;
 
 /// The isolation level that hides uncommitted transactions. There are no transactions, so it changes nothing.
 const READ_COMMITTED: i8 = 1;
+
+/// From this version on, skipped offsets that no record follows are sent as an empty batch, as Kafka does after compaction.
+/// Clients of older versions cannot read one alone: kafka-go starts again at offset 1, and kafka-python 2.0 crashes.
+const EMPTY_BATCHES_FROM: i16 = 11;
 
 /// Answers when there are enough bytes, a partition is refused, or the time is over.
 pub(super) async fn fetch(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
@@ -69,8 +73,11 @@ impl<'a> FetchCall<'a> {
             let view = |wanted: &Partition| topic_lookup::view(&kafka.context, &found, wanted.partition);
             items.extend(steps.map(&topic.partitions, |wanted| item(view(wanted), wanted)).await);
         }
+        let is_due = kafka.session.turns.apply(&mut items);
         let poll = self.poll(items);
-        let mut found = poll.run().await.into_iter().zip(&poll.items);
+        let found = poll.run().await;
+        kafka.session.turns.note(&poll.items, &found, is_due);
+        let mut found = found.into_iter().zip(&poll.items);
         let mut response =
             Response { responses: Vec::with_capacity(request.topics.len()), ..Response::default() };
         for topic in &request.topics {
@@ -123,13 +130,24 @@ impl<'a> FetchCall<'a> {
             max_wait: self.max_wait(),
             min_bytes: usize::try_from(self.request.min_bytes).unwrap_or(0),
             max_bytes: at_most(self.request.max_bytes),
+            sizes: Sizes::Exact,
+            // The response has the throttle time instead.
+            quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),
         }
     }
 
     /// The result for the client, without the partition's number.
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
-        let mut result = result(found, item);
+        let mut result = match found {
+            // To this client the partition ends here until a record follows the gap.
+            PollResult::Gap(_) if self.header.version < EMPTY_BATCHES_FROM => PartitionResult {
+                high_watermark: item.offset.0,
+                last_stable_offset: item.offset.0,
+                ..result(PollResult::Nothing, item)
+            },
+            found => result(found, item),
+        };
         if !self.is_by_id() {
             result.error_code = codes::by_name(result.error_code);
         }
@@ -141,9 +159,9 @@ impl<'a> FetchCall<'a> {
 }
 
 fn result(found: PollResult, item: &Item) -> PartitionResult {
-    let refused = |refusal: &Refusal| (codes::data(refusal), Records::default());
+    let refused = |refusal: &Refusal| (codes::partition(refusal), Records::default());
     let (error_code, records) = match found {
-        PollResult::Nothing => (ErrorCode::NONE, Records::default()),
+        PollResult::Nothing | PollResult::NoRoom => (ErrorCode::NONE, Records::default()),
         // Another replica repairs it: the client asks again.
         PollResult::Damage => (ErrorCode::KAFKA_STORAGE_ERROR, Records::default()),
         PollResult::Leaderless => refused(&Refusal::LeaderNotReady),
@@ -179,7 +197,7 @@ pub(super) fn item(view: Result<PartitionHandle, Refusal>, wanted: &Partition) -
     }
 }
 
-/// A client's limit in bytes, but at least one: the first batch is always sent whole.
+/// A client's limit in bytes, but at least one: the first batch of a response is always sent whole.
 fn at_most(bytes: i32) -> usize {
     usize::try_from(bytes).unwrap_or(1).clamp(1, FETCH_BYTES_MAX)
 }

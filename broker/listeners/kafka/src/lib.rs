@@ -17,6 +17,8 @@ mod connection;
 mod duplicates;
 mod epochs;
 mod fetch;
+mod fetch_turns;
+mod first_sequences;
 mod groups;
 pub mod limits;
 mod list_offsets;
@@ -29,6 +31,7 @@ mod sasl;
 mod sequence_gaps;
 mod sessions;
 mod table;
+mod throttle;
 mod topic_lookup;
 mod topics;
 

@@ -22,6 +22,19 @@ pub(super) const SESSION_PARTITIONS_MAX: usize = 200_000;
 /// The longest timeout of a `Produce` request.
 pub(super) const PRODUCE_MS_MAX: u64 = 10 * 60 * 1000;
 
+/// The least time that a `Produce` request waits for this broker's own disk: its timeout only bounds the wait for other replicas.
+pub(super) const PRODUCE_LOCAL_MS: u64 = 30_000;
+
+/// Unwritten batches of idempotent producers that a connection remembers: those in flight, and as many rejected ones.
+pub(super) const UNWRITTEN_BATCHES_MAX: usize = 2 * PRODUCE_IN_FLIGHT_MAX;
+
+/// The longest throttle time for the quota of fetched bytes, so that clients which ignore it do not time out. Fetches return no
+/// records until the user is within its quota again.
+pub(super) const FETCH_THROTTLE_MS_MAX: u64 = 10_000;
+
+/// How far a user may be above a quota before a new connection no longer gets a request through.
+pub(super) const QUOTA_DEBT_MS_MAX: u64 = 30_000;
+
 /// Session timeouts of classic groups: Kafka's own limits.
 pub(super) const SESSION_MS: RangeInclusive<u32> = 6_000..=1_800_000;
 

@@ -30,6 +30,9 @@ const EARLIEST_LOCAL: i64 = -4;
 /// The end of records in tiered storage, and the start of those not yet copied there: there is no tiered storage.
 const ELSEWHERE: [i64; 2] = [-5, -6];
 
+/// Timestamps below this have no meaning in any supported version.
+const LOWEST: i64 = -6;
+
 /// Finds each offset, as the partition's leader knows it.
 pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     let find = |topic: &Topic| topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil());
@@ -73,10 +76,16 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
                 (result, _) => result,
             };
             let refused = |refusal: Refusal| PartitionResult {
-                error_code: codes::by_name(codes::data(&refusal)),
+                error_code: codes::by_name(codes::partition(&refusal)),
                 ..PartitionResult::default()
             };
-            let result = result.map_or_else(refused, told);
+            let result = match result {
+                Ok(_) if wanted.timestamp < LOWEST => PartitionResult {
+                    error_code: ErrorCode::UNSUPPORTED_VERSION,
+                    ..PartitionResult::default()
+                },
+                result => result.map_or_else(refused, told),
+            };
             partitions.push(PartitionResult { partition_index: wanted.partition_index, ..result });
         }
         response.topics.push(TopicResult { name: topic.name, partitions });
@@ -106,7 +115,11 @@ fn told(result: v1::ListOffsetsResult) -> PartitionResult {
         error_code: codes::by_name(error_code),
         timestamp: result.timestamp_ms,
         offset: result.offset,
-        leader_epoch: if error_code == ErrorCode::NONE { result.leader_epoch } else { -1 },
+        leader_epoch: if error_code == ErrorCode::NONE && result.offset >= 0 {
+            result.leader_epoch
+        } else {
+            -1
+        },
         ..PartitionResult::default()
     }
 }

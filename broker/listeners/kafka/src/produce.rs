@@ -4,18 +4,22 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use caudal_broker_api::access::Quota;
+use caudal_broker_api::budget::LOOK;
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle};
+use caudal_broker_api::records::{Acks, Appended, Appender, FirstSequence, PartitionHandle};
 use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::leader::NodeEndpoint;
-use caudal_kafka::messages::produce::{PartitionResult, Request, Response, TopicResult};
+use caudal_kafka::messages::produce::{Partition, PartitionResult, Request, Response, Topic, TopicResult};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
 use tokio::time::timeout;
 
 use super::connection::Closed;
-use super::limits::PRODUCE_MS_MAX;
+use super::first_sequences::{FirstSequences, Position, topic_key};
+use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MS_MAX};
 use super::sequence_gaps::Refused;
+use super::throttle::{self, Throttle};
 use super::{Kafka, codes};
 use crate::topic_lookup;
 
@@ -37,6 +41,7 @@ pub(super) struct Produces {
     /// How many requests have been answered since the connection began.
     told: u64,
     refused: Refused,
+    first_sequences: FirstSequences,
 }
 
 struct PendingResponse {
@@ -47,6 +52,8 @@ struct PendingResponse {
     since_micros: u64,
     /// When batches without a result are answered as timed out.
     due_ms: u64,
+    /// The same, if one of them waits for other replicas.
+    replicas_due_ms: u64,
     response: Response,
     sent_batches: Vec<SentBatch>,
     /// Batches without a result.
@@ -61,6 +68,8 @@ struct SentBatch {
     topic: usize,
     partition: usize,
     is_open: bool,
+    /// Where its sequences end, if it has a producer.
+    end: Option<Position>,
 }
 
 impl Produces {
@@ -83,6 +92,7 @@ impl Produces {
         kafka: &Kafka,
         header: &RequestHeader,
         body: Bytes,
+        throttle: &mut Throttle,
     ) -> Result<(), Closed> {
         let (api, version) = (header.api, header.version);
         if version < VERSION_MIN {
@@ -95,14 +105,18 @@ impl Produces {
             1 => Some(Acks::Leader),
             _ => None,
         };
-        let wait_ms = u64::try_from(request.timeout_ms).unwrap_or(0).min(PRODUCE_MS_MAX);
-        let order = (self.first + self.begun.len() as u64, self.told);
+        let is_first = self.first == 0 && self.begun.is_empty();
+        let quota = if is_first { check_quota(kafka, acks).await } else { Ok(()) };
+        let clock = kafka.context.clock();
+        let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0).min(PRODUCE_MS_MAX);
+        let now_ms = clock.now().mono_ms;
         self.begun.push_back(PendingResponse {
             version,
             correlation_id: header.correlation_id,
             acks: acks.unwrap_or(Acks::All),
-            since_micros: kafka.context.clock().micros(),
-            due_ms: kafka.context.clock().now().mono_ms + wait_ms,
+            since_micros: clock.micros(),
+            due_ms: now_ms + timeout_ms.max(PRODUCE_LOCAL_MS),
+            replicas_due_ms: now_ms + timeout_ms,
             response: Response::default(),
             sent_batches: Vec::new(),
             open: 0,
@@ -110,51 +124,82 @@ impl Produces {
             is_told: false,
         });
         for topic in request.topic_data {
-            let found = topic_lookup::topic(&kafka.context, &topic.name, topic.topic_id);
-            self.newest().response.responses.push(TopicResult {
-                name: topic.name,
-                topic_id: topic.topic_id,
-                partition_responses: Vec::with_capacity(topic.partition_data.len()),
-            });
-            for partition in topic.partition_data {
-                let index = partition.index;
-                let mut result = PartitionResult { index, ..PartitionResult::default() };
-                if acks.is_none() {
-                    (result.error_code, result.base_offset) = (ErrorCode::INVALID_REQUIRED_ACKS, -1);
-                } else {
-                    let view = topic_lookup::view(&kafka.context, &found, index);
-                    let sent = match view
-                        .as_ref()
-                        .map_err(Clone::clone)
-                        .and_then(|view| Ok((view, only_batch(partition.records)?)))
-                    {
-                        Ok((view, batch)) => self.send(kafka, view, batch).await?,
-                        Err(refusal) => {
-                            kafka.context.count_rejected_batch(&refusal);
-                            Err(refusal)
-                        }
-                    };
-                    if let Err(refusal) = sent {
-                        if self.newest().acks == Acks::None {
-                            return Err(refusal.into());
-                        }
-                        let id = found
-                            .as_ref()
-                            .ok()
-                            .map(|topic| PartitionId { topic: topic.id, partition: index });
-                        let refusal = match id {
-                            Some(id) => self.refused.answer(id, order, refusal),
-                            None => refusal,
-                        };
-                        let endpoints = &mut self.newest().response.node_endpoints;
-                        refuse(&mut result, version, kafka, (id, view.as_ref().ok()), &refusal, endpoints);
+            self.begin_topic(kafka, topic, acks.is_some(), &quota).await?;
+        }
+        self.newest().response.throttle_time_ms = throttle.after(&kafka.context, api);
+        Ok(())
+    }
+
+    /// Sends the batches of one topic of the newest request.
+    ///
+    /// # Errors
+    /// As [`Produces::finish`].
+    async fn begin_topic(
+        &mut self,
+        kafka: &Kafka,
+        topic: Topic,
+        has_valid_acks: bool,
+        quota: &Result<(), Refusal>,
+    ) -> Result<(), Closed> {
+        let found = topic_lookup::topic(&kafka.context, &topic.name, topic.topic_id);
+        self.newest().response.responses.push(TopicResult {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partition_responses: Vec::with_capacity(topic.partition_data.len()),
+        });
+        let key = topic_key(found.as_ref().map_or(&*topic.name, |found| &*found.name));
+        for Partition { index, records } in topic.partition_data {
+            let mut result = PartitionResult { index, ..PartitionResult::default() };
+            let batch = records.unwrap_or_default();
+            let sequence = self.first_sequences.arrived(key, index, &batch);
+            if !has_valid_acks {
+                (result.error_code, result.base_offset) = (ErrorCode::INVALID_REQUIRED_ACKS, -1);
+            } else {
+                let id = found.as_ref().ok().map(|topic| PartitionId { topic: topic.id, partition: index });
+                let view = topic_lookup::view(&kafka.context, &found, index);
+                let checked = view.as_ref().map_err(Clone::clone).and_then(|view| {
+                    quota.clone()?;
+                    check_single(&batch).map(|()| view)
+                });
+                let sent = match checked {
+                    Ok(view) => self.send(kafka, view, batch, sequence).await?,
+                    Err(refusal) => {
+                        kafka.context.count_rejected_batch(&refusal);
+                        Err(refusal)
                     }
-                }
-                if let Some(results) = self.newest().response.responses.last_mut() {
-                    results.partition_responses.push(result);
+                };
+                if let Err(refusal) = sent {
+                    self.reject(kafka, &mut result, (id, view.as_ref().ok()), refusal)?;
                 }
             }
+            if let Some(results) = self.newest().response.responses.last_mut() {
+                results.partition_responses.push(result);
+            }
         }
+        Ok(())
+    }
+
+    /// Sets the result of a batch of the newest request that has not reached its shard.
+    ///
+    /// # Errors
+    /// Its producer wants no answer.
+    fn reject(
+        &mut self,
+        kafka: &Kafka,
+        result: &mut PartitionResult,
+        (id, view): (Option<PartitionId>, Option<&PartitionHandle>),
+        refusal: Refusal,
+    ) -> Result<(), Closed> {
+        if self.newest().acks == Acks::None {
+            return Err(refusal.into());
+        }
+        let order = (self.first + self.begun.len() as u64 - 1, self.newest().told_before);
+        let refusal = match id {
+            Some(id) => self.refused.answer(id, order, refusal),
+            None => refusal,
+        };
+        let begun = self.newest();
+        refuse(result, begun.version, kafka, (id, view), &refusal, &mut begun.response.node_endpoints);
         Ok(())
     }
 
@@ -171,6 +216,7 @@ impl Produces {
         kafka: &Kafka,
         view: &PartitionHandle,
         batch: Bytes,
+        (first_sequence, end): (FirstSequence, Option<Position>),
     ) -> Result<Result<(), Refusal>, Closed> {
         // One request may have more batches than may be under way.
         while let Some(appender) = self.appender.as_mut().filter(|appender| appender.is_full()) {
@@ -179,14 +225,19 @@ impl Produces {
         }
         let key = (self.first + self.begun.len() as u64 - 1, self.newest().sent_batches.len());
         let acks = self.newest().acks;
-        let appender = self.appender.get_or_insert_with(|| Appender::new(&kafka.context));
-        if let Err(refusal) = appender.submit(&kafka.context, key, view, batch, acks).await {
+        let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
+        if let Err(refusal) =
+            appender.submit_with(&kafka.context, key, view, batch, acks, first_sequence).await
+        {
             return Ok(Err(refusal));
         }
         let begun = self.newest();
         let topic = begun.response.responses.len() - 1;
         let partition = begun.response.responses[topic].partition_responses.len();
-        begun.sent_batches.push(SentBatch { topic, partition, is_open: true });
+        begun.sent_batches.push(SentBatch { topic, partition, is_open: true, end });
+        if acks == Acks::All && view.is_replicated() {
+            begun.due_ms = begun.replicas_due_ms;
+        }
         begun.open += 1;
         Ok(Ok(()))
     }
@@ -226,6 +277,9 @@ impl Produces {
 
         batch.is_open = false;
         begun.open -= 1;
+        if let Some(end) = batch.end.filter(|_| outcome.is_ok()) {
+            self.first_sequences.written(end);
+        }
 
         let Response { responses, node_endpoints, .. } = &mut begun.response;
         // It was answered as timed out: its result has no place any more.
@@ -307,26 +361,56 @@ fn refuse(
     refusal: &Refusal,
     endpoints: &mut Vec<NodeEndpoint>,
 ) {
-    let code = match refusal {
-        // This code says that the batch was not written. After a timeout librdkafka assumes that it was, once the next one is.
-        Refusal::Throttled { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
-        refusal => codes::data(refusal),
-    };
+    let code = code(refusal);
     result.error_code = if version < topic_lookup::IDS_FROM { codes::by_name(code) } else { code };
     result.base_offset = -1;
-    // Java clients need the log start: without it they send the batch of an unknown producer again for ever.
-
     result.log_start_offset = view.map_or(-1, |view| view.log_start().0);
-    result.error_message = Some(refusal.to_string().into());
+    result.error_message = Some(match refusal {
+        Refusal::ProducerUnknown { producer_id } => {
+            format!("the partition does not know producer {producer_id}: retry its batches, the oldest first")
+                .into()
+        }
+        refusal => refusal.to_string().into(),
+    });
     result.current_leader = topic_lookup::leader(kafka, result.error_code, id, endpoints);
 }
 
-/// The batch of a partition: a request may have only one for each.
+/// For the first request of a connection: a client must not escape its throttle time by reconnecting.
+///
+/// # Errors
+/// The user is far above its quota. A request without a response waits instead.
+async fn check_quota(kafka: &Kafka, acks: Option<Acks>) -> Result<(), Refusal> {
+    while throttle::excess(&kafka.context, Quota::ProduceBytes).is_some() {
+        if acks != Some(Acks::None) || timeout(LOOK, kafka.context.stopping()).await.is_ok() {
+            return Err(Refusal::Throttled { limit: "the user's quota of produced bytes" });
+        }
+    }
+    Ok(())
+}
+
+/// The code for a batch that was not written.
+fn code(refusal: &Refusal) -> ErrorCode {
+    match refusal {
+        // This code says that the batch was not written. After a timeout librdkafka assumes that it was, once the next one is.
+        Refusal::Throttled { .. } => ErrorCode::NOT_ENOUGH_REPLICAS,
+        // Clients retry after this code, from their oldest batch on: see `first_sequences.rs`.
+        Refusal::ProducerUnknown { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        // Clients retry after `CORRUPT_MESSAGE`, which can only help if the bytes were changed on their way.
+        Refusal::Batch(batch::Error::Checksum { .. }) => ErrorCode::CORRUPT_MESSAGE,
+        refusal => match codes::partition(refusal) {
+            ErrorCode::CORRUPT_MESSAGE
+            | ErrorCode::INVALID_REQUEST
+            | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT => ErrorCode::INVALID_RECORD,
+            code => code,
+        },
+    }
+}
+
+/// A request may have only one batch for each partition.
 ///
 /// # Errors
 /// There is no batch, or more than one.
-fn only_batch(records: Option<Bytes>) -> Result<Bytes, Refusal> {
-    let records = records.unwrap_or_default();
+fn check_single(records: &[u8]) -> Result<(), Refusal> {
     let length = records.get(8..12).map(|mut length| length.get_i32());
     // Older formats have no batches: they are refused later.
     let is_batch = records.get(16) == Some(&2);
@@ -335,7 +419,7 @@ fn only_batch(records: Option<Bytes>) -> Result<Bytes, Refusal> {
         let why = "a partition takes exactly one batch of a request".to_owned();
         return Err(Refusal::InvalidArgument { field: "records".to_owned(), why });
     }
-    Ok(records)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -349,11 +433,11 @@ mod tests {
         let mut builder = Builder::new();
         builder.push(1, None, Some(b"x"), std::iter::empty()).unwrap();
         let one = builder.finish(Codec::None, None).unwrap();
-        assert_eq!(only_batch(Some(one.clone())), Ok(one.clone()));
-        for wrong in [None, Some(Bytes::new()), Some([&one[..], &one].concat().into())] {
-            assert!(matches!(only_batch(wrong), Err(Refusal::InvalidArgument { .. })));
+        assert_eq!(check_single(&one), Ok(()));
+        for wrong in [Vec::new(), [&one[..], &one].concat()] {
+            assert!(matches!(check_single(&wrong), Err(Refusal::InvalidArgument { .. })));
         }
         // The checksum tells a truncated batch from two batches.
-        assert!(only_batch(Some(one.slice(..one.len() - 1))).is_ok());
+        assert!(check_single(&one[..one.len() - 1]).is_ok());
     }
 }

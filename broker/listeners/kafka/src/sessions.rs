@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::fetch;
+use super::fetch_turns::Turns;
 use super::limits::SESSION_PARTITIONS_MAX;
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topic_lookup;
@@ -28,6 +29,8 @@ pub(crate) struct FetchSession {
     current: Mutex<Option<Session>>,
     /// What is read for the connection's next fetch, with a session or without.
     pub(super) ahead: ReadAhead,
+    /// For fetches without a session.
+    pub(super) turns: Turns,
 }
 
 impl FetchSession {
@@ -272,7 +275,7 @@ impl Reading {
         let view = self.view.as_ref()?;
         let Item { offset, epoch, .. } = fetch::item(Ok(view.clone()), &self.wanted);
         let is_at_end = || matches!(context.readable(view, offset, epoch), Ok(None));
-        // A partition that was left out because the response was full looks like one without more records.
+        // A partition that was left out because of a quota looks like one without more records.
         if !is_at_end() {
             return None;
         }

@@ -7,7 +7,23 @@ use caudal_kafka::messages::api_versions::{ApiRange, Request, Response};
 use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 
 use super::limits::CLIENT_CHARS_MAX;
+use super::throttle::Throttle;
 use super::{Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, topics};
+
+/// A response with its throttle time, if it has that field.
+macro_rules! throttled {
+    (DescribeQuorum, $response:ident, $time_ms:ident) => {
+        $response
+    };
+    (SaslAuthenticate, $response:ident, $time_ms:ident) => {
+        $response
+    };
+    ($api:ident, $response:ident, $time_ms:ident) => {{
+        let mut response = $response;
+        response.throttle_time_ms = $time_ms;
+        response
+    }};
+}
 
 /// Declares [`OFFERED`] and [`answer`]. The connection itself answers `Produce`, because those requests overlap, and logins.
 macro_rules! offered {
@@ -26,6 +42,7 @@ macro_rules! offered {
             header: &RequestHeader,
             body: bytes::Bytes,
             output: &mut Output,
+            throttle: &mut Throttle,
         ) -> Result<(), Error> {
             match header.api {
                 $( Api::$api => {
@@ -33,6 +50,8 @@ macro_rules! offered {
                     let since = clock.micros();
                     let response = $handler(kafka, header, header.body(body)?).await;
                     meter.answered(header.api as i16, clock.micros() - since);
+                    let _time_ms = throttle.after(&kafka.context, header.api);
+                    let response = throttled!($api, response, _time_ms);
                     output.response(header.version, header.correlation_id, &response);
                 } )*
                 _ => {}

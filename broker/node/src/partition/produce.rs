@@ -63,7 +63,7 @@ impl Partition {
         }
         // Reserved only now: a refused or duplicate batch must not take disk space.
         live.reserve(*id, entry_bytes(batch.bytes.len()), RoomFor::Records, placement, disk)?;
-        let Batch { mut header, mut bytes } = batch;
+        let Batch { mut header, mut bytes, .. } = batch;
         if config.append_time {
             header.max_timestamp = live.replica.append_time(now.wall_ms);
             bytes = batch::date(bytes, header.max_timestamp);
@@ -89,7 +89,7 @@ impl Partition {
 
     /// Checks everything except this disk's space. Returns the original batch if this one is a duplicate.
     fn judge_batch(
-        &self,
+        &mut self,
         now: Now,
         batch: &Batch,
         shard: &ShardState,
@@ -97,9 +97,12 @@ impl Partition {
         let bytes = entry_bytes(batch.bytes.len());
         let live = self.writable()?;
         self.check_batch(now, batch)?;
-        if let Some(appended) = live.repeated(self.id, &batch.header)? {
-            return Ok(Some(appended));
+        match live.repeated(self.id, &batch.header) {
+            Ok(None) => {}
+            Err(Refusal::ProducerUnknown { .. }) if self.first_batches.admit(batch) => {}
+            duplicate_or_refusal => return duplicate_or_refusal,
         }
+        let live = self.writable()?;
         if shard.stopping {
             return Err(Refusal::ShuttingDown);
         }
