@@ -1,6 +1,6 @@
 """A small client of Caudal, to copy: it asks each partition's leader, follows leaders that move, and reads in groups.
 
-It needs grpcio and the modules that are generated from proto/caudal/v1/; docs/guides/python.md says how.
+It needs grpcio and the modules that are generated from proto/caudal/v1/; docs/guides/clients.md says how.
 """
 
 import time

@@ -1,4 +1,4 @@
-//! What the README lets a newcomer type, typed.
+//! Checks the output of the first commands in the README and in `docs/guides/getting-started.md`.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -9,15 +9,15 @@ use caudal_harness::broker_bin::{binary, caudal};
 use caudal_harness::port;
 
 use crate::api::start;
+use crate::page_runner::in_repository;
 
 /// A line that does not come within this does not come.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The blocks of shell and of output in a section of the README, in order.
-pub(crate) fn blocks(heading: &str) -> Vec<String> {
-    let readme = concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md");
-    let readme = std::fs::read_to_string(readme).unwrap();
-    let section = readme.split(&format!("## {heading}\n")).nth(1).expect("the section is there");
+/// The blocks of shell and of output in a section of a page, in order.
+fn blocks(page: &str, heading: &str) -> Vec<String> {
+    let page = std::fs::read_to_string(in_repository(page)).unwrap();
+    let section = page.split(&format!("## {heading}\n")).nth(1).expect("the section is there");
     let section = section.split("\n## ").next().unwrap_or(section);
     let blocks = section.split("```").skip(1).step_by(2);
     blocks.map(|block| block.trim_start_matches("sh").trim().to_owned()).collect()
@@ -27,7 +27,7 @@ pub(crate) fn blocks(heading: &str) -> Vec<String> {
 fn the_first_record_comes_back_as_the_readme_says() {
     let folder = tempfile::tempdir().unwrap();
     let broker = start(&folder.path().join("data"), &[]);
-    let blocks = blocks("The first record in a minute");
+    let blocks = blocks("README.md", "The first record");
     let [commands, output] = &blocks[..] else { panic!("a block of commands and one of output") };
     let alias = commands.lines().next().unwrap();
     assert!(alias.starts_with("alias caudal="), "{alias}");
@@ -43,7 +43,7 @@ fn the_first_record_comes_back_as_the_readme_says() {
     assert_eq!(said.lines().last(), Some(output.as_str()), "{said}");
 }
 
-/// Runs a line of the README in a terminal of its own; what it prints goes to `lines`, with the terminal's number.
+/// Runs a line of the guide in a terminal of its own; what it prints goes to `lines`, with the terminal's number.
 fn terminal(address: &str, line: &str, number: usize, lines: SyncSender<(usize, String)>) -> Child {
     let line = line.replace("caudal ", &format!("exec '{}' ", binary().display()));
     let mut child = Command::new("bash")
@@ -74,7 +74,7 @@ fn is_shared(address: &str) -> bool {
 }
 
 #[test]
-fn two_terminals_share_the_work_as_the_readme_says() {
+fn two_terminals_share_the_work_as_the_guide_says() {
     let folder = tempfile::tempdir().unwrap();
     let broker = start(&folder.path().join("data"), &[]);
     let run = |line: &str| {
@@ -84,7 +84,7 @@ fn two_terminals_share_the_work_as_the_readme_says() {
         assert!(ran.status.success(), "{line}: {}", String::from_utf8_lossy(&ran.stderr));
         String::from_utf8_lossy(&ran.stdout).into_owned()
     };
-    let blocks = blocks("Share the work");
+    let blocks = blocks("docs/guides/getting-started.md", "Use a consumer group");
     let [read, write, look] = &blocks[..] else { panic!("three blocks of commands") };
     run("caudal topic create greetings -p 3");
     let (lines, printed) = sync_channel(100);

@@ -1,0 +1,216 @@
+//! Runs the shell examples of a Markdown page as one bash script, in a temporary directory and on free ports.
+//!
+//! * Every `sh` block runs, in order, unless the line before it is `<!-- not run: REASON -->`.
+//! * `<!-- run: COMMAND -->` adds a command that readers do not see.
+//! * Every command must succeed, except on a line with the comment `# fails`, which must fail.
+//! * A line that starts with `caudal serve` runs in the background. The next other command waits until the broker is ready.
+//! * The directory contains a copy of `config/`. Each `127.0.0.1:PORT` or `localhost:PORT` in it, in the page and among the
+//!   broker's defaults is replaced by the same free port wherever it occurs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use caudal_harness::broker_bin::binary;
+use caudal_harness::port;
+use caudal_harness::wait::polls;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+
+/// A page that uses one of these in a block that runs is rejected: they reach beyond the test's directory or machine.
+const NOT_LOCAL: [&str; 8] =
+    ["sudo ", "ssh ", "scp ", "docker ", "systemctl ", "pkill ", "killall ", "10.0.0."];
+
+const DEFAULT_LISTENERS: [(&str, &str); 4] =
+    [("grpc", "7171"), ("peer", "7172"), ("http", "7173"), ("kafka", "9092")];
+
+const PROLOGUE: &str = r#"set -eEo pipefail
+trap 'echo "FAILED: $BASH_COMMAND" >&2' ERR
+starting=()
+await_brokers() {
+    local pid
+    for pid in "${starting[@]}"; do
+        until grep -qs '^ready ' "$RUNNER/ready/$pid"; do kill -0 "$pid"; sleep 0.05; done
+    done
+    starting=()
+}
+"#;
+
+/// The `caudal` on the script's path. It moves the listeners that have their default address, and records the ready line.
+const WRAPPER: &str = r#"#!/bin/bash
+export CAUDAL_BROKERS=${CAUDAL_BROKERS:-$RUNNER_BROKERS}
+[[ $1 == serve && " $* " != *" --check "* && " $* " != *" --help "* ]] || exec "$RUNNER_BINARY" "$@"
+settings=$("$RUNNER_BINARY" "$@" --check) || exit
+for listener in $RUNNER_LISTENERS; do
+    IFS=, read -r name default free <<<"$listener"
+    if grep -qE "$name\.listen.*:$default\b" <<<"$settings"; then set -- "$@" --set "$name.listen=127.0.0.1:$free"; fi
+done
+exec "$RUNNER_BINARY" "$@" >"$RUNNER/ready/$$"
+"#;
+
+/// The path of a file in the repository.
+pub(crate) fn in_repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+/// The lines of shell that a page runs.
+fn commands(page: &str) -> Vec<&str> {
+    let (mut commands, mut previous) = (Vec::new(), "");
+    let mut lines = page.lines();
+    while let Some(line) = lines.next() {
+        let text = line.trim();
+        if let Some(hidden) = text.strip_prefix("<!-- run: ") {
+            commands.push(hidden.trim_end_matches("-->").trim_end());
+        } else if let Some(language) = text.strip_prefix("```") {
+            let indent = &line[..line.len() - line.trim_start().len()];
+            let block: Vec<_> = lines.by_ref().take_while(|line| line.trim() != "```").collect();
+            if ["sh", "bash", "shell"].contains(&language) && !previous.starts_with("<!-- not run: ") {
+                commands.extend(block.iter().map(|line| line.strip_prefix(indent).unwrap_or(line)));
+            }
+        }
+        previous = if text.is_empty() { previous } else { text };
+    }
+    commands
+}
+
+fn script(page: &str) -> Result<String, String> {
+    let mut script = PROLOGUE.to_owned();
+    let mut is_starting = false;
+    for line in commands(page).join("\n").replace("\\\n", "").lines().filter(|line| !line.trim().is_empty()) {
+        let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
+        if let Some(word) = NOT_LOCAL.iter().find(|word| command.contains(**word)) {
+            return Err(format!("a block that uses {word:?} needs <!-- not run: REASON -->: {line}"));
+        }
+        let fails = comment.starts_with("fails");
+        let is_broker = command.starts_with("caudal serve") && !command.contains("--check") && !fails;
+        if is_starting && !is_broker {
+            script += "await_brokers\n";
+        }
+        is_starting = is_broker;
+        script += &if is_broker {
+            format!("{} &\nstarting+=($!)\n", command.trim_end_matches([' ', '&']))
+        } else if fails {
+            format!(
+                "if {command}; then echo 'FAILED: a command marked \"# fails\" succeeded' >&2; exit 1; fi\n"
+            )
+        } else {
+            format!("{line}\n")
+        };
+    }
+    Ok(script + "await_brokers\n")
+}
+
+#[derive(Default)]
+struct Ports(BTreeMap<String, u16>);
+
+impl Ports {
+    fn free(&mut self, port: &str) -> u16 {
+        *self.0.entry(port.to_owned()).or_insert_with(|| port::free().unwrap())
+    }
+
+    fn replace(&mut self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for host in ["127.0.0.1:", "localhost:"] {
+            let mut parts = text.split(host);
+            let mut replaced = parts.next().unwrap().to_owned();
+            for part in parts {
+                let (port, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
+                let port =
+                    if ["", "0"].contains(&port) { port.to_owned() } else { self.free(port).to_string() };
+                replaced += &format!("{host}{port}{rest}");
+            }
+            text = replaced;
+        }
+        text
+    }
+
+    fn copy(&mut self, from: &Path, to: &Path) {
+        fs::create_dir_all(to).unwrap();
+        for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+            let (from, to) = (entry.path(), to.join(entry.file_name()));
+            if from.is_dir() {
+                self.copy(&from, &to);
+            } else {
+                fs::write(to, self.replace(&fs::read_to_string(from).unwrap())).unwrap();
+            }
+        }
+    }
+}
+
+/// What a page's commands have left behind.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    /// Standard output and standard error.
+    pub(crate) output: String,
+    /// The ready line of each broker.
+    pub(crate) ready: Vec<String>,
+}
+
+/// Runs the page, then kills the processes that it has started. The error contains their output.
+pub(crate) fn run(page: &str) -> Result<Outcome, String> {
+    let mut ports = Ports::default();
+    let script = ports.replace(&script(page)?);
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    ports.copy(&in_repository("config"), &root.join("work/config"));
+    for name in ["bin", "ready"] {
+        fs::create_dir(root.join(name)).unwrap();
+    }
+    fs::write(root.join("script"), script).unwrap();
+    fs::write(root.join("wrapper"), WRAPPER).unwrap();
+    fs::set_permissions(root.join("wrapper"), fs::Permissions::from_mode(0o755)).unwrap();
+    // A file that this process wrote may still be open in another test's forked child, and then cannot be executed.
+    assert!(Command::new("cp").args(["wrapper", "bin/caudal"]).current_dir(root).status().unwrap().success());
+    let listeners = DEFAULT_LISTENERS.map(|(name, port)| format!("{name},{port},{}", ports.free(port)));
+    let log = fs::File::options().create(true).append(true).open(root.join("log")).unwrap();
+    let mut shell = Command::new("bash")
+        .arg(root.join("script"))
+        .current_dir(root.join("work"))
+        .env_clear()
+        .env("PATH", format!("{}/bin:{}", root.display(), std::env::var("PATH").unwrap()))
+        .envs([("HOME", root), ("RUNNER", root), ("RUNNER_BINARY", &fs::canonicalize(binary()).unwrap())])
+        .env("RUNNER_BROKERS", ports.replace("127.0.0.1:7171"))
+        .env("RUNNER_LISTENERS", listeners.join(" "))
+        .stdin(Stdio::null())
+        .stdout(log.try_clone().unwrap())
+        .stderr(log)
+        .process_group(0)
+        .spawn()
+        .unwrap();
+    // The shell is reaped only after the kill, so that the id of its process group cannot be reused.
+    let pid = Pid::from_child(&shell);
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let has_exited = polls().any(|()| waitid(WaitId::Pid(pid), options).unwrap().is_some());
+    kill_process_group(pid, Signal::KILL).unwrap();
+    let status = shell.wait().unwrap();
+    let output = String::from_utf8_lossy(&fs::read(root.join("log")).unwrap()).into_owned();
+    if !status.success() {
+        return Err(format!(
+            "{output}\n{}",
+            if has_exited { status.to_string() } else { "timed out".to_owned() }
+        ));
+    }
+    let ready = fs::read_dir(root.join("ready")).unwrap();
+    Ok(Outcome {
+        output,
+        ready: ready.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect(),
+    })
+}
+
+#[test]
+fn a_page_fails_when_one_of_its_commands_does() {
+    let block = |commands: &str| run(&format!("```sh\n{commands}\n```\n"));
+    assert!(block("false\ntrue").unwrap_err().contains("FAILED: false"));
+    assert!(block("false | cat").is_err());
+    assert!(block("true # fails").is_err());
+    assert!(block("caudal serve --set no.such.key=1 &").is_err());
+    assert!(block("echo sudo true").unwrap_err().contains("not run"));
+    assert!(run("<!-- run: false -->").is_err());
+    assert_eq!(block("false # fails\necho a \\\n  b").unwrap().output, "a b\n");
+    assert_eq!(
+        run("<!-- not run: an example -->\n```sh\nfalse\n```\n```toml\nfalse\n```").unwrap().output,
+        ""
+    );
+}
