@@ -39,9 +39,9 @@ use crate::topic::{
 };
 use crate::topic_wire as convert;
 
-/// Topics, partitions, configuration, offsets, brokers, consumer groups, users, rules. Cheap to clone.
+/// Topics, partitions, configuration, offsets, brokers, consumer groups, users, ACLs. Cheap to clone.
 ///
-/// Methods for several topics return one result for each topic. The outer error means that the whole call failed.
+/// Methods for several topics return one result for each topic. The outer error means that the entire call failed.
 #[derive(Debug, Clone)]
 pub struct Admin {
     client: Client,
@@ -83,7 +83,7 @@ impl Admin {
     /// Creates topics. Each can fail on its own.
     ///
     /// # Errors
-    /// Outer: the call failed as a whole. Inner: see [`Admin::create_topic`].
+    /// Outer: the entire call failed. Inner: see [`Admin::create_topic`].
     pub async fn create_topics(
         &self,
         topics_new: Vec<NewTopic>,
@@ -106,7 +106,7 @@ impl Admin {
     /// Deletes topics. Each can fail on its own. With `validate_only`, returns what would be deleted.
     ///
     /// # Errors
-    /// Inner: `NotFound`, `Invalid`. Outer: the call failed as a whole.
+    /// Inner: `NotFound`, `Invalid`. Outer: the entire call failed.
     pub async fn delete_topics(
         &self,
         names: &[&str],
@@ -135,7 +135,7 @@ impl Admin {
     /// Everything about these topics.
     ///
     /// # Errors
-    /// Inner: `NotFound`. Outer: the call failed as a whole.
+    /// Inner: `NotFound`. Outer: the entire call failed.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Each<TopicDescription>, Error> {
         let request = wire::DescribeTopicsRequest { names: owned(names) };
         let call = self.client.call(Repeat::Safe, |channel| {
@@ -148,7 +148,7 @@ impl Admin {
     /// Changes the configuration of topics, and returns the changes. With `validate_only`, returns what would change.
     ///
     /// # Errors
-    /// Inner: `NotFound`, `Invalid`, `Unsupported`. Outer: the call failed as a whole.
+    /// Inner: `NotFound`, `Invalid`, `Unsupported`. Outer: the entire call failed.
     pub async fn alter_topics(
         &self,
         alterations: Vec<TopicAlteration>,
@@ -187,7 +187,7 @@ impl Admin {
     /// Moves the log start of one partition, or of all, forward. With `validate_only`, returns where it would be.
     ///
     /// # Errors
-    /// Inner: `OutOfRange` and others by partition. Outer: the call failed as a whole.
+    /// Inner: `OutOfRange` and others by partition. Outer: the entire call failed.
     pub async fn trim_topic(
         &self,
         name: &str,
@@ -209,7 +209,7 @@ impl Admin {
         Ok(call.await?.results.into_iter().map(convert::trimmed).collect())
     }
 
-    /// Looks up offsets in partitions of one topic. Each partition's leader is asked.
+    /// Looks up offsets in partitions of one topic. The request goes to each partition's leader.
     ///
     /// # Errors
     /// Inner: `NotFound` and other errors of single partitions. Outer: the topic was not found, or no broker could be reached.
@@ -265,6 +265,6 @@ fn one<T>(answers: Each<T>) -> Result<T, Error> {
     let mut answers = answers.into_iter();
     match (answers.next(), answers.next()) {
         (Some((_, answer)), None) => answer,
-        _ => Err(convert::malformed("not exactly one result for one topic")),
+        _ => Err(convert::malformed("expected exactly one result for one topic")),
     }
 }

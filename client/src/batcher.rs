@@ -279,7 +279,7 @@ impl Batcher {
             None if self.by_name.len() < PRODUCER_TOPICS_MAX => Err(PushError::UnknownTopic),
             None => Err(PushError::Refused(Error::new(
                 ErrorKind::Invalid,
-                format!("one producer writes to {PRODUCER_TOPICS_MAX} topics at most"),
+                format!("a producer can write to at most {PRODUCER_TOPICS_MAX} topics"),
             ))),
         }
     }
@@ -436,7 +436,7 @@ fn size(builder: &Builder, timestamp: i64, record: &NewRecord<'_>) -> usize {
 pub(crate) fn too_large(topic: &Topic, partition: i32, size: usize) -> Error {
     let limit = topic.max_message_bytes;
     let message = format!(
-        "a record of {size} bytes with its batch header is above max.message.bytes={limit} of topic {:?}",
+        "a record of {size} bytes with its batch header exceeds max.message.bytes={limit} of topic {:?}",
         topic.name
     );
     let reason = Reason::MessageTooLarge as i32;
@@ -448,7 +448,7 @@ pub(crate) fn too_large(topic: &Topic, partition: i32, size: usize) -> Error {
 }
 
 fn refused(topic: &Topic, partition: i32, error: batch::Error) -> Error {
-    Error::new(ErrorKind::Invalid, format!("the record fits no batch: {error}"))
+    Error::new(ErrorKind::Invalid, format!("the record does not fit in a batch: {error}"))
         .with("topic", &topic.name)
         .with("partition", partition)
         .caused_by(error)

@@ -104,7 +104,7 @@ impl Client {
     /// Connects to a cluster through any of these brokers: `HOST:PORT`, several separated by commas.
     ///
     /// # Errors
-    /// [`ErrorKind::Invalid`] for an address that is not valid, [`ErrorKind::Unreachable`] if no broker answers,
+    /// [`ErrorKind::Invalid`] for an address that is not valid, [`ErrorKind::Unreachable`] if no broker responds,
     /// [`ErrorKind::Denied`] if the cluster needs a login: see [`Client::from_profile`].
     pub async fn connect(brokers: &str) -> Result<Client, Error> {
         Client::with_config(ClientConfig::new(brokers)).await
@@ -133,7 +133,7 @@ impl Client {
         ClientBuilder::new(ClientConfig::new(brokers))
     }
 
-    /// Like [`Client::builder`], with the brokers, the authority and the login of a profile.
+    /// Like [`Client::builder`], with the brokers, the CA and the credentials of a profile.
     pub fn from_profile(profile: Profile) -> ClientBuilder {
         Client::builder(profile.brokers().unwrap_or(BROKERS_DEFAULT)).profile(profile)
     }
@@ -282,7 +282,7 @@ impl Client {
             let began = deadline.checked_sub(self.0.config.request_timeout);
             let silent = || {
                 let waited = began.map_or(share, |began| clock::now().saturating_duration_since(began));
-                Error::new(ErrorKind::TimedOut, format!("{address} gave no answer within {waited:.1?}"))
+                Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {waited:.1?}"))
             };
             let until = clock::now() + share;
             let request = match tokio::time::timeout_at(until.into(), self.connection(address)).await {
@@ -369,12 +369,13 @@ fn none_reached(addresses: &[String], mut errors: Vec<Error>) -> Error {
             None => refused.clone(),
         };
     }
-    let last = errors.pop().unwrap_or_else(|| Error::new(ErrorKind::Unreachable, "no broker is known"));
+    let last =
+        errors.pop().unwrap_or_else(|| Error::new(ErrorKind::Unreachable, "no broker address is known"));
     if errors.is_empty() {
         return last;
     }
     let kind = if is_late(&last) { ErrorKind::TimedOut } else { ErrorKind::Unreachable };
-    let message = format!("none of {} is reached; the last: {last}", addresses.join(", "));
+    let message = format!("cannot connect to any of {}; the last error: {last}", addresses.join(", "));
     Error::new(kind, message).caused_by(last)
 }
 

@@ -125,7 +125,7 @@ impl Commits {
                 }
                 Some(error) => {
                     let error = error.with("topic", &key.0).with("partition", key.1);
-                    tracing::debug!(topic = %key.0, partition = key.1, %error, "an offset is not committed");
+                    tracing::debug!(topic = %key.0, partition = key.1, %error, "cannot commit an offset");
                     self.tell(&key, wish, Some(&error));
                 }
             }

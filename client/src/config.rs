@@ -42,10 +42,10 @@ pub const INFLATE_BYTES_MAX: usize = caudal_proto::batch::INFLATE_BYTES_MAX;
 pub const FETCH_HEARTBEAT: Duration = Duration::from_millis(500);
 /// A fetch stream that has received nothing for this many heartbeats is considered dead.
 pub const FETCH_SILENT_HEARTBEATS: u32 = 3;
-/// If a produce stream gets no answer for this long, another broker is asked who leads the partition. If the leader has
+/// If a produce stream gets no response for this long, the client looks up the leader on another broker. If the leader has
 /// changed, the stream is given up. A machine that is cut off from the network does not reset its connections.
 pub const PRODUCE_SILENCE_MAX: Duration = Duration::from_millis(500);
-/// Some questions can be answered by any broker from memory. A broker that is silent for this long is skipped. The next round
+/// Any broker can serve metadata from memory. One that does not respond for this long is skipped. The next round
 /// over all brokers waits twice as long.
 pub const METADATA_PATIENCE: Duration = Duration::from_millis(500);
 /// How often a group's consumer commits the offsets of handled records. After a crash, others handle again what was not
@@ -59,7 +59,7 @@ pub const SESSION_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(1),
 pub const REBALANCE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The shortest and the longest rebalance timeout that brokers accept.
 pub const REBALANCE_TIMEOUT_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
-/// If a coordinator does not answer for this long, other brokers are asked whether the group has a new one.
+/// If a coordinator does not respond for this long, the client checks with other brokers whether the group has a new one.
 pub const COORDINATOR_SILENCE_MAX: Duration = Duration::from_millis(800);
 /// The largest number of offsets in one commit. The rest is sent with the next one.
 pub const COMMIT_OFFSETS_MAX: usize = 1000;
@@ -85,7 +85,7 @@ pub const FRAME_BYTES_MAX: u32 = 1024 * 1024;
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A connection without traffic is tested after this time.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-/// If the test is not answered within this time, the connection is closed.
+/// If the probe gets no response within this time, the connection is closed.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many messages wait in a fetch stream's queue until the transport takes them. Further ones wait in the consumer.
 pub const FETCH_QUEUE_MESSAGES: usize = 1024;
@@ -101,7 +101,7 @@ pub(crate) const CERTIFICATE_PATIENCE: Duration = Duration::from_millis(200);
 /// How to reach a cluster.
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
-    /// The first addresses to try, each as `HOST:PORT`. One that answers is enough.
+    /// The first addresses to try, each as `HOST:PORT`. One that responds is enough.
     pub brokers: Vec<String>,
     /// How long one connection attempt may take.
     pub connect_timeout: Duration,
@@ -133,7 +133,7 @@ impl ClientConfig {
     /// Refuses an empty list of brokers.
     pub(crate) fn check(&self) -> Result<(), Error> {
         if self.brokers.is_empty() {
-            return Err(invalid("no broker is named: give at least one HOST:PORT"));
+            return Err(invalid("no broker address: specify at least one HOST:PORT"));
         }
         Ok(())
     }
@@ -174,12 +174,12 @@ pub struct ProducerConfig {
     pub linger: Duration,
     /// The largest batch before compression, in bytes. A lower `max.message.bytes` of the topic takes precedence.
     pub batch_bytes: usize,
-    /// How many bytes of unacknowledged records are held. Above this, `send` waits and `try_send` refuses.
+    /// How many bytes of unacknowledged records are held. Above this, `send` waits and `try_send` fails.
     pub buffer_bytes: usize,
     /// Each record is written only once, even after retries. Always off with [`Acks::None`].
     pub idempotent: bool,
     /// How many batches of one partition may be unanswered, 1 to [`IN_FLIGHT_MAX`]. If the producer is not idempotent but waits
-    /// for answers, it is 1, because a retry could otherwise be overtaken.
+    /// for responses, it is 1, because a retry could otherwise be overtaken.
     pub in_flight: usize,
     /// How long a record may remain unacknowledged, including retries.
     pub delivery_timeout: Duration,
@@ -205,22 +205,25 @@ impl ProducerConfig {
     pub(crate) fn check(&self) -> Result<(), Error> {
         if !(BATCH_BYTES_MIN..=BATCH_BYTES_MAX).contains(&self.batch_bytes) {
             return Err(invalid(format!(
-                "batch_bytes={} is outside {BATCH_BYTES_MIN}..={BATCH_BYTES_MAX}",
+                "batch_bytes={} must be between {BATCH_BYTES_MIN} and {BATCH_BYTES_MAX}",
                 self.batch_bytes
             )));
         }
         if self.buffer_bytes < self.batch_bytes {
             return Err(invalid(format!(
-                "buffer_bytes={} is below batch_bytes={}: it must hold at least one batch",
+                "buffer_bytes={} is less than batch_bytes={}: it must hold at least one batch",
                 self.buffer_bytes, self.batch_bytes
             )));
         }
         if !(1..=IN_FLIGHT_MAX).contains(&self.in_flight) {
-            return Err(invalid(format!("in_flight={} is outside 1..={IN_FLIGHT_MAX}", self.in_flight)));
+            return Err(invalid(format!(
+                "in_flight={} must be between 1 and {IN_FLIGHT_MAX}",
+                self.in_flight
+            )));
         }
         if self.delivery_timeout <= self.linger {
             return Err(invalid(format!(
-                "delivery_timeout={:?} is not above linger={:?}",
+                "delivery_timeout={:?} must be longer than linger={:?}",
                 self.delivery_timeout, self.linger
             )));
         }
@@ -238,7 +241,7 @@ impl ProducerConfig {
     }
 }
 
-/// What a consumer does if its offset is not in the log (it was trimmed away, or lies beyond the end).
+/// What a consumer does if its offset is not in the log (it was trimmed away, or is beyond the end).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OutOfRange {
     /// Returns an error. The partition then stops until a seek.
@@ -281,13 +284,16 @@ impl ConsumerConfig {
     /// Refuses values outside their ranges.
     pub(crate) fn check(&self) -> Result<(), Error> {
         if self.buffer_bytes < CREDIT_BYTES_MIN {
-            return Err(invalid(format!("buffer_bytes={} is below {CREDIT_BYTES_MIN}", self.buffer_bytes)));
+            return Err(invalid(format!(
+                "buffer_bytes={} must be at least {CREDIT_BYTES_MIN}",
+                self.buffer_bytes
+            )));
         }
         if self.inflate_bytes_max == 0 {
-            return Err(invalid("inflate_bytes_max=0 would refuse every compressed batch"));
+            return Err(invalid("inflate_bytes_max=0 would reject every compressed batch"));
         }
         if self.heartbeat.is_zero() || self.heartbeat.as_millis() > u128::from(u32::MAX) {
-            return Err(invalid(format!("heartbeat={:?} is outside 1ms..=49d", self.heartbeat)));
+            return Err(invalid(format!("heartbeat={:?} must be between 1ms and 49d", self.heartbeat)));
         }
         self.group.as_ref().map_or(Ok(()), GroupConfig::check)
     }

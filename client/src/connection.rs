@@ -54,12 +54,12 @@ fn endpoint(config: &ClientConfig, address: &str) -> Result<Endpoint, Error> {
         return Err(Error::new(ErrorKind::Invalid, format!("{address:?} is not HOST:PORT")));
     }
     if address.starts_with(':') {
-        let why = format!("{address:?} names no host: write HOST:PORT, such as localhost{address}");
+        let why = format!("{address:?} has no host: use HOST:PORT, such as localhost{address}");
         return Err(Error::new(ErrorKind::Invalid, why));
     }
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(invalid)?;
     if endpoint.uri().port().is_none() {
-        return Err(Error::new(ErrorKind::Invalid, format!("{address:?} names no port: write HOST:PORT")));
+        return Err(Error::new(ErrorKind::Invalid, format!("{address:?} has no port: use HOST:PORT")));
     }
     let endpoint = endpoint.user_agent(config.client_id.clone()).map_err(invalid)?;
     Ok(endpoint
@@ -118,12 +118,12 @@ pub(crate) async fn connect(
                 return Err(handshake.clone());
             }
             let why = root_cause(&source);
-            Err(Error::new(ErrorKind::Unreachable, format!("{address} is not reached: {why}"))
+            Err(Error::new(ErrorKind::Unreachable, format!("cannot connect to {address}: {why}"))
                 .caused_by(source))
         }
         Err(_) => Err(Error::new(
             ErrorKind::Unreachable,
-            format!("{address} is not reached within {:?}", config.connect_timeout),
+            format!("cannot connect to {address}: timed out after {:?}", config.connect_timeout),
         )),
     }
 }
@@ -149,9 +149,9 @@ mod tests {
     #[test]
     fn an_address_that_lacks_a_part_says_which() {
         let said = |address| endpoint(&ClientConfig::new("h:1"), address).map(drop).unwrap_err().to_string();
-        assert!(said(":7171").contains("names no host: write HOST:PORT, such as localhost:7171"));
+        assert!(said(":7171").contains("has no host: use HOST:PORT, such as localhost:7171"));
         for address in ["localhost", "localhost:", "7171", "h:71711"] {
-            assert!(said(address).contains("names no port"), "{}", said(address));
+            assert!(said(address).contains("has no port"), "{}", said(address));
         }
     }
 }

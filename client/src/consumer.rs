@@ -70,7 +70,7 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Replaces the whole [`ConsumerConfig`].
+    /// Replaces the entire [`ConsumerConfig`].
     pub fn config(mut self, config: ConsumerConfig) -> Self {
         self.settings.config = config;
         self
@@ -90,7 +90,7 @@ impl ConsumerBuilder {
 
     /// Makes a batch that no reader can decode an error, with `offset` and `last_offset` in the metadata. The partition then
     /// stops there, and a seek to a place after `last_offset` continues it. Without this setting such a batch is skipped, with
-    /// a warning in the log. Brokers refuse such batches today, but older topics may contain some, and so may logs that did not
+    /// a warning in the log. Brokers reject such batches, but older topics may contain some, and so may logs that did not
     /// come through a broker.
     pub fn stop_at_unreadable(mut self) -> Self {
         self.settings.stops_at_unreadable = true;
@@ -120,15 +120,18 @@ impl ConsumerBuilder {
         let group = self.settings.config.group.clone();
         let missing = match &group {
             Some(_) if self.subscription.is_empty() => {
-                Some("subscribe: the group shares out the topics named there")
+                Some("`subscribe`, which names the topics that the group reads")
             }
             None if !self.subscription.is_empty() => {
-                Some("group: its members share the topics subscribed to")
+                Some("`group`, whose members share the subscribed topics")
             }
             _ => None,
         };
         if let Some(missing) = missing {
-            return Err(Error::new(ErrorKind::Invalid, format!("the consumer lacks a call of {missing}")));
+            return Err(Error::new(
+                ErrorKind::Invalid,
+                format!("the consumer builder needs a call to {missing}"),
+            ));
         }
         let handle = handle::Handle::start(self.client, self.settings);
         if let Some(group) = group {
@@ -198,7 +201,7 @@ pub struct Tail {
 /// limits what is fetched in advance. [`GroupConfig`] has the timeouts and all other settings.
 ///
 /// # Stronger than at least once
-/// * **Make it harmless to handle a record twice.** Topic, partition and offset identify a record for ever: use them as the key
+/// * **Make it harmless to handle a record twice.** Topic, partition and offset identify a record uniquely: use them as the key
 ///   of what you write.
 /// * **Store the offset together with the result**, in one transaction of your database. Switch automatic commits off, read
 ///   with [`Consumer::next_event`], and when partitions are assigned, [`Consumer::seek`] to the offset in the database:

@@ -188,7 +188,7 @@ impl Outcome {
             (Some(error), false) => {
                 let (topic, partition) = (&self.topic, self.partition);
                 let some = format!(
-                    "some records for partition {partition} of topic {topic:?} are written, and some not"
+                    "only some of the records for partition {partition} of topic {topic:?} were written"
                 );
                 let unknown = Error::new(ErrorKind::UnknownOutcome, format!("{some}: {error}"));
                 Err(unknown.with("topic", topic).with("partition", partition).caused_by(error))

@@ -96,9 +96,9 @@ impl Error {
         let reason = info.as_ref().and_then(|info| Reason::from_str_name(&info.reason));
         let kind = reason.map_or_else(|| kind_of_code(status.code()), kind_of);
         let message = match (kind, reason) {
-            (ErrorKind::Unreachable, None) => format!("{broker} does not answer: {}", first_cause(&status)),
+            (ErrorKind::Unreachable, None) => format!("{broker} is not responding: {}", first_cause(&status)),
             (ErrorKind::Unsupported, None) if status.message().is_empty() => {
-                format!("{broker} does not know this call: upgrade that broker")
+                format!("{broker} does not support this request: upgrade that broker")
             }
             _ => status.message().to_owned(),
         };
@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn a_call_that_an_older_broker_lacks_has_a_message() {
         let error = Error::status("b:7171", Status::unimplemented(""));
-        assert_eq!(error.message(), "b:7171 does not know this call: upgrade that broker");
+        assert_eq!(error.message(), "b:7171 does not support this request: upgrade that broker");
     }
 
     #[test]
@@ -319,6 +319,6 @@ mod tests {
         let cause = std::io::Error::other("connection reset by peer");
         let error = Error::status("b:7171", Status::from_error(Box::new(cause)));
         assert_eq!(error.kind(), ErrorKind::Unreachable);
-        assert_eq!(error.message(), "b:7171 does not answer: connection reset by peer");
+        assert_eq!(error.message(), "b:7171 is not responding: connection reset by peer");
     }
 }

@@ -40,7 +40,7 @@ pub struct GroupConfig {
     pub instance_id: Option<String>,
     /// The rack of the consumer.
     pub rack: Option<String>,
-    /// How the group assigns its partitions; `None` keeps the group's present rule.
+    /// How the group assigns its partitions; `None` keeps the group's current strategy.
     pub assignor: Option<Assignor>,
     /// After this time without a heartbeat, a member is removed and others get its partitions; 1 s to 30 min.
     pub session_timeout: Duration,
@@ -48,7 +48,7 @@ pub struct GroupConfig {
     /// takes longer is removed; 1 s to 1 h.
     pub rebalance_timeout: Duration,
     /// An application that requests no record for this long is considered stuck: other members get its partitions until it
-    /// makes a request again. `None` waits for ever, and `caudal group explain` names members that make no requests.
+    /// makes a request again. `None` waits indefinitely, and `caudal group explain` names members that make no requests.
     pub poll_timeout: Option<Duration>,
 }
 
@@ -93,7 +93,7 @@ impl GroupConfig {
         GroupConfig { assignor: Some(assignor), ..self }
     }
 
-    /// After which time without a heartbeat a member is removed.
+    /// How long a member may go without a heartbeat before it is removed.
     pub fn session_timeout(self, session_timeout: Duration) -> Self {
         GroupConfig { session_timeout, ..self }
     }
@@ -112,7 +112,7 @@ impl GroupConfig {
     pub(crate) fn check(&self) -> Result<(), Error> {
         let name = &self.name;
         if let Err(why) = name.parse::<GroupName>() {
-            return Err(invalid(format!("{name:?} cannot be a group's name: {why}")));
+            return Err(invalid(format!("{name:?} is not a valid group name: {why}")));
         }
         let timeouts = [
             ("session_timeout", self.session_timeout, SESSION_TIMEOUT_RANGE),
@@ -120,14 +120,14 @@ impl GroupConfig {
         ];
         for (what, value, (least, most)) in timeouts {
             if value < least || value > most {
-                return Err(invalid(format!("{what}={value:?} is outside {least:?}..={most:?}")));
+                return Err(invalid(format!("{what}={value:?} must be between {least:?} and {most:?}")));
             }
         }
         if self.auto_commit.is_some_and(|every| every.is_zero()) {
-            return Err(invalid("auto_commit=0s would commit without end: give a distance, or None"));
+            return Err(invalid("auto_commit=0s would commit continuously: specify an interval, or None"));
         }
         if self.poll_timeout.is_some_and(|limit| limit.is_zero()) {
-            return Err(invalid("poll_timeout=0s takes every application for stuck: give a time, or None"));
+            return Err(invalid("poll_timeout=0s would expire at once: specify a duration, or None"));
         }
         Ok(())
     }
@@ -145,7 +145,7 @@ impl From<String> for GroupConfig {
     }
 }
 
-/// The rule by which a group assigns partitions to its members.
+/// The strategy by which a group assigns partitions to its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
     /// Evenly, with as few changes as possible. This is the default of a group.
@@ -179,12 +179,12 @@ impl Assignor {
 pub struct Subscription {
     /// Topics by name.
     pub topics: BTreeSet<String>,
-    /// All topics whose whole name matches this pattern, in RE2 syntax; empty for no pattern.
+    /// All topics whose entire name matches this pattern, in RE2 syntax; empty for no pattern.
     pub pattern: String,
 }
 
 impl Subscription {
-    /// All topics whose whole name matches a pattern, in RE2 syntax.
+    /// All topics whose entire name matches a pattern, in RE2 syntax.
     pub fn matching(pattern: impl Into<String>) -> Self {
         Subscription { topics: BTreeSet::new(), pattern: pattern.into() }
     }

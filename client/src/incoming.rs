@@ -76,7 +76,7 @@ impl<M: Message + Default> Incoming<M> {
         match body.try_recv() {
             Ok(body) => Ok(Incoming::new(body)),
             // tonic knows which error each HTTP status stands for.
-            Err(_) => Err(decoded.message().await.err().unwrap_or_else(|| broken("is no gRPC response"))),
+            Err(_) => Err(decoded.message().await.err().unwrap_or_else(|| broken("is not a gRPC response"))),
         }
     }
 
@@ -102,7 +102,7 @@ impl<M: Message + Default> Incoming<M> {
             return Poll::Ready(match trailers.as_ref().and_then(Status::from_header_map) {
                 Some(status) if status.code() != Code::Ok => Err(status),
                 _ if self.length.is_some() || self.frames.has_remaining() => {
-                    Err(broken("ends within a message"))
+                    Err(broken("ends in the middle of a message"))
                 }
                 _ => Ok(None),
             });
@@ -114,7 +114,7 @@ impl<M: Message + Default> Incoming<M> {
         if self.length.is_none() && self.frames.remaining() >= PREFIX_BYTES {
             let (flag, length) = (self.frames.get_u8(), self.frames.get_u32() as usize);
             if flag != 0 {
-                return Err(broken("has a compressed message, which was not asked for"));
+                return Err(broken("has a compressed message, which was not requested"));
             }
             if length > GRPC_MESSAGE_BYTES_MAX {
                 let why = format!("a message has {length} bytes, and the limit is {GRPC_MESSAGE_BYTES_MAX}");
@@ -126,7 +126,7 @@ impl<M: Message + Default> Incoming<M> {
             return Ok(None);
         };
         let message = M::decode((&mut self.frames).take(length));
-        message.map(Some).map_err(|error| broken(&format!("is not readable: {error}")))
+        message.map(Some).map_err(|error| broken(&format!("cannot be decoded: {error}")))
     }
 }
 

@@ -4,12 +4,12 @@
 #![doc = include_str!("../examples/quickstart.rs")]
 //! ```
 //!
-//! * [`Client`] connects to a cluster; the others are created from it. A [`Profile`] says how it logs in.
+//! * [`Client`] connects to a cluster; the others are created from it. A [`Profile`] holds its address and credentials.
 //! * [`Producer`] batches, compresses and retries. By default each record is written only once, and synced on a majority.
 //! * [`Consumer`] reads partitions from an offset, a time, or an end, or shares topics with the other members of a group. It
 //!   continues after lost connections and changes of the leader.
-//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, users and access rules.
-//! * [`Error`] says what to do: [`ErrorKind`] is a closed set.
+//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, users and ACLs.
+//! * [`Error`] describes a failure: [`ErrorKind`] is a closed set.
 //!
 //! # Compatibility
 //! A program that compiles today also compiles with every later release, and behaves the same. Structs get no new public fields

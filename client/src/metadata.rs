@@ -87,7 +87,7 @@ impl Topic {
         let (name, count) = (&self.name, self.partitions.len());
         Error::new(
             ErrorKind::NotFound,
-            format!("topic {name:?} has no partition {partition}: it has {count}, counted from 0"),
+            format!("topic {name:?} has no partition {partition}: it has {count}, numbered from 0"),
         )
         .with("topic", name)
         .with("partition", partition)

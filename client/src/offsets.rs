@@ -42,7 +42,7 @@ pub(crate) async fn leaders(client: &Client, topic: &str) -> Result<Leaders, Err
     match answers.pop() {
         Some((_, Err(error))) => Err(error),
         Some((_, Ok(topic))) => Ok(Leaders { topic, metadata }),
-        None => Err(malformed("no metadata for a topic asked for")),
+        None => Err(malformed("no metadata for a requested topic")),
     }
 }
 
@@ -216,7 +216,7 @@ async fn ask(
         };
         if !partitions.iter().all(leads) {
             client.lost(address);
-            let why = format!("{address} is silent, and does not lead any more");
+            let why = format!("{address} is not responding and is no longer the leader");
             return Err(Error::new(ErrorKind::Unreachable, why));
         }
     }
@@ -238,7 +238,7 @@ async fn ask_leader(
         Ok(answer) => Ok(answer?.into_inner().results),
         Err(_) => {
             client.lost(address);
-            Err(Error::new(ErrorKind::TimedOut, format!("{address} did not list offsets in {limit:?}")))
+            Err(Error::new(ErrorKind::TimedOut, format!("{address} did not list offsets within {limit:?}")))
         }
     }
 }

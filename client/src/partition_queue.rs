@@ -421,7 +421,7 @@ impl Batch {
         let error = Error::new(
             ErrorKind::UnknownOutcome,
             format!(
-                "{count} records for partition {partition} of topic {topic:?} may be written or not: {cause}"
+                "{count} records for partition {partition} of topic {topic:?} may or may not have been written: {cause}"
             ),
         )
         .with("topic", topic)

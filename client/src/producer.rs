@@ -38,7 +38,7 @@ impl ProducerBuilder {
         ProducerBuilder { client, config: ProducerConfig::default() }
     }
 
-    /// Replaces the whole configuration.
+    /// Replaces the entire configuration.
     pub fn config(self, config: ProducerConfig) -> Self {
         ProducerBuilder { config, ..self }
     }
@@ -150,12 +150,12 @@ impl fmt::Debug for TrySendError {
 impl std::error::Error for TrySendError {}
 
 impl Producer {
-    /// Accepts a record. If necessary, it waits for room in the buffer and for the topic's metadata. When this returns, the
+    /// Accepts a record. If necessary, it waits for space in the buffer and for the topic's metadata. When this returns, the
     /// record will be sent in the background; await the [`Delivery`] for the receipt.
     ///
     /// # Errors
     /// `NotFound` for an unknown topic or partition; `Invalid` for a record above the topic's limit; `TimedOut` if there is no
-    /// room, or no metadata, within the delivery timeout; `Closed` after [`Producer::close`].
+    /// space, or no metadata, within the delivery timeout; `Closed` after [`Producer::close`].
     pub async fn send(&self, record: NewRecord<'_>) -> Result<Delivery, Error> {
         // Without this, a sender that never has to wait would block the producer's task on a runtime with one thread.
         tokio::task::consume_budget().await;
@@ -222,5 +222,5 @@ impl Producer {
 
 /// The error of a closed producer.
 fn closed() -> Error {
-    Error::new(ErrorKind::Closed, "the producer is closed: build a new one")
+    Error::new(ErrorKind::Closed, "the producer is closed: create a new one")
 }

@@ -89,7 +89,7 @@ impl Security {
                 state.attempt = login::Attempt::FIRST;
             }
             Err(error) if !was_told => {
-                tracing::warn!("the credentials that were read before stay in use: {error}")
+                tracing::warn!("keeping the previous credentials: {error}")
             }
             Ok(None) | Err(_) => {}
         }
@@ -111,7 +111,7 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let ended = |source| {
-        Error::new(ErrorKind::Internal, "the task that prepares the credentials has ended").caused_by(source)
+        Error::new(ErrorKind::Internal, "the task that loads the credentials has stopped").caused_by(source)
     };
     tokio::task::spawn_blocking(work).await.map_err(ended)?
 }

@@ -135,7 +135,7 @@ pub struct ConfigEntry {
 /// One partition of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionDescription {
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
     /// The node of the leader; `None` while there is none.
     pub leader_node: Option<i32>,
@@ -147,7 +147,7 @@ pub struct PartitionDescription {
     pub log_start: i64,
     /// The first offset that readers may not see yet.
     pub high_watermark: i64,
-    /// The size of its records on the disk of the broker that answered.
+    /// The size of its records on the disk of the broker that responded.
     pub bytes: u64,
     /// Ranges of damaged offsets, including both ends: their stored bytes do not validate.
     pub damaged: Vec<(i64, i64)>,
@@ -206,7 +206,7 @@ pub enum TrimBefore {
 /// A trimmed partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TrimmedPartition {
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
     /// The first offset before the call.
     pub log_start_before: i64,
@@ -247,7 +247,7 @@ pub type EachPartition<T> = Vec<(i32, Result<T, Error>)>;
 pub struct ClusterDescription {
     /// The random id that the cluster got when it was created.
     pub cluster_id: String,
-    /// The broker that answered.
+    /// The broker that responded.
     pub node_id: i32,
     /// All brokers.
     pub brokers: Vec<BrokerDescription>,
@@ -256,7 +256,7 @@ pub struct ClusterDescription {
 /// A broker, as clients see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerDescription {
-    /// Its number.
+    /// The partition number.
     pub node_id: i32,
     /// `HOST:PORT` of its gRPC listener.
     pub address: String,

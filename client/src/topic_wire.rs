@@ -10,7 +10,7 @@ use crate::topic::{
 
 /// The error for an answer that breaks the API's contract.
 pub(crate) fn malformed(what: &str) -> Error {
-    Error::new(ErrorKind::Internal, format!("the broker's answer breaks the contract: {what}"))
+    Error::new(ErrorKind::Internal, format!("invalid response from the broker: {what}"))
 }
 
 /// A topic id from its 16 bytes.

@@ -40,7 +40,7 @@ impl Unreached {
         let opened = match tokio::time::timeout_at(late.into(), &mut open).await {
             Ok(opened) => opened,
             Err(_) => {
-                self.tell(node, address, "no answer");
+                self.tell(node, address, "no response");
                 open.await
             }
         };
@@ -72,9 +72,7 @@ impl Unreached {
         silence.told = true;
         drop(silences);
         let node = node.map_or("a broker".to_owned(), |node| format!("node {node}"));
-        tracing::warn!(
-            "{node} cannot be reached at {address}, the address that it gives to clients (grpc.advertise): {why}"
-        );
+        tracing::warn!("{node} is unreachable at its advertised address {address} (grpc.advertise): {why}");
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Silence>> {

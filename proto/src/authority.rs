@@ -49,30 +49,30 @@ const NAME_PREFIX: &[u8] =
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     /// The text has no key.
-    #[error("there is no key in it: make one with `caudal security init`")]
+    #[error("it contains no key: create one with `caudal security init`")]
     Empty,
     /// A line is something else than a key.
     #[error(
-        "line {line} is no cluster key, which begins with {KEY_PREFIX:?}: `caudal security init` makes one"
+        "line {line} is not a cluster key, which begins with {KEY_PREFIX:?}: create one with `caudal security init`"
     )]
     NoKey {
         /// The line, from 1.
         line: usize,
     },
     /// A line begins as a key, but is none.
-    #[error("the key on line {line} is cut short, wrapped or changed: copy it again, as one line")]
+    #[error("the key on line {line} is truncated, wrapped or modified: copy it again, as one line")]
     Damaged {
         /// The line, from 1.
         line: usize,
     },
     /// There are more than [`KEYS_MAX`] keys.
-    #[error("there are more than {KEYS_MAX} keys in it: drop the old ones")]
+    #[error("it contains more than {KEYS_MAX} keys: remove the old ones")]
     TooMany,
     /// The text is no [`AuthorityHash`].
-    #[error("an authority's hash is {HASH_PREFIX:?} and 64 hexadecimal digits")]
+    #[error("a CA hash is {HASH_PREFIX:?} followed by 64 hexadecimal digits")]
     NoHash,
     /// A name is not ASCII, or the system gives no random numbers.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Certificate(#[from] rcgen::Error),
     /// The TLS library refuses a certificate's key.
     #[error("cannot use a certificate: {0}")]
@@ -390,9 +390,9 @@ mod tests {
         let line = key().secret_line();
         let many: String = (0..=KEYS_MAX).map(|_| key().secret_line()).collect();
         for (text, says) in [
-            ("# nothing\n".to_owned(), "no key in it"),
-            (format!("{line}{}", &line[1..]), "line 2 is no cluster key"),
-            (format!("\n{}\n{}", &line[..80], &line[80..]), "line 2 is cut short"),
+            ("# nothing\n".to_owned(), "contains no key"),
+            (format!("{line}{}", &line[1..]), "line 2 is not a cluster key"),
+            (format!("\n{}\n{}", &line[..80], &line[80..]), "line 2 is truncated"),
             (many, "more than 8"),
         ] {
             let error = ClusterKey::parse(&text).unwrap_err().to_string();

@@ -89,7 +89,7 @@ enum Part {
 impl Pieces {
     fn message(&mut self, message: impl WithBatches) -> Result<(), Status> {
         let length = u32::try_from(message.encoded_len());
-        let length = length.map_err(|_| Status::out_of_range("a gRPC message has at most 4 GiB"))?;
+        let length = length.map_err(|_| Status::out_of_range("a gRPC message is limited to 4 GiB"))?;
         self.bytes += PREFIX_BYTES + length as usize;
         self.open.reserve(FIELDS_BYTES);
         // Not compressed.

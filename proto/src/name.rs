@@ -23,17 +23,17 @@ pub const RESERVED: &[&str] = &[
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The text is empty.
-    #[error("a name has at least one character")]
+    #[error("a name cannot be empty")]
     Empty,
     /// The text is longer than [`NAME_BYTES_MAX`].
-    #[error("a name has at most 249 bytes, this one has {bytes}")]
+    #[error("a name is limited to 249 bytes, and this one has {bytes}")]
     TooLong {
         /// The length in bytes.
         bytes: usize,
     },
     /// A character that a topic's name cannot contain.
     #[error(
-        "a topic's name has letters A-Z and a-z, digits, '.', '_' and '-' only; {found:?} is at byte {at}"
+        "a topic name can contain only ASCII letters, digits, '.', '_' and '-'; found {found:?} at byte {at}"
     )]
     Character {
         /// The first such character.
@@ -42,13 +42,13 @@ pub enum NameError {
         at: usize,
     },
     /// `.` or `..`.
-    #[error("\".\" and \"..\" are no names")]
+    #[error("\".\" and \"..\" are not valid names")]
     Dots,
     /// One of [`RESERVED`].
-    #[error("a topic of this name is the brokers' own")]
+    #[error("this name is reserved for an internal topic")]
     Reserved,
     /// A group's name cannot contain control characters.
-    #[error("a group's name has no control characters; {found:?} is at byte {at}")]
+    #[error("a group name cannot contain control characters; found {found:?} at byte {at}")]
     Control {
         /// The first such character.
         found: char,
@@ -98,7 +98,7 @@ macro_rules! name {
             /// Checks a name.
             ///
             /// # Errors
-            /// The first broken rule.
+            /// The first violated constraint.
             pub fn new(name: &str) -> Result<$name, NameError> {
                 $check(name)?;
                 Ok($name(name.into()))

@@ -96,7 +96,7 @@ pub enum ScramError {
     #[error("the nonce of the SCRAM message is not the one of this exchange")]
     Nonce,
     /// The broker asks for too few rounds, or too many.
-    #[error("the broker asks for {0} SCRAM iterations; {ITERATIONS} to {ITERATIONS_MAX} are accepted")]
+    #[error("the broker requires {0} SCRAM iterations; {ITERATIONS} to {ITERATIONS_MAX} are accepted")]
     Iterations(u32),
     /// The client does not know the password.
     #[error("the user name or the password is wrong")]

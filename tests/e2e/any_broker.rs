@@ -37,7 +37,7 @@ async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_th
             let written =
                 caudal(cluster.brokers[0].address(), &["produce", "t", "--delivery-timeout", "6s"], b"x\n");
             let said = String::from_utf8(written.unwrap().stderr).unwrap();
-            assert!(said.contains("records wait for a leader of t:0"), "{said}");
+            assert!(said.contains("waiting for a leader of t:0"), "{said}");
             return;
         }
         pause(100);

@@ -241,7 +241,7 @@ fn records_that_wait_for_room_say_so_while_they_do() {
     let mut stdin = writer.stdin.take().unwrap();
     let feeding = std::thread::spawn(move || stdin.write_all(&b"0123456789abcde\n".repeat(900_000)));
     let said = Lines::from(writer.stderr.take().unwrap()).next().expect("a line, long before it gives up");
-    assert!(said.starts_with("warning: records wait") && said.contains("no room on the disk"), "{said}");
+    assert!(said.starts_with("warning: retrying records") && said.contains("no room on the disk"), "{said}");
     writer.kill().unwrap();
     // The command may have read all of it, or only a part.
     let _ = feeding.join().unwrap();

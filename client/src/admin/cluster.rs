@@ -14,9 +14,9 @@ use crate::error::Error;
 pub struct ClusterState {
     /// Its id.
     pub cluster_id: String,
-    /// The broker that leads the control partition, if there is one.
+    /// The controller: the leader of the control partition, if there is one.
     pub control_leader: Option<i32>,
-    /// The broker that answered.
+    /// The broker that responded.
     pub node_id: i32,
     /// Its brokers, by number.
     pub nodes: Vec<NodeState>,
@@ -25,7 +25,7 @@ pub struct ClusterState {
 /// A broker of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeState {
-    /// Its number.
+    /// Its node id.
     pub node_id: i32,
     /// HOST:PORT of its gRPC listener; empty until the broker has reported it.
     pub address: String,
@@ -33,13 +33,13 @@ pub struct NodeState {
     pub peer_address: String,
     /// The location of its machine; empty if it is not configured.
     pub rack: String,
-    /// Whether the broker that answered can reach it.
+    /// Whether the broker that responded can reach it.
     pub up: bool,
     /// It hands its leaderships to other brokers, and gets no new replicas.
     pub draining: bool,
     /// Its replicas move to other brokers, and then it is removed.
     pub removing: bool,
-    /// Partitions that it leads.
+    /// The number of partitions that it leads.
     pub leaders: u32,
     /// Replicas that it has.
     pub replicas: u32,
@@ -50,9 +50,9 @@ pub struct NodeState {
 pub struct PartitionState {
     /// Its topic's name.
     pub topic: String,
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
-    /// The broker that leads it, if there is one.
+    /// Its leader, if there is one.
     pub leader_node: Option<i32>,
     /// The leader's epoch.
     pub leader_epoch: i32,
@@ -62,7 +62,7 @@ pub struct PartitionState {
     pub high_watermark: i64,
     /// The brokers to which its replicas are moving; empty if it does not move.
     pub moving_to: Vec<i32>,
-    /// Why it accepts no writes on the broker that answered; empty if it does.
+    /// Why it accepts no writes on the broker that responded; empty if it does.
     pub closed: String,
 }
 
@@ -87,7 +87,7 @@ pub struct Problem {
     pub node_id: i32,
     /// The kind of problem, for scripts: `disk-full`. New kinds may be added.
     pub kind: String,
-    /// What has the problem: a folder, or a partition. Empty if it is the broker itself.
+    /// What has the problem: a directory, or a partition. Empty if it is the broker itself.
     pub subject: String,
     /// The problem, its effect and what can be done, for people.
     pub text: String,
@@ -107,7 +107,7 @@ pub struct NodeScrub {
     pub bytes_read: u64,
     /// About how many bytes there are to read.
     pub bytes_total: u64,
-    /// How many damaged places were found. [`Admin::problems`] tells which are not repaired yet.
+    /// How many damaged regions were found. [`Admin::problems`] lists those that are not repaired yet.
     pub damaged: u64,
     /// Why this broker's progress is unknown; empty if it is known.
     pub error: String,
@@ -141,7 +141,7 @@ pub struct ReplicaRemains {
     pub node_id: i32,
     /// Its id.
     pub replica_id: u64,
-    /// `whole`, `lost-end`, `lost-log`, `closed`, or `silent` if its broker does not answer.
+    /// `whole`, `lost-end`, `lost-log`, `closed`, or `silent` if its broker does not respond.
     pub condition: String,
     /// The offset after its last record, if it is known.
     pub next_offset: Option<i64>,
@@ -310,7 +310,7 @@ impl Admin {
     }
 
     /// Lets a partition that has no intact majority of replicas continue from the best one that is left. What other replicas
-    /// had beyond that is lost for ever. With `validate_only`, only returns what would happen.
+    /// had beyond that is lost permanently. With `validate_only`, only returns what would happen.
     ///
     /// # Errors
     /// `NotFound`; `Invalid` if a majority is intact; `UnknownOutcome` if the broker was lost during the call.
@@ -351,7 +351,7 @@ impl Admin {
         call.await
     }
 
-    /// Moves a broker's replicas to others, and then removes the broker for ever. With `validate_only`, only checks whether
+    /// Moves a broker's replicas to others, and then removes the broker permanently. With `validate_only`, only checks whether
     /// that is possible.
     ///
     /// # Errors

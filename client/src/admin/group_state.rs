@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::topic::TopicId;
 
-/// Who assigns a group's partitions.
+/// Whether the broker or a member assigns a group's partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupKind {
     /// The broker assigns them.
@@ -34,7 +34,7 @@ pub enum GroupState {
 pub struct GroupSummary {
     /// Its name.
     pub name: String,
-    /// Who assigns its partitions.
+    /// Whether the broker or a member assigns its partitions.
     pub kind: GroupKind,
     /// Its state.
     pub state: GroupState,
@@ -69,7 +69,7 @@ pub struct GroupDescription {
     pub summary: GroupSummary,
     /// Rises with every change of the members or of their partitions.
     pub epoch: i32,
-    /// The rule by which partitions are assigned: `sticky`, `uniform` or `range`.
+    /// The assignment strategy: `sticky`, `uniform` or `range`.
     pub assignor: String,
     /// Its members, by id.
     pub members: Vec<GroupMember>,
@@ -94,13 +94,13 @@ pub struct GroupMember {
     pub epoch: i32,
     /// The topics that it subscribes to by name.
     pub topics: Vec<String>,
-    /// A pattern: it also subscribes to every topic whose whole name matches.
+    /// A pattern: it also subscribes to every topic whose entire name matches.
     pub pattern: Option<String>,
     /// Its assigned partitions.
     pub assigned: Vec<TopicPartitions>,
     /// Partitions that it must release and has not released yet. Their next owner waits for that.
     pub releasing: Vec<TopicPartitions>,
-    /// Time since the coordinator last heard from it, in ms.
+    /// Time since the coordinator last received a heartbeat from it, in ms.
     pub silent_ms: u64,
     /// Time since its application last took records, in ms; `None` if it does not report that.
     pub polled_ms_ago: Option<u64>,
@@ -127,7 +127,7 @@ pub struct GroupPartition {
     pub log_start: i64,
     /// The first offset that readers may not see yet.
     pub high_watermark: i64,
-    /// How many records are not committed yet; `None` if the partition's leader did not answer.
+    /// How many records are not committed yet; `None` if the partition's leader did not respond.
     pub lag_records: Option<i64>,
     /// The age of the oldest record that is not committed yet, in ms; 0 if there is none.
     pub lag_ms: Option<i64>,
@@ -140,7 +140,7 @@ pub struct GroupPartition {
 pub struct GroupExplanation {
     /// One paragraph for people.
     pub text: String,
-    /// The most important finding, in a word for programs: `caught_up`, `catching_up`, `falling_behind`, `no_members`,
+    /// The most important finding, as an identifier for programs: `caught_up`, `catching_up`, `falling_behind`, `no_members`,
     /// `no_partitions`, `not_polling`, `stuck`, `releasing`, `partition_unavailable`, `rebalancing`, `unknown`.
     pub cause: String,
 }
@@ -171,7 +171,7 @@ pub struct SoughtPartition {
     pub partition: i32,
     /// The old committed offset, if there was one.
     pub before: Option<i64>,
-    /// The new committed offset, which always lies within the log.
+    /// The new committed offset, which is always within the log.
     pub after: i64,
 }
 

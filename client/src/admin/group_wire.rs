@@ -31,7 +31,7 @@ pub(super) fn summary(group: wire::GroupSummary) -> GroupSummary {
 }
 
 pub(super) fn description(answer: wire::DescribeGroupResponse) -> Result<GroupDescription, Error> {
-    let group = answer.group.ok_or_else(|| malformed("a described group without its summary"))?;
+    let group = answer.group.ok_or_else(|| malformed("the group description has no summary"))?;
     let partitions: Result<Vec<_>, Error> = answer.partitions.into_iter().map(partition).collect();
     Ok(GroupDescription {
         summary: summary(group),

@@ -98,7 +98,7 @@ impl Admin {
     /// be deleted.
     ///
     /// # Errors
-    /// Inner: `NotFound`; `Invalid` if the group has members, which are named. Outer: the call failed as a whole.
+    /// Inner: `NotFound`; `Invalid` if the group has members, which are named. Outer: the entire call failed.
     pub async fn delete_groups(
         &self,
         names: &[&str],

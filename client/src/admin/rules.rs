@@ -7,7 +7,7 @@ use super::security::access;
 use crate::client::Repeat;
 use crate::error::{Error, ErrorKind};
 
-/// The kind of thing that a rule is about.
+/// The type of resource that an ACL applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Resource {
@@ -15,7 +15,7 @@ pub enum Resource {
     Topic = wire::ResourceType::Topic as isize,
     /// Consumer groups.
     Group = wire::ResourceType::Group as isize,
-    /// Brokers, users and rules. Its name is empty.
+    /// Brokers, users and ACLs. Its name is empty.
     Cluster = wire::ResourceType::Cluster as isize,
     /// Transactional ids of Kafka's producers.
     TransactionalId = wire::ResourceType::TransactionalId as isize,
@@ -36,7 +36,7 @@ impl Resource {
     }
 }
 
-/// What a rule allows or denies. To allow `Read`, `Write`, `Delete` or `Alter` also allows `Describe`.
+/// What an ACL allows or denies. To allow `Read`, `Write`, `Delete` or `Alter` also allows `Describe`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Operation {
@@ -50,11 +50,11 @@ pub enum Operation {
     Create = wire::Operation::Create as isize,
     /// Delete a topic, its records, a group or its offsets.
     Delete = wire::Operation::Delete as isize,
-    /// Add partitions to a topic; change the cluster's brokers, users and rules.
+    /// Add partitions to a topic; change the cluster's brokers, users and ACLs.
     Alter = wire::Operation::Alter as isize,
     /// See that something exists, and its state.
     Describe = wire::Operation::Describe as isize,
-    /// Kept for rules that come from Kafka.
+    /// Kept for ACLs that come from Kafka.
     ClusterAction = wire::Operation::ClusterAction as isize,
     /// Read a configuration.
     DescribeConfigs = wire::Operation::DescribeConfigs as isize,
@@ -94,7 +94,7 @@ impl Operation {
     }
 }
 
-/// An access rule. One that denies wins over one that allows; what no rule allows is denied.
+/// An access control list (ACL) entry. A deny takes precedence over an allow, and anything that no ACL allows is denied.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct Rule {
@@ -142,7 +142,7 @@ impl Rule {
         let newer = || {
             Error::new(
                 ErrorKind::Unsupported,
-                "a rule is of a kind that this client does not know: upgrade the client",
+                "an ACL has a type that this client does not support: upgrade the client",
             )
         };
         let resource =
@@ -160,13 +160,13 @@ impl Rule {
     }
 }
 
-/// What [`Admin::alter_rules`] changed. Rules that were not there, or were there already, do not count.
+/// What [`Admin::alter_rules`] changed. ACLs that did not exist, or already existed, do not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AlteredRules {
-    /// How many rules were removed.
+    /// How many ACLs were removed.
     pub removed: u32,
-    /// How many rules were added.
+    /// How many ACLs were added.
     pub added: u32,
 }
 
@@ -178,12 +178,12 @@ pub struct AccessExplanation {
     pub allowed: bool,
     /// It is allowed because the user is an admin.
     pub admin: bool,
-    /// The rule that decides, if any applies.
+    /// The deciding ACL, if any applies.
     pub rule: Option<Rule>,
 }
 
 impl Admin {
-    /// Removes and adds rules, all or none.
+    /// Removes and adds ACLs atomically.
     ///
     /// # Errors
     /// `NotFound` for a user, `Invalid`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
@@ -195,7 +195,7 @@ impl Admin {
         Ok(AlteredRules { removed: answer.removed, added: answer.added })
     }
 
-    /// All rules, or those that apply to one user.
+    /// All ACLs, or those that apply to one user.
     ///
     /// # Errors
     /// `Denied`, or the call failed.

@@ -19,7 +19,7 @@ pub struct BrokerSecurity {
     pub node_id: i32,
     /// The hashes of the lines of its cluster key; the first signs. Empty without a key.
     pub authorities: Vec<String>,
-    /// It refuses clients without TLS, a user or the right.
+    /// It requires TLS, authentication and authorization.
     pub required: bool,
     /// Its connections with other brokers that have no TLS.
     pub plaintext_peers: u32,
@@ -43,7 +43,7 @@ pub struct ToleratedClient {
     pub plaintext: bool,
     /// `None` if it did not log in.
     pub user: Option<String>,
-    /// A rule that its user lacks.
+    /// An ACL that its user lacks.
     pub missing: Option<Rule>,
     /// The time since it was last seen.
     pub seen_ago: Duration,
@@ -68,8 +68,9 @@ impl Admin {
             Some(address) => {
                 let limit = client.config().request_timeout;
                 let ask = async { client.request(address, client.connection(address).await?, call).await };
-                let late =
-                    |_| Error::new(ErrorKind::TimedOut, format!("{address} gave no answer within {limit:?}"));
+                let late = |_| {
+                    Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:?}"))
+                };
                 tokio::time::timeout(limit, ask).await.map_err(late)??.into_inner()
             }
         };

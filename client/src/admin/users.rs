@@ -15,19 +15,19 @@ use crate::topic_wire::malformed;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct User {
-    /// The name that rules use.
+    /// The name that ACLs use.
     pub name: String,
     /// Never given to another user.
     pub id: u64,
-    /// An admin may do everything, whatever the rules say.
+    /// An admin may do everything, regardless of ACLs.
     pub admin: bool,
     /// The SCRAM mechanisms for which it has a password.
     pub mechanisms: Vec<String>,
     /// Until when its previous password is valid too, in ms since the epoch.
     pub old_password_until_ms: Option<i64>,
-    /// Subjects of client certificates that prove it, such as `CN=billing,O=Shop`.
+    /// Subjects of client certificates that authenticate as this user, such as `CN=billing,O=Shop`.
     pub certificate_subjects: Vec<String>,
-    /// The `sub` claims of OpenID tokens that prove it.
+    /// The `sub` claims of OpenID tokens that authenticate as this user.
     pub oidc_subjects: Vec<String>,
     /// Its limits at each broker. What is not listed has no limit.
     pub quotas: Vec<(Quota, u64)>,
@@ -75,19 +75,19 @@ impl UserBuilder {
         self
     }
 
-    /// How long the previous password stays valid beside the new one. By default it ends at once.
+    /// How long the previous password stays valid alongside the new one. By default it expires at once.
     pub fn keep_old_password(mut self, time: Duration) -> Self {
         self.change.keep_old_password_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self
     }
 
-    /// Replaces the subjects of the client certificates that prove it.
+    /// Replaces the subjects of the client certificates that authenticate as this user.
     pub fn certificate_subjects(mut self, subjects: Vec<String>) -> Self {
         self.change.certificate_subjects = Some(wire::Subjects { subjects });
         self
     }
 
-    /// Replaces the `sub` claims of the OpenID tokens that prove it.
+    /// Replaces the `sub` claims of the OpenID tokens that authenticate as this user.
     pub fn oidc_subjects(mut self, subjects: Vec<String>) -> Self {
         self.change.oidc_subjects = Some(wire::Subjects { subjects });
         self
@@ -128,8 +128,8 @@ impl UserBuilder {
 
     fn checked(&self) -> Result<wire::UserChange, Error> {
         if self.change.password.is_some() && self.admin.client().security().is_none() {
-            let why = "a password is not sent without TLS: connect as an admin or with the cluster key; brokers without a key \
-                       have no users: see `caudal security init`";
+            let why = "cannot send a password without TLS: connect as an administrator or with the cluster key; \
+                       to secure a cluster that has no key, see `caudal security init`";
             return Err(Error::new(ErrorKind::Denied, why));
         }
         Ok(self.change.clone())
@@ -151,7 +151,7 @@ impl Admin {
         Ok(self.client().call(Repeat::Safe, call).await?.users.into_iter().map(user).collect())
     }
 
-    /// Deletes a user. Its rules, logins and certificates end with it.
+    /// Deletes a user. Its ACLs are removed, and its sessions and certificates become invalid.
     ///
     /// # Errors
     /// `NotFound`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
@@ -164,7 +164,7 @@ impl Admin {
 }
 
 fn answered(described: Option<wire::UserDescription>) -> Result<User, Error> {
-    described.map(user).ok_or_else(|| malformed("the user is not described"))
+    described.map(user).ok_or_else(|| malformed("the user description is missing"))
 }
 
 fn user(user: wire::UserDescription) -> User {

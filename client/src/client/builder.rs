@@ -13,7 +13,7 @@ use crate::unreached::Unreached;
 
 /// Builds a [`Client`]; see [`Client::builder`].
 ///
-/// With an authority or a login, the client uses TLS, and never falls back to plaintext. A login without an authority trusts the
+/// With a CA or credentials, the client uses TLS, and never falls back to plaintext. With credentials but no CA, it trusts the
 /// system's roots. Files are read again for each new connection and each login, so they may change while the program runs.
 #[derive(Debug, Clone)]
 pub struct ClientBuilder {
@@ -26,7 +26,7 @@ impl ClientBuilder {
         ClientBuilder { config, security: Source::default() }
     }
 
-    /// Replaces the whole [`ClientConfig`], including the brokers.
+    /// Replaces the entire [`ClientConfig`], including the brokers.
     pub fn config(self, config: ClientConfig) -> Self {
         ClientBuilder { config, ..self }
     }
@@ -49,7 +49,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Takes the authority and the login from a profile, unless other methods set them. The brokers stay.
+    /// Takes the CA and the credentials from a profile, unless other methods set them. The brokers stay.
     pub fn profile(mut self, profile: Profile) -> Self {
         self.security.profile = profile;
         self
@@ -61,12 +61,12 @@ impl ClientBuilder {
         self.set(Key::Authority, hashes)
     }
 
-    /// Trusts the certificate authorities in a PEM file. A broker's certificate must name the host that is dialled.
+    /// Trusts the certificate authorities (CAs) in a PEM file. A broker's certificate must list its host name.
     pub fn authority_file(self, path: impl AsRef<Path>) -> Self {
         self.file(Key::AuthorityFile, path)
     }
 
-    /// Trusts the certificate authorities of the operating system.
+    /// Trusts the certificate authorities (CAs) of the operating system.
     pub fn system_roots(self) -> Self {
         self.set(Key::Authority, "system")
     }
@@ -114,7 +114,7 @@ impl ClientBuilder {
     ///
     /// # Errors
     /// See [`Client::connect`]. Also [`ErrorKind::Invalid`] for a file that cannot be used, and [`ErrorKind::Denied`] if the
-    /// broker is not trusted or refuses the login.
+    /// broker is not trusted or rejects the credentials.
     pub async fn connect(self) -> Result<Client, Error> {
         self.config.check()?;
         let security = Security::open(self.security).await?;
@@ -133,5 +133,5 @@ fn or_other_port(error: Error) -> Error {
     if error.kind() != ErrorKind::Unreachable || !is_cut {
         return error;
     }
-    error.followed_by("is that the broker's port for clients, grpc.listen?")
+    error.followed_by("check that this is the broker's gRPC port (grpc.listen)")
 }

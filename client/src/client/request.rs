@@ -36,7 +36,9 @@ impl Client {
         Fut: Future<Output = Result<T, Status>>,
     {
         let (connection, limit) = (self.new_connection(address).await?, self.config().connect_timeout);
-        let late = |_| Error::new(ErrorKind::Unreachable, format!("{address} opened no {what} in {limit:?}"));
+        let late = |_| {
+            Error::new(ErrorKind::Unreachable, format!("{address} did not open a {what} within {limit:?}"))
+        };
         tokio::time::timeout(limit, self.request(address, connection, attempt)).await.map_err(late)?
     }
 

@@ -183,7 +183,7 @@ fn give_up(
     };
     let error = unreadable(key, first, cause);
     if unreadable_by_all && !shared.stops_at_unreadable {
-        tracing::warn!("{error}: offsets {first} to {last} are passed by");
+        tracing::warn!("{error}: skipping offsets {first} to {last}");
         return Ok(());
     }
     let error = if unreadable_by_all { error.with("last_offset", last) } else { error };
@@ -201,7 +201,7 @@ pub(super) fn unreadable(key: &Key, offset: i64, cause: batch::Error) -> Error {
     };
     Error::new(
         kind,
-        format!("partition {partition} of topic {topic:?} is not readable at offset {offset}: {cause}"),
+        format!("cannot read partition {partition} of topic {topic:?} at offset {offset}: {cause}"),
     )
     .with("topic", topic)
     .with("partition", partition)

@@ -20,7 +20,7 @@ pub enum ConsumerEvent {
     /// The group revokes these partitions and waits. No more of their records are returned, and they are released when the next
     /// event is requested. Finish your current records and, if automatic commits are off, call [`Consumer::commit`].
     Revoked(Vec<(Arc<str>, i32)>),
-    /// These partitions are lost, and other members may have them: the consumer was silent for longer than its session timeout,
+    /// These partitions are lost, and other members may have them: the consumer sent no heartbeat within its session timeout,
     /// or did not release them in time. Another member handles again what is not committed.
     Lost(Vec<(Arc<str>, i32)>),
 }
@@ -53,7 +53,7 @@ impl Consumer {
         std::future::poll_fn(|cx| self.poll_event(cx, true)).await
     }
 
-    /// Replaces the topics of the subscription: names, or a [`Subscription`] with a pattern. If the coordinator refuses them,
+    /// Replaces the topics of the subscription: names, or a [`Subscription`] with a pattern. If the coordinator rejects them,
     /// the next call for a record returns the error.
     ///
     /// # Errors
@@ -76,7 +76,7 @@ impl Consumer {
     /// track of its own progress. Switch automatic commits off for that.
     ///
     /// # Errors
-    /// See [`Consumer::commit`]. Nothing is committed for a partition that is refused.
+    /// See [`Consumer::commit`]. Nothing is committed for a partition that is rejected.
     pub fn commit_offsets(
         &self,
         offsets: Vec<NewOffset>,
@@ -98,7 +98,7 @@ impl Consumer {
         self.handle.close(false).await
     }
 
-    /// Like [`Consumer::close`], but for ever: other members continue immediately even if the consumer has an
+    /// Like [`Consumer::close`], but permanently: other members continue immediately even if the consumer has an
     /// [`instance_id`](crate::GroupConfig::instance_id).
     ///
     /// # Errors

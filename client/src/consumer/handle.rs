@@ -65,7 +65,7 @@ impl Handle {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(member::ended()),
             Err(_) => {
-                let message = format!("group {name:?} has not taken the consumer in within {limit:?}");
+                let message = format!("the consumer could not join group {name:?} within {limit:?}");
                 Err(Error::new(ErrorKind::TimedOut, message))
             }
         }
@@ -84,8 +84,7 @@ impl Handle {
     fn group(&self, change: impl FnOnce(&mut State)) -> Result<(), Error> {
         let mut state = self.shared.lock();
         if state.group.is_none() {
-            let message =
-                "the consumer takes part in no group: name one with group and subscribe when building it";
+            let message = "the consumer is not in a group: call `group` and `subscribe` on its builder";
             return Err(Error::new(ErrorKind::Invalid, message));
         }
         change(&mut state);
@@ -141,8 +140,7 @@ impl Handle {
         if self.shared.lock().group.is_none() {
             return Ok(());
         }
-        let message =
-            "the group gives this consumer its partitions: subscribe to others, or build it without a group";
+        let message = "the group assigns this consumer's partitions: change its subscription, or build it without a group";
         Err(Error::new(ErrorKind::Invalid, message))
     }
 
@@ -192,7 +190,7 @@ impl Handle {
         match start {
             Start::Offset(offset) if offset >= 0 => return Ok(offset),
             Start::Offset(offset) => {
-                return Err(Error::new(ErrorKind::Invalid, format!("offset {offset} is below 0")));
+                return Err(Error::new(ErrorKind::Invalid, format!("offset {offset} is negative")));
             }
             _ => {}
         }
@@ -200,7 +198,7 @@ impl Handle {
         let mut offsets =
             offsets::each_start(&self.client, topic, known, &[partition], start, patience).await?;
         let offset = offsets.remove(&partition);
-        offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a partition asked for"))?
+        offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a requested partition"))?
     }
 
     pub(super) async fn seek(&self, topic: &str, partition: i32, to: Start) -> Result<i64, Error> {
@@ -289,7 +287,7 @@ impl Handle {
                 ))),
                 Next::Wait if stopped => Poll::Ready(Err(Error::new(
                     ErrorKind::Closed,
-                    "the consumer's task has ended: build a new one",
+                    "the consumer has stopped: create a new one",
                 ))),
                 Next::Wait => Poll::Pending,
             };
@@ -322,7 +320,8 @@ async fn committed(
         Ok(Ok(answer)) => answer,
         Ok(Err(_)) => Err(member::ended()),
         Err(_) => {
-            let message = format!("the offsets are not committed within {limit:?}: it goes on trying");
+            let message =
+                format!("the offsets were not committed within {limit:?}; the consumer keeps retrying");
             Err(Error::new(ErrorKind::TimedOut, message))
         }
     }

@@ -68,7 +68,7 @@ pub(super) struct Member {
 
 /// The error of a consumer whose task has ended.
 pub(super) fn ended() -> Error {
-    Error::new(ErrorKind::Closed, "the consumer's member of the group has ended: build a new one")
+    Error::new(ErrorKind::Closed, "the consumer's group membership has ended: create a new consumer")
 }
 
 struct Ended(Arc<Shared>);
@@ -181,7 +181,7 @@ impl Member {
             Step::HangUp => self.hang_up(),
             Step::Lost => {
                 self.hang_up();
-                self.lose("the coordinator was silent for the whole session timeout");
+                self.lose("the coordinator did not respond within the session timeout");
             }
         }
     }
@@ -208,7 +208,10 @@ impl Member {
     pub(super) fn say(&mut self, message: Message) -> bool {
         let said = self.membership.is_open() && self.session.as_ref().is_some_and(|s| s.say(message));
         if !said && self.session.is_some() {
-            let error = Error::new(ErrorKind::Unreachable, format!("{} takes no more words", self.address));
+            let error = Error::new(
+                ErrorKind::Unreachable,
+                format!("{} no longer accepts messages in this session", self.address),
+            );
             self.end(&error);
         }
         said
@@ -245,7 +248,8 @@ impl Member {
         let word = match word {
             Ok(Some(word)) => word.message,
             Ok(None) => {
-                let error = Error::new(ErrorKind::Unreachable, format!("{} ended the session", self.address));
+                let error =
+                    Error::new(ErrorKind::Unreachable, format!("{} closed the session", self.address));
                 return self.end(&error);
             }
             // The session's login has ended. A new session logs in again, and only a refusal of that is final.

@@ -64,7 +64,7 @@ pub(super) async fn open(
         Ok(Session { queue, words: groups(channel).consumer_session(requests).await?.into_inner() })
     });
     tokio::time::timeout(patience, opening).await.unwrap_or_else(|_| {
-        let message = format!("{address} opened no session within {patience:?}");
+        let message = format!("{address} did not open a session within {patience:?}");
         Err(Error::new(ErrorKind::Unreachable, message))
     })
 }

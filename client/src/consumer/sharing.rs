@@ -51,10 +51,7 @@ pub(super) fn given(assignment: wire::SessionAssignment) -> Result<BTreeMap<Key,
     for topic in assignment.topics {
         let (id, name) = (topic_id(&topic.topic_id)?, Arc::<str>::from(topic.topic));
         if name.is_empty() {
-            return Err(Error::new(
-                ErrorKind::Busy,
-                format!("the coordinator has not heard of topic {id} yet"),
-            ));
+            return Err(Error::new(ErrorKind::Busy, format!("the coordinator does not know topic {id} yet")));
         }
         given.extend(topic.partitions.into_iter().map(|partition| {
             let committed = partition.committed_offset;
@@ -174,7 +171,7 @@ impl Member {
             }
             self.begin_at = Some(now + BACKOFF_MAX);
             if !self.is_late_told {
-                tracing::warn!("where to begin is not known yet: {error}");
+                tracing::warn!("the start offsets are not known yet: {error}");
             }
         }
         self.is_late_told = late.is_some();
@@ -232,7 +229,7 @@ impl Member {
 
     /// Other members may already have all partitions.
     pub(super) fn lose(&mut self, why: &str) {
-        tracing::info!(group = %self.config.name, why, "the partitions are lost");
+        tracing::info!(group = %self.config.name, why, "the assigned partitions were lost");
         self.given.clear();
         self.to_ack = None;
         self.shared.lock().lose(&gone(why));
@@ -246,7 +243,7 @@ impl Member {
             self.pulse = pulse;
             self.polled = now;
         } else if self.stuck_at().is_some_and(|at| at <= now) {
-            tracing::warn!(group = %self.config.name, "the application asks for no records: others get its partitions");
+            tracing::warn!(group = %self.config.name, "the application has stopped polling: its partitions are reassigned");
             self.part(now, false);
         }
     }
@@ -274,7 +271,7 @@ impl Member {
         self.given.clear();
         self.commit_at = None;
         let mut state = self.shared.lock();
-        state.let_all_go(&gone("it asked for no records for too long"));
+        state.let_all_go(&gone("the application did not poll within poll_timeout"));
         if let Some(group) = &mut state.group {
             group.commits.flush(answer);
             group.left_idle = !ends;
@@ -301,7 +298,7 @@ impl Member {
         }
         if parting.ends {
             let answer = parting.committed.try_recv().unwrap_or_else(|_| {
-                let message = format!("the last offsets are not committed within {GOODBYE_PATIENCE:?}");
+                let message = format!("the final offsets were not committed within {GOODBYE_PATIENCE:?}");
                 Err(Error::new(ErrorKind::TimedOut, message))
             });
             if let Some(leave_result) = state.group.as_mut().and_then(|group| group.leave_result.take()) {
@@ -327,5 +324,5 @@ impl Member {
 }
 
 fn gone(why: &str) -> Error {
-    Error::new(ErrorKind::Fenced, format!("the partitions went to others of the group: {why}"))
+    Error::new(ErrorKind::Fenced, format!("the partitions were reassigned to other members: {why}"))
 }

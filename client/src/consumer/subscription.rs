@@ -194,7 +194,9 @@ impl Task {
         if topic_id != Some(topic.id) {
             let error = Error::new(
                 ErrorKind::NotFound,
-                format!("topic {name:?} was deleted and created again: assign it anew to read the new one"),
+                format!(
+                    "topic {name:?} was deleted and created again: assign it again to read the new topic"
+                ),
             );
             let mut state = self.shared.lock();
             if state.passes(key, &error) {
@@ -256,9 +258,7 @@ impl Task {
             // If a broker's disk has failed, all its partitions wait together.
             if round == REFUSALS_TOLD && !self.subscriptions.waiting.values().any(|(_, other)| *other > round)
             {
-                tracing::warn!(
-                    "no records of {name}:{partition} for now, and they are asked for again: {error}"
-                );
+                tracing::warn!("cannot fetch from {name}:{partition}, retrying: {error}");
             }
             self.subscriptions.waiting.insert(key, (now + wait, round.saturating_add(1)));
             return;
@@ -266,7 +266,7 @@ impl Task {
         let mut state = self.shared.lock();
         match self.replacement(&error) {
             Some(offset) => {
-                tracing::info!(topic = %name, partition, offset, "the offset is not in the log: going on elsewhere");
+                tracing::info!(topic = %name, partition, offset, "the offset is out of range: resetting the position");
                 if state.part(&key, version).is_some() {
                     state.jump(&key, offset);
                 }

@@ -284,7 +284,7 @@ impl Task {
                 return;
             }
             Some(Err(status)) => Error::status(address, status),
-            None => Error::new(ErrorKind::Unreachable, format!("{address} ended the fetch stream")),
+            None => Error::new(ErrorKind::Unreachable, format!("{address} closed the fetch stream")),
         };
         self.lost(address, &error, now);
     }
@@ -317,7 +317,7 @@ impl Task {
         let dead = self.brokers.iter().filter(silent).filter(has_credit);
         let dead: Vec<_> = dead.map(|(address, _)| address.clone()).collect();
         for address in dead {
-            let error = Error::new(ErrorKind::TimedOut, format!("{address} was silent for {limit:?}"));
+            let error = Error::new(ErrorKind::TimedOut, format!("{address} did not respond for {limit:?}"));
             self.lost(&address, &error, now);
         }
     }

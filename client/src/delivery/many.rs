@@ -90,7 +90,7 @@ impl SendAllError {
 
 impl fmt::Display for SendAllError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the records from index {} on are not sent: {}", self.accepted.len, self.error)
+        write!(f, "the records from index {} onwards were not sent: {}", self.accepted.len, self.error)
     }
 }
 

@@ -33,7 +33,7 @@ impl Task {
                 let link = self.brokers.link(stream);
                 Error::status(link.map_or("the broker", |link| &link.address), status)
             }
-            None => Error::new(ErrorKind::Unreachable, "the broker ended the produce stream"),
+            None => Error::new(ErrorKind::Unreachable, "the broker closed the produce stream"),
         };
         self.answers.remove(&stream);
         self.on_lost(stream, &error);
@@ -84,11 +84,11 @@ impl Task {
                 // If a broker's disk is full, all its partitions wait together.
                 let late = self.queues.values().filter(|queue| queue.refusals() >= REFUSALS_TOLD);
                 if is_late && late.count() == 1 {
-                    tracing::warn!("records wait, and are sent again until their time is over: {why}");
+                    tracing::warn!("retrying records until their delivery timeout: {why}");
                 }
                 Ok(())
             }
-            None => Err(malformed("a result that says nothing")),
+            None => Err(malformed("an empty result")),
         }
     }
 

@@ -88,7 +88,7 @@ impl Task {
                 self.is_leaderless_told = true;
                 let (name, partition) = (&topic.name, key.partition);
                 tracing::warn!(
-                    "records wait for a leader of {name}:{partition}: most of its replicas must be up"
+                    "waiting for a leader of {name}:{partition}: a majority of its replicas must be running"
                 );
             }
             return Step::Idle;
@@ -143,7 +143,7 @@ impl Task {
             }
             Ok(bytes) => queue.push(Batch { number, bytes, count, outcome, weight, deadline }),
             Err(error) => {
-                let refused = Error::new(ErrorKind::Unsupported, format!("the batch is not made: {error}"));
+                let refused = Error::new(ErrorKind::Unsupported, format!("cannot build the batch: {error}"));
                 self.done.push(Done { number, weight, outcome, result: Err(refused.caused_by(error)) });
             }
         }

@@ -136,7 +136,7 @@ impl Shared {
 }
 
 fn abandoned() -> Error {
-    Error::new(ErrorKind::UnknownOutcome, "the producer's task ended before the records were acknowledged")
+    Error::new(ErrorKind::UnknownOutcome, "the producer stopped before the records were acknowledged")
 }
 
 impl State {
@@ -247,10 +247,10 @@ impl Entry {
             let what = match self.try_send(record) {
                 Ok(delivery) => return Ok(delivery),
                 Err(TrySendError::Failed(error)) => return Err(error),
-                Err(TrySendError::Full) => "no room in the producer's buffer",
+                Err(TrySendError::Full) => "no space in the producer's buffer",
                 Err(TrySendError::TopicNotReady) => {
                     waits_for_topic = true;
-                    "no metadata of the topic"
+                    "no metadata for the topic"
                 }
             };
             if tokio::time::timeout_at(deadline.into(), room).await.is_err() {

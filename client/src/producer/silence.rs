@@ -53,7 +53,7 @@ impl Task {
         let Some(link) = self.brokers.link(stream) else { return };
         link.probed = false;
         if dead && link.is_silent(now) {
-            let why = format!("{} is reached over new connections only", link.address);
+            let why = format!("{} responds only on new connections", link.address);
             self.leave(stream, why);
         }
     }
@@ -78,7 +78,7 @@ impl Task {
             } else {
                 self.leave(
                     stream,
-                    format!("{address} is silent, and another broker leads what was sent to it"),
+                    format!("{address} is not responding, and its partitions have a new leader"),
                 );
             }
         }

@@ -172,7 +172,7 @@ impl Task {
         if self.shared.config.acks == crate::Acks::None {
             let ends = async { while self.answers.next().await.is_some() {} };
             if tokio::time::timeout(CLOSE_TIMEOUT, ends).await.is_err() {
-                tracing::warn!("brokers did not end their produce streams within {CLOSE_TIMEOUT:?}");
+                tracing::warn!("brokers did not close their produce streams within {CLOSE_TIMEOUT:?}");
             }
         }
     }

@@ -86,7 +86,7 @@ fn explain(address: &str, setting: Option<&str>, error: io::Error) -> Error {
     let why = tls::explain(&error);
     let message = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(Tls::InvalidCertificate(CertificateError::UnknownIssuer)) => format!(
-            "{address} is not trusted: its certificate is from an unknown authority; {}",
+            "{address} is not trusted: its certificate is from an unknown CA; {}",
             setting.map_or_else(|| SET_AUTHORITY.to_owned(), update_advice)
         ),
         Some(Tls::InvalidCertificate(CertificateError::Other(other))) => {
@@ -103,10 +103,10 @@ fn explain(address: &str, setting: Option<&str>, error: io::Error) -> Error {
         }
         Some(Tls::InvalidCertificate(_)) => format!("{address} is not trusted: {why}"),
         Some(Tls::InvalidMessage(_)) => format!(
-            "{address} answers without TLS: give that broker the cluster key, or connect without an authority and a login"
+            "{address} responds without TLS: configure the cluster key on that broker, or connect without a CA and credentials"
         ),
         Some(Tls::AlertReceived(Alert::NoApplicationProtocol)) => {
-            format!("{address} does not serve gRPC: is that the broker's port for clients, grpc.listen?")
+            format!("{address} does not serve gRPC: check that this is the broker's gRPC port (grpc.listen)")
         }
         Some(Tls::AlertReceived(
             Alert::BadCertificate
@@ -121,7 +121,7 @@ fn explain(address: &str, setting: Option<&str>, error: io::Error) -> Error {
         ),
         Some(Tls::AlertReceived(Alert::InternalError | Alert::CloseNotify)) | None => {
             let message =
-                format!("{address} ended the TLS handshake: {why}; does that broker have the cluster key?");
+                format!("{address} aborted the TLS handshake: {why}; does that broker have the cluster key?");
             return Error::new(ErrorKind::Unreachable, message).caused_by(tls::explained(error));
         }
         Some(_) => format!("the TLS handshake with {address} failed: {why}"),

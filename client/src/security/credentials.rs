@@ -43,7 +43,7 @@ impl Texts {
     pub(super) fn read(settings: Settings) -> Result<Texts, Error> {
         let has = |key: &Key| settings.get(*key).is_some();
         if !settings.needs_tls() {
-            return Err(invalid("the profile has neither an authority nor a login any more"));
+            return Err(invalid("the profile no longer has a CA or credentials"));
         }
         if let Some((a, b)) = EITHER.iter().find(|(a, b)| has(a) && has(b)) {
             return Err(invalid(format!("both `{}` and `{}` are set: keep one", a.name(), b.name())));
@@ -81,8 +81,9 @@ impl Texts {
 
     fn certificates(&self, key: Key, text: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
         let all: Option<Vec<_>> = CertificateDer::pem_slice_iter(text.as_bytes()).map(Result::ok).collect();
-        all.filter(|all| !all.is_empty())
-            .ok_or_else(|| self.wrong(key, "it has no whole certificate as PEM (BEGIN CERTIFICATE)"))
+        all.filter(|all| !all.is_empty()).ok_or_else(|| {
+            self.wrong(key, "it contains no complete certificate in PEM format (BEGIN CERTIFICATE)")
+        })
     }
 
     fn trust(&self, cluster: Option<&ClusterKey>) -> Result<Trust, Error> {
@@ -92,7 +93,7 @@ impl Texts {
             (Some((key @ Key::Authority, hashes)), _) => {
                 let hashes = hashes.split(',').map(str::parse).collect::<Result<_, _>>();
                 let hashes =
-                    hashes.map_err(|why| self.wrong(key, format!("{why}; commas separate several")))?;
+                    hashes.map_err(|why| self.wrong(key, format!("{why}; separate several with commas")))?;
                 Trust::Hashes(PinnedVerifier::new(hashes))
             }
             (Some((key, pem)), _) => {
@@ -111,7 +112,7 @@ impl Texts {
             let header = Authorization::bearer(token.trim());
             return header
                 .map(Login::Token)
-                .ok_or_else(|| self.wrong(key, "it must hold only the token, as one word"));
+                .ok_or_else(|| self.wrong(key, "it must contain only the token, without spaces"));
         }
         Ok(match (self.contents.get(Key::User), self.first(&[Key::Password, Key::PasswordFile])) {
             (Some(user), Some((_, password))) => Login::Password(user.to_owned(), Secret::new(password)),

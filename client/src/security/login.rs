@@ -134,7 +134,9 @@ async fn exchange(
     password: Secret,
 ) -> Result<(Authorization, Duration), Error> {
     let failed = |status| Error::status(address, status);
-    let ended = || Error::new(ErrorKind::Unreachable, format!("{address} ended the login"));
+    let ended = || {
+        Error::new(ErrorKind::Unreachable, format!("{address} closed the connection during authentication"))
+    };
     let untrusted =
         |why: ScramError| Error::new(ErrorKind::Denied, format!("{address} is not trusted: {why}"));
     let request = |message: Vec<u8>| AuthenticateRequest {
@@ -155,6 +157,7 @@ async fn exchange(
     drop(queue);
     let answer = answers.message().await.map_err(failed)?.ok_or_else(ended)?;
     signature.verify(&answer.message).map_err(untrusted)?;
-    let header = Authorization::bearer(&answer.token).ok_or_else(|| malformed("a login gave no token"))?;
+    let header =
+        Authorization::bearer(&answer.token).ok_or_else(|| malformed("the login response has no token"))?;
     Ok((header, Duration::from_millis(answer.expires_in_ms)))
 }

@@ -131,7 +131,7 @@ impl Profile {
     /// The user's file: `caudal/config.toml` below `XDG_CONFIG_HOME`, or else below `~/.config`.
     ///
     /// # Errors
-    /// `Invalid` if the environment names no such folder.
+    /// `Invalid` if the environment names no such directory.
     pub fn default_file() -> Result<PathBuf, Error> {
         let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let folder = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
@@ -149,7 +149,7 @@ impl Profile {
         Profile::in_file(Profile::default_file()?, name)
     }
 
-    /// The section `[profile.NAME]` of a file. Relative paths in it begin at the file's folder.
+    /// The section `[profile.NAME]` of a file. Relative paths in it are relative to the file's directory.
     ///
     /// # Errors
     /// `Invalid` if the file cannot be read, lacks the section, or has an unknown key in it.
@@ -244,7 +244,7 @@ fn find(name: &str, text: &str, path: &Path) -> Result<Settings, Error> {
         let why = Some(error.message()).filter(|why| !why.starts_with("invalid type"));
         wrong(
             error.span().map_or(0, |span| span.start),
-            why.unwrap_or("settings stand below [profile.NAME], with their values in quotes"),
+            why.unwrap_or("settings belong in a [profile.NAME] section, with their values in quotes"),
         )
     })?;
     let section = file.profile.remove(name).ok_or_else(|| {
@@ -257,14 +257,14 @@ fn find(name: &str, text: &str, path: &Path) -> Result<Settings, Error> {
         let at = value.span().start;
         let Some(&(key, _)) = KEYS.iter().find(|(_, known)| *known == name) else {
             let known = KEYS.map(|(_, name)| name).join("`, `");
-            return Err(wrong(at, &format!("unknown key `{name}`; there are `{known}`")));
+            return Err(wrong(at, &format!("unknown key `{name}`; the valid keys are `{known}`")));
         };
         match value.into_inner() {
             Value::String(file) if key.is_file() => {
                 settings.set(key, path.with_file_name(file).to_string_lossy())
             }
             Value::String(value) => settings.set(key, value),
-            _ => return Err(wrong(at, &format!("write the value of `{name}` as one text in quotes"))),
+            _ => return Err(wrong(at, &format!("the value of `{name}` must be a quoted string"))),
         }
     }
     Ok(settings)
@@ -282,7 +282,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, Error> {
         )));
     }
     text::decode(&bytes).map_err(|line| {
-        invalid(format!("{name}, line {line}: neither UTF-8 nor UTF-16: save it as text in UTF-8"))
+        invalid(format!("{name}, line {line}: neither UTF-8 nor UTF-16: save the file as UTF-8"))
     })
 }
 
@@ -310,10 +310,10 @@ mod tests {
             ("[profile.a]\n[profile.b]", "no [profile.home]; there is a, b"),
             ("[profile.home]\nbroker = '4711'", "line 2: unknown key `broker`; there are `brokers`"),
             ("[profiles.home]\n", "`profiles`"),
-            ("[profile.home]\n\npassword = 4711", "line 3: write the value of `password`"),
+            ("[profile.home]\n\npassword = 4711", "line 3: the value of `password` must be"),
             ("[profile.home]\npassword = x4711", "line 2"),
             ("[profile.home]\npassword = \u{201c}4711\u{201d}", "U+201C"),
-            ("[profile]\npassword = '4711'", "line 2: settings stand below"),
+            ("[profile]\npassword = '4711'", "line 2: settings belong in"),
         ] {
             let error = format!("{:#?}", home(text).unwrap_err());
             assert!(error.contains(says) && !error.contains("4711"), "{error}");

@@ -257,12 +257,12 @@ async fn partitions_are_chosen_by_the_application_or_by_the_group() {
     refused(client.consumer().subscribe(["t"]).build().await.unwrap_err(), "group");
     refused(client.consumer().group("").subscribe(["t"]).build().await.unwrap_err(), "name");
     let mut alone = client.consumer().build().await.unwrap();
-    refused(alone.commit().await.unwrap_err(), "no group");
-    refused(alone.subscribe(["t"]).unwrap_err(), "no group");
+    refused(alone.commit().await.unwrap_err(), "not in a group");
+    refused(alone.subscribe(["t"]).unwrap_err(), "not in a group");
     alone.close().await.unwrap();
     let mut member = join(&client, GroupConfig::new(GROUP)).await;
-    refused(member.assign("t", 0, Start::Start).await.unwrap_err(), "the group gives");
-    refused(member.unassign("t", 0).await.unwrap_err(), "the group gives");
+    refused(member.assign("t", 0, Start::Start).await.unwrap_err(), "the group assigns");
+    refused(member.unassign("t", 0).await.unwrap_err(), "the group assigns");
     assert_eq!(next(&mut member).await, (0, 0));
     member.pause("t", 0).await.unwrap();
     assert!(member.try_next().unwrap().is_none());

@@ -102,7 +102,7 @@ async fn a_refused_record_ends_the_call_and_those_before_it_are_sent() {
     let failed =
         producer.send_all(&[to("t", "a"), to("t", "b"), to("u", "c"), to("t", "d")]).await.unwrap_err();
     assert_eq!((failed.error().kind(), failed.accepted().len()), (ErrorKind::NotFound, 2));
-    assert!(failed.to_string().starts_with("the records from index 2 on are not sent: "), "{failed}");
+    assert!(failed.to_string().starts_with("the records from index 2 onwards were not sent: "), "{failed}");
     soon("receipts", failed.accepted().acknowledged()).await.unwrap();
     producer.close().await.unwrap();
     assert_eq!(producer.send_all(&[to("t", "e")]).await.unwrap_err().error().kind(), ErrorKind::Closed);

@@ -149,7 +149,7 @@ async fn no_login_begins_before_the_broker_is_verified() {
     let (key, file) = (cluster.new_key(), tempfile::NamedTempFile::new().unwrap());
     let log_in = |builder: ClientBuilder| builder.password("ana", "first").connect();
     denied(log_in(old).await, &format!("is from the cluster key {}", key.hash()));
-    denied(log_in(builder(&cluster)).await, "unknown authority");
+    denied(log_in(builder(&cluster)).await, "unknown CA");
     write(&file, ClusterKey::from(key).authorities_pem()).unwrap();
     let by_name = cluster.lock().addresses[0].replace("127.0.0.1", "localhost");
     denied(log_in(Client::builder(&by_name).authority_file(&file)).await, "not valid for name");
@@ -221,13 +221,13 @@ async fn wrong_settings_are_explained_without_their_secrets() {
     for (builder, says) in [
         (base.clone().authority("planted"), "64 hexadecimal digits"),
         (base.clone().authority_file(&words), "both `authority` and `authority_file`"),
-        (builder(&cluster).authority_file(&words), "no whole certificate"),
+        (builder(&cluster).authority_file(&words), "no complete certificate"),
         (base.clone().password_file("ana", file("empty", "\n")), "it is empty"),
         (base.clone().password_file("ana", folder.path().join("none")), "cannot read"),
-        (base.clone().token_file(&words), "one word"),
-        (base.clone().cluster_key_file(&words), "is no cluster key"),
+        (base.clone().token_file(&words), "without spaces"),
+        (base.clone().cluster_key_file(&words), "is not a cluster key"),
         (base.clone().certificate_files(&certificate, &words), "no private key"),
-        (base.certificate_files(&certificate, file("key", &other.secret_key_pem())), "does not fit"),
+        (base.certificate_files(&certificate, file("key", &other.secret_key_pem())), "does not match"),
     ] {
         let error = format!("{:#?}", builder.connect().await.unwrap_err());
         assert!(error.contains("Invalid") && error.contains(says) && !error.contains("planted"), "{error}");

@@ -50,7 +50,7 @@ impl fmt::Display for Codec {
 
 /// The text is not the name of a codec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no codec is named {0:?}: use none, gzip, snappy, lz4 or zstd")]
+#[error("unknown codec {0:?}: use none, gzip, snappy, lz4 or zstd")]
 pub struct UnknownCodecName(
     /// The text.
     pub String,

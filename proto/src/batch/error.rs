@@ -6,13 +6,13 @@ use super::Codec;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Fewer bytes than a header.
-    #[error("{bytes} bytes are too few for a record batch, whose header alone takes 61")]
+    #[error("{bytes} bytes are too few for a record batch, whose header has 61 bytes")]
     TooShort {
         /// The number of bytes.
         bytes: usize,
     },
     /// The length in the header does not match the number of bytes.
-    #[error("the batch says it has {claimed} bytes, there are {bytes}")]
+    #[error("the batch declares {claimed} bytes but has {bytes}")]
     Length {
         /// The size according to the header, in bytes. It includes the 12 bytes that the length field does not count.
         claimed: i64,
@@ -26,7 +26,7 @@ pub enum Error {
         magic: i8,
     },
     /// The checksum is wrong: these are not the bytes that the producer has sent.
-    #[error("the batch's checksum is {stored:#010x}, its bytes give {computed:#010x}")]
+    #[error("the batch's stored checksum is {stored:#010x}, but the computed one is {computed:#010x}")]
     Checksum {
         /// The checksum in the header.
         stored: u32,
@@ -34,7 +34,7 @@ pub enum Error {
         computed: u32,
     },
     /// The batch has attributes that a producer may not set.
-    #[error("attribute bits {bits:#06x} are not a producer's to set")]
+    #[error("a producer must not set attribute bits {bits:#06x}")]
     Attributes {
         /// These attribute bits.
         bits: u16,
@@ -53,8 +53,8 @@ pub enum Error {
     },
     /// There is no record, or the count and the last offset do not match.
     #[error(
-        "the batch says it has {count} records and a last offset of base + {last_offset_delta}: at least one \
-         record is needed, and the last one is base + count - 1"
+        "the batch declares {count} records and a last offset of base + {last_offset_delta}: it needs at least one record, \
+         and the last offset must be base + count - 1"
     )]
     Count {
         /// The number of records, according to the header.
@@ -63,7 +63,7 @@ pub enum Error {
         last_offset_delta: i32,
     },
     /// A timestamp is larger than the batch's largest timestamp.
-    #[error("the batch's largest timestamp is {max}, and it has one of {found}")]
+    #[error("the batch declares a maximum timestamp of {max} but contains {found}")]
     Timestamps {
         /// The largest timestamp in the header, in ms since the epoch.
         max: i64,
@@ -72,8 +72,8 @@ pub enum Error {
     },
     /// Producer id, epoch and sequence number do not match.
     #[error(
-        "producer id {id}, epoch {epoch} and sequence {sequence} do not fit each other: all are at least 0, or the \
-         id is -1 and the batch not transactional"
+        "producer id {id}, epoch {epoch} and sequence {sequence} are inconsistent: either all are at least 0, \
+         or the id is -1 and the batch is not transactional"
     )]
     Producer {
         /// The producer id.
@@ -92,13 +92,13 @@ pub enum Error {
         lie: Lie,
     },
     /// The records are larger after decompression than the caller allows.
-    #[error("the batch's records inflate to more than {max} bytes")]
+    #[error("the batch's records decompress to more than {max} bytes")]
     InflatesTooLarge {
         /// The caller's limit in bytes.
         max: usize,
     },
     /// The codec cannot decompress the bytes.
-    #[error("the batch's records do not inflate as {codec}: {why}")]
+    #[error("the batch's records cannot be decompressed as {codec}: {why}")]
     Inflate {
         /// The batch's codec.
         codec: Codec,
@@ -114,7 +114,7 @@ pub enum Error {
         why: String,
     },
     /// The batch would be larger than its length field can express.
-    #[error("the record would make a batch of {bytes} bytes, more than the 2147483647 a batch may have")]
+    #[error("the record would grow the batch to {bytes} bytes; the limit is 2147483647")]
     TooLarge {
         /// The size it would have.
         bytes: u64,
@@ -125,7 +125,7 @@ pub enum Error {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Lie {
     /// The bytes end before the record ends, or even before its first field.
-    #[error("the bytes end before it does")]
+    #[error("it is truncated")]
     Ends,
     /// A varint is too long for its type.
     #[error("a number is longer than its type")]
@@ -140,7 +140,7 @@ pub enum Lie {
         bytes: usize,
     },
     /// The record claims more headers than its bytes can contain.
-    #[error("it says it has {count} headers, more than its bytes can hold")]
+    #[error("it declares {count} headers, more than its bytes can hold")]
     HeaderCount {
         /// The number of headers, according to the record.
         count: i32,

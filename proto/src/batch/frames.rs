@@ -29,7 +29,7 @@ pub(super) fn inflated_at_most(codec: Codec, records: &[u8]) -> Result<u64, Erro
         Codec::Lz4 => lz4(records),
         Codec::Zstd => zstd(records),
     };
-    most.ok_or_else(|| Error::Inflate { codec, why: "these are not whole frames of it".to_owned() })
+    most.ok_or_else(|| Error::Inflate { codec, why: "the frames are incomplete".to_owned() })
 }
 
 fn take<'a, const N: usize>(rest: &mut &'a [u8]) -> Option<&'a [u8; N]> {

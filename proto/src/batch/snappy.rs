@@ -44,10 +44,10 @@ fn each_block(records: &[u8], mut each: impl FnMut(&[u8]) -> Result<(), Error>) 
         records.strip_prefix(XERIAL_MAGIC).and_then(|rest| rest.split_at_checked(XERIAL_VERSIONS.len()));
     let Some((_, mut rest)) = framed else { return each(records) };
     while !rest.is_empty() {
-        let length = rest.try_get_u32().map_err(|_| failed("a block's length is cut"))?;
+        let length = rest.try_get_u32().map_err(|_| failed("a block's length is truncated"))?;
         let (block, behind) = rest
             .split_at_checked(length as usize)
-            .ok_or_else(|| failed("a block is longer than the bytes"))?;
+            .ok_or_else(|| failed("a block is longer than the data"))?;
         each(block)?;
         rest = behind;
     }
@@ -58,7 +58,7 @@ fn each_block(records: &[u8], mut each: impl FnMut(&[u8]) -> Result<(), Error>) 
 fn claimed(block: &[u8]) -> Result<usize, Error> {
     let claimed = decompress_len(block).map_err(failed)?;
     if claimed > block.len().saturating_mul(RATIO_MAX) {
-        return Err(failed(format!("a block of {} bytes claims to inflate to {claimed}", block.len())));
+        return Err(failed(format!("a block of {} bytes claims to decompress to {claimed}", block.len())));
     }
     Ok(claimed)
 }

@@ -30,7 +30,7 @@ pub fn describe(error: &Error) -> String {
         Error::InvalidCertificate(why) => of_certificate(why),
         Error::AlertReceived(AlertDescription::Unknown(code)) => format!("the other side sent the TLS alert {code}"),
         Error::AlertReceived(alert) => format!("the other side sent the TLS alert \"{}\"", words(alert)),
-        Error::InconsistentKeys(_) => "the private key does not fit the certificate".to_owned(),
+        Error::InconsistentKeys(_) => "the private key does not match the certificate".to_owned(),
         Error::NoCertificatesPresented => "the other side sent no certificate".to_owned(),
         Error::PeerIncompatible(why) => format!(
             "the other side does not support TLS 1.2 or 1.3 with a common cipher suite, key exchange and signature \

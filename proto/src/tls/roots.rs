@@ -36,8 +36,9 @@ impl RootVerifier {
     pub fn from_pem(pem: &str) -> Result<RootVerifier, &'static str> {
         let all: Option<Vec<_>> = CertificateDer::pem_slice_iter(pem.as_bytes()).map(Result::ok).collect();
         let all = all.filter(|all| !all.is_empty());
-        let verifier =
-            RootVerifier::new(all.ok_or("it has no whole certificate as PEM (BEGIN CERTIFICATE)")?);
+        let verifier = RootVerifier::new(
+            all.ok_or("it contains no complete certificate in PEM format (BEGIN CERTIFICATE)")?,
+        );
         if verifier.roots.is_empty() { Err("none of its certificates is valid") } else { Ok(verifier) }
     }
 

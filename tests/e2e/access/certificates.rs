@@ -78,7 +78,7 @@ async fn client_certificates_that_cannot_work_are_explained_on_both_sides() {
     for (pair, expected) in [
         (valid.clone().version_1(), ["version 1", "openssl req -x509 -in"]),
         (encrypted(valid.clone()), ["is encrypted", "openssl pkey -in"]),
-        (Pair { key: as_ca.key.clone(), ..valid.clone() }, ["client.pem", "does not fit"]),
+        (Pair { key: as_ca.key.clone(), ..valid.clone() }, ["client.pem", "does not match"]),
         (as_ca, ["rejects this client's certificate", "its log has the reason"]),
     ] {
         assert_explains(&caller(&site, &pair).unwrap_err(), &expected);

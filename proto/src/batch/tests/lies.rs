@@ -212,8 +212,8 @@ fn each_has_a_message_of_its_own() {
         lie(2, Lie::OffsetDelta { found: 7 }),
     ];
     let messages = [
-        "18 bytes are too few for a record batch, whose header alone takes 61",
-        "the batch says it has 100 bytes, there are 90",
+        "18 bytes are too few for a record batch, whose header has 61 bytes",
+        "the batch declares 100 bytes but has 90",
         "codec 5 is unknown: use none (0), gzip (1), snappy (2), lz4 (3) or zstd (4)",
         "record 2 of the batch: its offset is base + 7, which does not follow the record before it",
     ];
