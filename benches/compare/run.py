@@ -139,10 +139,10 @@ def compare(asked: argparse.Namespace) -> None:
         for row in (row for row in ROWS if row.name in asked.only):
             results[row.name] = measure(runs, row, asked, setup)
             kept.write_text(json.dumps(results, indent=1))
-            tables.write(asked.page, tables.render(results))
+            tables.write(asked.page, tables.for_manual(results))
             if asked.profile:
                 profile(runs, row, results[row.name], work)
-    print(f"\n{tables.render(results)}")
+    print(f"\n{tables.for_manual(results)}\n\n{tables.for_developers(results)}")
 
 
 def main() -> None:

@@ -13,6 +13,9 @@ BEGIN, END = "<!-- benches/compare/run.py writes from here -->", "<!-- to here -
 SYSTEMS = (CAUDAL, LISTENER, KAFKA, NATS, REDIS, DISK)
 LINE_WIDTH = 130
 
+# The rows whose costs the manual shows.
+COST_ROWS = ("W1", "W2", "W8-many")
+
 # A JVM is warm when its compilers take less than this share of a core.
 WARM_COMPILING = 0.1
 
@@ -69,12 +72,13 @@ def medians(result: Result, system: str, metrics: tuple[str, ...]) -> str:
 
 
 def figures_line(row: Row, result: Result) -> str:
-    unit = " / ".join(row.metrics) + (", µs" if row.metrics[0] == "p50" else "")
-    return line([row.name, unit, *(medians(result, system, row.metrics) for system in SYSTEMS)])
+    metrics = row.metrics[:2]
+    unit = " / ".join(metrics) + (", µs" if metrics[0] == "p50" else "")
+    return line([f"{row.name}: {row.title}", unit, *(medians(result, system, metrics) for system in SYSTEMS)])
 
 
-def costs_line(row: Row, result: Result) -> str:
-    return line([row.name, *(medians(result, system, ("broker CPU", "client CPU", "memory")) for system in SYSTEMS[:-1])])
+def costs_line(row: Row, result: Result, metrics: tuple[str, ...]) -> str:
+    return line([row.name, *(medians(result, system, metrics) for system in SYSTEMS[:-1])])
 
 
 def conditions(measured: list[tuple[Row, Result]]) -> Iterator[str]:
@@ -95,17 +99,37 @@ def conditions(measured: list[tuple[Row, Result]]) -> Iterator[str]:
         yield f"JIT compilers still took over {WARM_COMPILING * 100:.0f} % of a core in {', '.join(cold)}."
 
 
-def render(results: dict[str, Result]) -> str:
-    measured = [(row, results[row.name]) for row in ROWS if row.name in results]
-    loaded = [(row, result) for row, result in measured if row.workload != "idle"]
-    parts = [textwrap.fill(" ".join(conditions(measured)), LINE_WIDTH, break_on_hyphens=False)]
+def in_order(results: dict[str, Result]) -> list[tuple[Row, Result]]:
+    return [(row, results[row.name]) for row in ROWS if row.name in results]
+
+
+def under_load(results: dict[str, Result]) -> list[tuple[Row, Result]]:
+    return [(row, result) for row, result in in_order(results) if row.workload != "idle"]
+
+
+def for_manual(results: dict[str, Result]) -> str:
+    """The conditions and the results, without goals."""
+    loaded = under_load(results)
+    costs = (costs_line(row, result, ("broker CPU", "memory")) for row, result in loaded if row.name in COST_ROWS)
+    parts = [
+        textwrap.fill(" ".join(conditions(in_order(results))), LINE_WIDTH, break_on_hyphens=False),
+        table(["workload", "unit", *SYSTEMS], (figures_line(*pair) for pair in loaded)),
+        "CPU time per record in µs / resident memory (`RssAnon`) in MB, summed over all brokers:",
+        table(["workload", *SYSTEMS[:-1]], costs),
+    ]
+    return "\n\n".join(parts)
+
+
+def for_developers(results: dict[str, Result]) -> str:
+    """The ratios with their goals, and the costs of every row."""
+    parts = []
     for ours, head in ((CAUDAL, "Caudal with its own client"), (LISTENER, "the same Kafka client on Caudal and on Kafka")):
-        goals = [goal_line(row, goal, result) for row, result in measured for goal in row.goals if goal.ours == ours]
+        goals = [goal_line(row, goal, result) for row, result in in_order(results) for goal in row.goals if goal.ours == ours]
         parts.append(table([head, "goal", "median of the repeats, and range"], goals))
+    costs = (costs_line(row, result, ("broker CPU", "client CPU", "memory")) for row, result in under_load(results))
     parts += [
-        table(["medians", "unit", *SYSTEMS], (figures_line(*pair) for pair in loaded)),
-        "Costs: processor time for one record in µs, of all brokers / of the client / memory (RssAnon) of all brokers in MB.",
-        table(["costs", *SYSTEMS[:-1]], (costs_line(*pair) for pair in loaded)),
+        "CPU time per record in µs, of all brokers / of the client / memory (RssAnon) of all brokers in MB:",
+        table(["workload", *SYSTEMS[:-1]], costs),
     ]
     return "\n\n".join(parts)
 
