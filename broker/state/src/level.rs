@@ -1,4 +1,4 @@
-//! Command levels: what brokers of different releases may write for each other. `docs/internals/architecture.md` says how to add to them.
+//! Command levels: what brokers of different releases may write for each other. `docs/internals/code-map.md` says how to add to them.
 
 /// The first level, which every broker supports.
 pub const FIRST_LEVEL: u32 = 1;
