@@ -102,14 +102,14 @@ pub enum ServeError {
     Meta(#[from] meta::Error),
     /// The control partition's log exists, but cannot be read.
     #[error(
-        "the list of topics cannot be read: {why}; nothing was changed: put that right, for instance the file's owner, and start \
-         again"
+        "cannot read the cluster metadata: {why}; nothing was changed: fix the cause, such as the file's \
+         owner, and restart the broker"
     )]
     Unread { why: String },
     /// The process may not open as many files as its logs need.
     #[error(
-        "a process may open {files} files here, and a broker with {logs} logs needs more: raise ulimit -n (LimitNOFILE) to {advised} \
-         or more"
+        "the open file limit of {files} is too low for a broker with {logs} logs: raise ulimit -n \
+         (LimitNOFILE) to {advised} or more"
     )]
     FewFiles { files: u64, logs: u64, advised: u64 },
     /// The system cannot start a thread, or the runtime of one.
@@ -123,15 +123,18 @@ pub enum ServeError {
     Disk(Fatal),
     /// The cluster has removed this broker.
     #[error(
-        "the cluster goes on without this broker ({why}): to let it join again, start it with an empty data.dir; keep the old \
-         folder until `caudal cluster health` finds every replica in step"
+        "this broker is no longer a member of the cluster ({why}): to join again, start it with an empty \
+         data.dir; keep the old directory until `caudal cluster health` shows that all replicas are in sync"
     )]
     Removed {
         /// Which broker reported it.
         why: String,
     },
     /// A thread panicked that a broker cannot work without.
-    #[error("{thread} panicked: this is a bug; the log has its message, and the next start reads the disk")]
+    #[error(
+        "{thread} panicked: this is a bug; see the log for details; the broker recovers from disk at its next \
+         start"
+    )]
     Panicked { thread: String },
 }
 
@@ -284,10 +287,10 @@ fn open_folder(config: &Config) -> Result<Folder, ServeError> {
     let data = data.display();
     match folder.identity().home {
         Some(_) => tracing::info!(version, build, %data, "starting"),
-        None => tracing::info!(version, build, %data, "starting with an empty data folder"),
+        None => tracing::info!(version, build, %data, "starting with an empty data directory"),
     }
     if config.security.key.is_some() && root.metadata().is_ok_and(|facts| facts.mode() & 0o007 != 0) {
-        tracing::warn!(%data, "other users of this machine may enter the data folder: chmod 700");
+        tracing::warn!(%data, "other users of this machine can access the data directory: run chmod 700 on it");
     }
     Ok(folder)
 }
@@ -341,7 +344,7 @@ impl Broker {
         on_ready: impl FnOnce(Ready),
     ) -> Result<(), KeyMissing> {
         tokio::pin!(shutdown);
-        self.life.wait_for("partitions are being opened".to_owned());
+        self.life.wait_for("opening partitions".to_owned());
         let ready = tokio::select! {
             () = &mut shutdown => false,
             () = self.life.reached(Phase::Stopping) => false,

@@ -60,7 +60,7 @@ async fn a_broker_that_does_not_hear_the_others_does_not_say_that_there_is_no_to
     cluster.brokers[1].kill().unwrap();
     cluster.brokers[2].kill().unwrap();
     let refused = describe("new").await.unwrap_err();
-    assert!(refused.message().contains("does not hear the leader of its cluster"), "{refused}");
+    assert!(refused.message().contains("cannot reach the controller"), "{refused}");
     assert_eq!(describe("old").await.unwrap(), None, "what it knows it tells");
 }
 

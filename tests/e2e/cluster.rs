@@ -155,7 +155,8 @@ fn replicas_move_and_a_broker_is_drained_and_taken_out_under_load() {
         let out = caudal(&addresses, &words, b"").expect("it runs");
         // One of them may lie there already, in this order.
         assert!(
-            out.status.success() || String::from_utf8_lossy(&out.stderr).contains("are on these brokers")
+            out.status.success()
+                || String::from_utf8_lossy(&out.stderr).contains("are already on these brokers")
         );
     }
     healthy(&cluster);

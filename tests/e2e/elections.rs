@@ -42,16 +42,17 @@ fn an_election_after_a_death_is_told_in_three_lines() {
     // Others learn of a leader before it has written its own lines. A vote that nobody won is repeated: the last one counts.
     let told = polls().map(|()| {
         let told = lines(&cluster.brokers[next].log(), "story:0");
-        let stood = told.iter().rposition(|line| line.contains("stands for election"))?;
+        let stood = told.iter().rposition(|line| line.contains("starting an election"))?;
         Some(told[stood..].to_vec())
     });
-    let served = |story: &Vec<String>| story.last().is_some_and(|line| line.contains("leads and serves"));
+    let served =
+        |story: &Vec<String>| story.last().is_some_and(|line| line.contains("now serving as leader"));
     let story = told.flatten().find(served).expect("it says that it serves");
     let all = format!("{story:#?}");
     assert_eq!(story.len(), 3, "{all}");
-    assert!(story[0].contains(&format!("node {dead}, which led, is down")), "{all}");
+    assert!(story[0].contains(&format!("the previous leader, node {dead}, is down")), "{all}");
     assert!(story[1].contains("won the election") && story[1].contains("term="), "{all}");
-    assert!(story[2].contains("leads and serves") && story[2].contains("took_ms="), "{all}");
+    assert!(story[2].contains("now serving as leader") && story[2].contains("took_ms="), "{all}");
 }
 
 #[test]
@@ -64,13 +65,14 @@ fn a_leadership_that_is_handed_over_says_so_and_many_are_told_together() {
     let first = leader(&cluster, "story", &addresses).expect("it is led");
     let drained = cluster.brokers[first].ready("node").unwrap().to_owned();
     done(&addresses, &["cluster", "drain", &drained]);
-    let handed = format!("node {drained} hands over");
+    let handed = format!("node {drained} is handing over");
     let mut told = (0, 0);
     for _ in 0..300 {
         let logs: Vec<String> =
             (0..3).filter(|at| *at != first).map(|at| cluster.brokers[at].log()).collect();
         let won: usize = logs.iter().map(|log| lines(log, "won the election").len()).sum();
-        let together: Vec<String> = logs.iter().flat_map(|log| lines(log, "further elections won")).collect();
+        let together: Vec<String> =
+            logs.iter().flat_map(|log| lines(log, "more elections were won")).collect();
         let together = together
             .iter()
             .filter(|line| line.contains(&handed))

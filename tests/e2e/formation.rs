@@ -36,7 +36,7 @@ fn a_copy_of_a_data_folder_does_not_start_while_the_original_runs() {
     let said = String::from_utf8_lossy(&out.stderr);
     assert_eq!(out.status.code(), Some(1), "{said}");
     assert!(
-        said.contains("this broker cannot start: ") && said.contains("a data folder was copied"),
+        said.contains("this broker cannot start: ") && said.contains("a data directory was copied"),
         "{said}"
     );
     assert_eq!(out.stdout, b"", "it was never ready");

@@ -60,10 +60,10 @@ async fn messages_that_grow_when_they_are_decoded_are_refused_before() {
     let long =
         [&[0x0a, 0x85, 0x80, 0x80, 0x05, 0x0a, 0x80, 0x80, 0x80, 0x05][..], &[b'x'; 10 << 20]].concat();
     for (path, message, says) in [
-        (produce, [0x12, 0].repeat(2 << 20), "bytes of memory"),
-        (produce, [0x12, 0].repeat(30 << 20), "bytes of memory"),
+        (produce, [0x12, 0].repeat(2 << 20), "exceed the memory limit"),
+        (produce, [0x12, 0].repeat(30 << 20), "exceed the memory limit"),
         (produce, [0x7a, 0].repeat(30 << 20), "fields"),
-        (create, long, "a text of 10485760 bytes"),
+        (create, long, "a string of 10485760 bytes"),
     ] {
         let status = call(&stage, path, message).await;
         assert_eq!(status.code(), Code::InvalidArgument, "{status}");

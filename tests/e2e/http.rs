@@ -200,7 +200,7 @@ fn readiness_ends_before_the_broker_does() {
     for _ in 0..1000 {
         let Ok(_) = TcpStream::connect(&address) else { break };
         let (status, why) = get(&address, "/readyz");
-        if status == 503 && why.contains("stopping") {
+        if status == 503 && why.contains("shutting down") {
             stopping = true;
             break;
         }

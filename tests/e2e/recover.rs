@@ -267,7 +267,7 @@ fn verify(cluster: &Cluster, at: usize) -> (i32, String, String) {
 /// Waits until a broker says that it repaired something.
 fn repaired(cluster: &Cluster, at: usize) {
     for () in polls() {
-        if cluster.brokers[at].log().contains("a damaged segment is repaired") {
+        if cluster.brokers[at].log().contains("repaired a damaged segment") {
             return;
         }
     }
@@ -378,7 +378,7 @@ fn a_group_waits_for_records_that_only_a_broker_has_which_is_away() {
     let reader = std::thread::spawn(move || {
         caudal(&addresses, &["consume", TOPIC, "-g", "readers", "-e"], b"").expect("it runs")
     });
-    let refused = |at: usize| cluster.brokers[at].log().contains("no replica that answers has them");
+    let refused = |at: usize| cluster.brokers[at].log().contains("no reachable replica has a copy");
     for () in polls() {
         if refused(0) || refused(1) {
             break;
@@ -388,7 +388,7 @@ fn a_group_waits_for_records_that_only_a_broker_has_which_is_away() {
     let (_, health, _) = run(&cluster, &["cluster", "health"], "");
     let described = done(&cluster, &["topic", "describe", TOPIC], "");
     for said in [health, described] {
-        assert!(said.contains("damaged") && said.contains("no replica that answers has them"), "{said}");
+        assert!(said.contains("damaged") && said.contains("no reachable replica has a copy"), "{said}");
     }
     cluster.brokers[2].restart().expect("it starts again");
     let out = reader.join().expect("it ends");

@@ -41,7 +41,7 @@ fn a_broker_that_lost_its_records_is_whole_again_and_nothing_is_missing() {
     });
     healthy(&cluster);
     assert_eq!(done(&cluster, &["consume", TOPIC, "-e"], ""), lines(0..40));
-    assert!(cluster.brokers[1].log().contains("are replaced"), "{}", cluster.brokers[1].log());
+    assert!(cluster.brokers[1].log().contains("will be replaced"), "{}", cluster.brokers[1].log());
     // It has all of it, and a vote: without another one the two go on.
     stop(&mut cluster, 0);
     done(&cluster, &["produce", TOPIC], &lines(40..50));

@@ -65,7 +65,7 @@ fn a_broker_that_cannot_read_its_topics_says_so_and_ends() {
     std::fs::create_dir(&control).unwrap();
     let (code, said) = refused(&data, &[]);
     assert_eq!(code, 1, "{said}");
-    assert!(said.contains("the list of topics cannot be read") && said.contains("0000000001.log"), "{said}");
+    assert!(said.contains("cannot read the cluster metadata") && said.contains("0000000001.log"), "{said}");
     std::fs::remove_dir(&control).unwrap();
     std::fs::rename(&aside, &control).unwrap();
     assert!(start(&data, &[]).stop().unwrap().success(), "nothing was changed");
@@ -91,7 +91,7 @@ fn a_broker_alone_whose_topics_a_newer_release_wrote_leaves_them_alone() {
     let (code, said) = refused(&data, &[]);
     assert_eq!(code, 1, "{said}");
     assert!(
-        said.contains("the list of topics cannot be read") && said.contains("start a newer broker"),
+        said.contains("cannot read the cluster metadata") && said.contains("install a newer release"),
         "{said}"
     );
     assert_eq!(std::fs::read(&snapshot).unwrap(), newer);
@@ -194,7 +194,7 @@ fn a_broker_whose_folder_is_removed_says_so_and_ends() {
         "as with a disk that fails: nobody starts it again unseen"
     );
     assert!(
-        broker.log().contains("it was removed, moved or replaced while the broker ran"),
+        broker.log().contains("it was removed, moved or replaced while the broker was running"),
         "{}",
         broker.log()
     );
@@ -211,7 +211,7 @@ fn partitions_leave_open_files_for_clients() {
         made.status.success().then_some(()).ok_or(String::from_utf8_lossy(&made.stderr).into_owned())
     };
     let refused = create("large", "1000").unwrap_err();
-    assert!(refused.contains("a process may open 700 files there (ulimit -n, LimitNOFILE)"), "{refused}");
+    assert!(refused.contains("the open file limit is 700 (ulimit -n, LimitNOFILE)"), "{refused}");
     // As many as there may be, each with its file open.
     let made = (0..100).take_while(|number| create(&format!("t{number}"), "10").is_ok()).count();
     assert!((1..99).contains(&made), "{made} topics");
@@ -298,7 +298,7 @@ fn a_start_that_runs_out_of_files_ends_and_says_why() {
     assert!(broker.stop().unwrap().success());
     // Too few for the logs; then enough for them, and for the threads of only some shards.
     for (files, shards, why) in
-        [(64, "shards=1", "with 57 logs needs more"), (160, "shards=32", "cannot start a thread")]
+        [(64, "shards=1", "too low for a broker with 57 logs"), (160, "shards=32", "cannot start a thread")]
     {
         let few = with_files(files, &serve(&data, &[shards.into()], "127.0.0.1:0"));
         let mut bounded = Command::new("timeout");

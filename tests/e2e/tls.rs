@@ -214,7 +214,7 @@ async fn an_own_certificate_is_replaced_only_by_a_whole_pair() {
     let own = [set_file(folder, "tls.certificate", as_notepad), set_file(folder, "tls.key", private)];
     let broker = start(&folder.join("data"), &[&key.setting(), KAFKA, &own[0], &own[1]]);
     let [chain, private] = new.issue("127.0.0.1", 2101);
-    for (written, warning) in [(&chain[..200], "cut short"), (&chain, "not the key of the first certificate")]
+    for (written, warning) in [(&chain[..200], "truncated"), (&chain, "not the key of the first certificate")]
     {
         set_file(folder, "tls.certificate", written);
         until(warning, async || broker.log().contains(warning)).await;
@@ -237,8 +237,8 @@ fn an_own_certificate_that_cannot_work_stops_the_start() {
     let ([chain, private], [other, _]) =
         (authority.issue("127.0.0.1", 2100), authority.issue("example.org", 2100));
     for (chain, private, says) in [
-        (other.as_bytes(), &private, "does not name 127.0.0.1"),
-        (private.as_bytes(), &chain, "no certificate in PEM"),
+        (other.as_bytes(), &private, "does not cover the advertised host 127.0.0.1"),
+        (private.as_bytes(), &chain, "no PEM certificate"),
         (authority.0.der(), &private, "convert DER"),
         (chain.as_bytes(), &private.replace("PRIVATE", "ENCRYPTED PRIVATE"), "without a password"),
     ] {

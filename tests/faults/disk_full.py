@@ -63,7 +63,7 @@ def write_until_full(broker, history, meanwhile=lambda: None):
     if not all(codes) or not all(producer.acked for producer in producers):
         raise clients.Broken(f"producers on a full disk ended with {codes}")
     for producer in producers:
-        if "no room on the disk" not in producer.errors:
+        if "space on the disk" not in producer.errors:
             raise clients.Broken(f"a producer was not told why: {producer.errors}")
     print(f"full after {sum(p.acked for p in producers)} records: {producers[0].errors.strip().splitlines()[-1]}")
     print(f"reads go on: {clients.scan(broker, history)} read")
@@ -91,7 +91,7 @@ def says_that_it_is_full(broker):
     """To whoever sends it requests, and to people."""
     said = why_not_ready(broker)
     _, health, _ = broker.run("cluster", "health")
-    if "the disk is full" not in said or "largest here" not in said or b"writes are refused" not in health:
+    if "the disk is full" not in said or "largest topics" not in said or b"writes are rejected" not in health:
         raise clients.Broken(f"nobody hears of the full disk: {said} {health.decode()}")
     print(f"it says so: {said.strip()}")
 
@@ -123,7 +123,7 @@ def run(broker, disk, history):
     print(f"started on a full disk: {clients.scan(broker, history)} read")
     # More logs than fit into what a start may free of the room that is taken ahead.
     code, _, error = broker.run("topic", "create", "late", "-p", "64")
-    if code != 1 or "no room on the disk" not in error or "late" not in error:
+    if code != 1 or "space on the disk" not in error or "late" not in error:
         raise clients.Broken(f"a topic without room ended with {code}: {error}")
     print(f"a topic created on a full disk: {error.strip()}")
     alive(broker)

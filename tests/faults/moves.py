@@ -32,7 +32,7 @@ def unusable():
 def move(cluster, partition, to):
     place, nodes = f"{clients.TOPIC}:{partition}", ",".join(str(node) for node in to)
     code, _, error = cluster.run("cluster", "move", place, "--to", nodes, "--yes")
-    if code != 0 and "are on these brokers" not in error:
+    if code != 0 and "on these brokers, in this order" not in error:
         raise clients.Broken(f"{place} does not move to {nodes}: {error}\n{cluster.tail()}")
 
 

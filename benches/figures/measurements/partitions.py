@@ -35,9 +35,9 @@ def create(cluster: Cluster, partitions: int) -> Report:
     return {
         "create_seconds": round(time.monotonic() - since, 1),
         "create_processor_seconds": round(max(broker.cpu_seconds() - before for broker, before in zip(brokers, cpu)), 1),
-        "brokers_called_silent": sum(broker.log().count("it is silent") for broker in brokers),
+        "brokers_called_silent": sum(broker.log().count("it has stopped responding") for broker in brokers),
         # The first election of a partition is not logged like this.
-        "elections_logged": sum(broker.log().count("stands for election") for broker in brokers),
+        "elections_logged": sum(broker.log().count("starting an election") for broker in brokers),
     }
 
 

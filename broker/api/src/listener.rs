@@ -69,7 +69,7 @@ impl Starting {
     pub fn reason(&self, client: Option<&ClientConnection>) -> String {
         match self.mode != Mode::Required || client.is_some_and(ClientConnection::is_operator) {
             true => self.life.waits_for(),
-            false => "its log says what it waits for".to_owned(),
+            false => "see the broker's log for what it is waiting for".to_owned(),
         }
     }
 }

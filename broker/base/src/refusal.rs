@@ -23,7 +23,7 @@ pub enum Refusal {
         why: String,
     },
     /// A name that no topic may have.
-    #[error("{name:?} cannot be a topic's name: {why}")]
+    #[error("invalid topic name {name:?}: {why}")]
     InvalidTopicName {
         /// The name as it was sent, cut at 300 characters.
         name: String,
@@ -31,13 +31,13 @@ pub enum Refusal {
         why: String,
     },
     /// No topic of this name.
-    #[error("no topic is named {name:?}")]
+    #[error("topic {name:?} does not exist")]
     UnknownTopic {
         /// The name.
         name: String,
     },
     /// No topic of this id.
-    #[error("no topic has the id {id}; it may have been deleted and created again")]
+    #[error("topic id {id} does not exist; the topic may have been deleted and created again")]
     UnknownTopicId {
         /// The id in text.
         id: String,
@@ -51,7 +51,7 @@ pub enum Refusal {
         partition: i32,
     },
     /// No broker has this number.
-    #[error("the cluster has no node {node}; it has {known}")]
+    #[error("the cluster has no node {node}; its nodes are {known}")]
     UnknownNode {
         /// The number.
         node: NodeId,
@@ -59,7 +59,7 @@ pub enum Refusal {
         known: String,
     },
     /// The replicas of a partition are being moved.
-    #[error("partition {partition} is being moved: wait until that is done, or cancel it")]
+    #[error("partition {partition} is being moved: wait for the move to finish, or cancel it")]
     MoveUnderWay {
         /// Topic and partition.
         partition: String,
@@ -79,12 +79,12 @@ pub enum Refusal {
     },
     /// A broker of an older release.
     #[error(
-        "node {node} runs an older release that does not know this: install on it what the others run, or take it out with \
-         `caudal cluster remove {node}`"
+        "node {node} runs an older release that does not support this operation: upgrade it, or remove it \
+         with `caudal cluster remove {node}`"
     )]
     OldBroker { node: NodeId },
     /// Nothing of the partition need be given up.
-    #[error("a majority of the replicas of {partition} is intact, nothing need be given up: {why}")]
+    #[error("{partition} does not need recovery, because a majority of its replicas is intact: {why}")]
     MajorityIntact {
         /// Topic and partition.
         partition: String,
@@ -92,7 +92,7 @@ pub enum Refusal {
         why: String,
     },
     /// The state of a replica is not known yet.
-    #[error("node {node} has not said yet how its replica of {partition} stands: try again")]
+    #[error("node {node} has not reported the state of its replica of {partition} yet: try again")]
     Unheard {
         /// Topic and partition.
         partition: String,
@@ -100,13 +100,13 @@ pub enum Refusal {
         node: NodeId,
     },
     /// The name is taken.
-    #[error("a topic named {name:?} exists")]
+    #[error("topic {name:?} already exists")]
     TopicExists {
         /// The name.
         name: String,
     },
     /// The number of partitions is not allowed.
-    #[error("{asked} partitions: {why}")]
+    #[error("invalid partition count {asked}: {why}")]
     InvalidPartitions {
         /// The number asked for.
         asked: i64,
@@ -114,7 +114,7 @@ pub enum Refusal {
         why: String,
     },
     /// The number of replicas is not allowed.
-    #[error("{asked} replicas: {why}")]
+    #[error("invalid replication factor {asked}: {why}")]
     InvalidReplicas {
         /// The number asked for.
         asked: i32,
@@ -122,7 +122,7 @@ pub enum Refusal {
         why: String,
     },
     /// No such configuration key.
-    #[error("no topic configuration is named {key:?}{hint}")]
+    #[error("unknown topic setting {key:?}{hint}")]
     UnknownConfig {
         /// The key.
         key: String,
@@ -140,7 +140,7 @@ pub enum Refusal {
         why: String,
     },
     /// A key or value of Kafka's whose effect is not built yet.
-    #[error("{key}={value} is known to Kafka and not supported yet: {why}")]
+    #[error("the Kafka setting {key}={value} is not supported yet: {why}")]
     UnsupportedConfig {
         /// The key.
         key: String,
@@ -150,13 +150,16 @@ pub enum Refusal {
         why: String,
     },
     /// The broker's own topics are not for clients.
-    #[error("{name} belongs to the broker: it is not written, read or changed by clients")]
+    #[error("{name} is an internal topic: clients cannot perform this operation on it")]
     InternalTopic {
         /// The topic.
         name: String,
     },
     /// The batch is above `max.message.bytes`.
-    #[error("a batch of {size} bytes is above max.message.bytes={limit} of topic {topic}")]
+    #[error(
+        "a batch of {size} bytes exceeds max.message.bytes={limit} of topic {topic}: send smaller batches, or \
+         raise the limit"
+    )]
     MessageTooLarge {
         /// The topic.
         topic: String,
@@ -166,12 +169,12 @@ pub enum Refusal {
         limit: u64,
     },
     /// The batch does not pass its checks.
-    #[error("batch refused: {0}")]
+    #[error("invalid record batch: {0}")]
     Batch(#[from] caudal_proto::batch::Error),
     /// A timestamp too far from now.
     #[error(
-        "timestamp {timestamp_ms} is further from the broker's time, {now_ms}, than message.timestamp.after.max.ms or \
-         message.timestamp.before.max.ms of the topic allow"
+        "timestamp {timestamp_ms} differs from the broker's time ({now_ms}) by more than the topic's \
+         message.timestamp.after.max.ms or message.timestamp.before.max.ms allows"
     )]
     InvalidTimestamp {
         /// Of a record.
@@ -180,11 +183,12 @@ pub enum Refusal {
         now_ms: i64,
     },
     /// Control and transactional batches.
-    #[error("transactions are not supported yet: control and transactional batches are refused")]
+    #[error("transactions are not supported yet: control batches and transactional batches are rejected")]
     TransactionsUnsupported,
     /// The sequence is not 0, and the partition does not know the producer.
     #[error(
-        "producer {producer_id} is not known here: the partition remembers the {PRODUCERS_PER_PARTITION_MAX} that wrote last, for 24 h: begin again with a new producer id"
+        "unknown producer {producer_id}: a partition keeps the state of its {PRODUCERS_PER_PARTITION_MAX} \
+         most recent producers for 24 h; start again with a new producer id"
     )]
     ProducerUnknown {
         /// The producer.
@@ -192,7 +196,8 @@ pub enum Refusal {
     },
     /// A newer epoch wrote here.
     #[error(
-        "producer {producer_id} has epoch {current_epoch} by now, {epoch} was sent: another instance took over"
+        "producer {producer_id} was fenced by another instance: it sent epoch {epoch}, but the current epoch \
+         is {current_epoch}"
     )]
     ProducerFenced {
         /// The producer.
@@ -203,7 +208,7 @@ pub enum Refusal {
         current_epoch: i16,
     },
     /// A gap or a step back in the sequence.
-    #[error("producer {producer_id} sent sequence {sequence} where {expected} comes next")]
+    #[error("producer {producer_id} sent out-of-order sequence {sequence}; expected {expected}")]
     OutOfOrderSequence {
         /// The producer.
         producer_id: i64,
@@ -214,7 +219,8 @@ pub enum Refusal {
     },
     /// The batch is in the log, but too old for its offset to be remembered.
     #[error(
-        "producer {producer_id} sent sequence {sequence} again: it is in the log, at an offset no longer remembered"
+        "producer {producer_id} sent duplicate sequence {sequence}: the batch is already in the log, but its \
+         offset is no longer known"
     )]
     DuplicateSequence {
         /// The producer.
@@ -223,7 +229,7 @@ pub enum Refusal {
         sequence: i32,
     },
     /// Another broker leads.
-    #[error("this broker does not lead the partition; the leader is {}", leader.map_or("not known".to_owned(), |n| format!("node {n}")))]
+    #[error("this broker is not the partition's leader; the leader is {}", leader.map_or("not known".to_owned(), |n| format!("node {n}")))]
     NotLeader {
         /// The leader, where known.
         leader: Option<NodeId>,
@@ -236,16 +242,18 @@ pub enum Refusal {
     #[error("the partition's leader is not ready yet: try again")]
     LeaderNotReady,
     /// The cluster begins to use the command level that this change needs.
-    #[error("the cluster takes a newer level of commands into use, which this needs: try again")]
+    #[error("this operation needs a newer format level, which the cluster is activating: try again")]
     LevelRises,
     /// This broker does not know the topic, and no other broker says whether it exists.
     #[error(
-        "this broker does not hear the leader of its cluster, so it cannot tell whether there is such a topic: ask another \
+        "this broker cannot reach the controller, so it cannot tell whether the topic exists: use another \
          broker, or try again"
     )]
     CutOff,
     /// The client's leader epoch is old.
-    #[error("leader epoch {sent} is older than the partition's {current}: refresh the metadata")]
+    #[error(
+        "leader epoch {sent} is older than the partition's current epoch {current}: refresh the metadata"
+    )]
     FencedLeaderEpoch {
         /// The client's.
         sent: i32,
@@ -253,7 +261,7 @@ pub enum Refusal {
         current: i32,
     },
     /// The client's leader epoch is newer than this broker's.
-    #[error("leader epoch {sent} is not known here yet, {current} is: try again")]
+    #[error("leader epoch {sent} is newer than this broker's epoch {current}: try again")]
     UnknownLeaderEpoch {
         /// The client's.
         sent: i32,
@@ -261,10 +269,12 @@ pub enum Refusal {
         current: i32,
     },
     /// The request may have been carried out or not.
-    #[error("leadership ended before the outcome was known: the batch is written or it is not")]
+    #[error(
+        "the leader changed before the write was acknowledged: the batch may or may not have been written"
+    )]
     UnknownOutcome,
     /// Outside what the log holds.
-    #[error("offset {offset} is outside {log_start}..={high_watermark}")]
+    #[error("offset {offset} is out of range: {}", offset_range(*log_start, *high_watermark))]
     OffsetOutOfRange {
         /// The offset asked for.
         offset: Offset,
@@ -275,7 +285,8 @@ pub enum Refusal {
     },
     /// Stored bytes do not validate.
     #[error(
-        "offsets {first}..={last} are damaged, and no replica that answers has them; what lies before and behind can be read"
+        "offsets {first} to {last} are damaged, and no reachable replica has a copy; earlier and later \
+         records can still be read"
     )]
     DataDamaged {
         /// The first damaged offset.
@@ -285,7 +296,8 @@ pub enum Refusal {
     },
     /// The disk has no room.
     #[error(
-        "no room on the disk{} for {bytes} bytes: free some space there, shorten retention or delete topics; reads go on",
+        "not enough space on the disk{} for {bytes} bytes: free disk space, shorten retention or delete \
+         topics; reads are not affected",
         of_nodes(nodes)
     )]
     DiskFull {
@@ -296,7 +308,8 @@ pub enum Refusal {
     },
     /// A topic exists, but a disk has no room for its logs.
     #[error(
-        "topic {topic:?} exists, and there is no room on the disk{} for the logs of {partitions} of its partitions: free some space there, then they are made",
+        "topic {topic:?} exists, but there is not enough space on the disk{} for the logs of {partitions} of \
+         its partitions: free disk space, and they will be created",
         of_nodes(nodes)
     )]
     NoRoomForLogs {
@@ -315,7 +328,7 @@ pub enum Refusal {
     #[error(transparent)]
     Access(#[from] AccessRefusal),
     /// A budget is used up.
-    #[error("{limit} is used up: try again")]
+    #[error("throttled: {limit} has reached its limit; try again")]
     Throttled {
         /// The budget's name.
         limit: &'static str,
@@ -330,14 +343,22 @@ pub enum Refusal {
     #[error("the broker is shutting down")]
     ShuttingDown,
     /// The request was not done within its timeout.
-    #[error("not done in time; it may still be carried out")]
+    #[error("the request timed out; it may still take effect")]
     TimedOut,
     /// A bug in the broker.
-    #[error("the broker failed at this: {why}; its log says more")]
+    #[error("internal error: {why}; see the broker's log")]
     Internal {
         /// What failed.
         why: String,
     },
+}
+
+/// Which offsets a partition has.
+fn offset_range(log_start: Offset, high_watermark: Offset) -> String {
+    if log_start >= high_watermark {
+        return format!("the partition is empty, and its next offset is {high_watermark}");
+    }
+    format!("the partition's first offset is {log_start}, and its next offset is {high_watermark}")
 }
 
 /// `" of node 2"`, or nothing if the node is not known.
@@ -347,5 +368,36 @@ fn of_nodes(nodes: &[NodeId]) -> String {
         0 => String::new(),
         1 => format!(" of node {}", named.join("")),
         _ => format!("s of nodes {}", named.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rights::{Operation, ResourceType};
+
+    #[test]
+    fn a_range_error_says_when_the_partition_is_empty() {
+        let text = |start, end| {
+            let (log_start, high_watermark) = (Offset(start), Offset(end));
+            Refusal::OffsetOutOfRange { offset: Offset(99), log_start, high_watermark }.to_string()
+        };
+        assert_eq!(text(7, 7), "offset 99 is out of range: the partition is empty, and its next offset is 7");
+        assert!(text(3, 7).ends_with("the partition's first offset is 3, and its next offset is 7"));
+    }
+
+    #[test]
+    fn a_denial_recommends_no_command() {
+        let (user, name) = ("alice".to_owned(), "orders".to_owned());
+        let denied = AccessRefusal::NotAllowed {
+            user,
+            operation: Operation::Write,
+            resource: ResourceType::Topic,
+            name,
+        };
+        assert!(denied.to_string().contains("ask an administrator"));
+        for refusal in [denied, AccessRefusal::TlsRequired] {
+            assert!(!refusal.to_string().contains("`caudal"), "{refusal}");
+        }
     }
 }

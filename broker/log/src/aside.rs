@@ -25,7 +25,7 @@ pub fn set_aside(fs: &dyn Fs, path: &Path, why: &str) -> io::Result<()> {
     if let Some(folder) = path.parent() {
         fs.sync_dir(folder)?;
     }
-    tracing::warn!(file = %path.display(), now = %aside.display(), "a file is set aside, nothing reads it: {why}");
+    tracing::warn!(file = %path.display(), now = %aside.display(), "a file was set aside and will not be read: {why}");
     Ok(())
 }
 
@@ -42,7 +42,7 @@ pub(super) fn clear(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
         if is_aside(&name) {
             left = true;
         } else if holds_frames(fs, &path)? {
-            set_aside(fs, &path, "it holds entries of a log that no record names")?;
+            set_aside(fs, &path, "it contains entries of a log that the meta log does not list")?;
             left = true;
         } else {
             fs.remove_file(&path)?;

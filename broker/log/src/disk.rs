@@ -125,7 +125,7 @@ impl Disk {
 
     fn guarded<T>(&mut self, run: impl FnOnce(&mut Disk) -> Result<T, Fatal>) -> Result<T, Fatal> {
         if self.failed {
-            let before = io::Error::other("a write or sync failed before");
+            let before = io::Error::other("an earlier write or sync failed");
             return Err(Fatal::file("use", &self.root, before));
         }
         self.failed = true;

@@ -7,7 +7,7 @@ use std::path::Path;
 ///
 /// It is never retried: after a failed sync the kernel may show bytes that the disk does not have.
 #[derive(Debug, thiserror::Error)]
-#[error("{what} failed: {source}; the broker stops and reads the disk at its next start")]
+#[error("{what} failed: {source}; the broker stops, and recovers from disk at its next start")]
 pub struct Fatal {
     /// What failed, and on which file or partition: `sync of segment …`.
     pub what: String,

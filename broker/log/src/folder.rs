@@ -21,13 +21,14 @@ const IGNORED_NAMES: &[&str] = &["LOCK", "identity.tmp", "identity.copy.tmp", "l
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     /// The path is a file, or lies below a file.
-    #[error("{} is not a folder: name another as data.dir", root.display())]
+    #[error("{} is not a directory: set data.dir to another path", root.display())]
     NotAFolder {
         /// The path.
         root: PathBuf,
     },
     /// The folder cannot be written to.
-    #[error("the data folder {} cannot be written ({source}): give this user the right to, or name another as data.dir", root.display())]
+    #[error("cannot write to the data directory {} ({source}): give this user write permission, or set data.dir \
+         to another path", root.display())]
     NotWritable {
         /// The folder.
         root: PathBuf,
@@ -36,8 +37,8 @@ pub enum FolderError {
     },
     /// The folder holds other files.
     #[error(
-        "{} is not empty (there is {found:?}) and has no identity file, so it is no data folder: name an empty or a \
-         new one as data.dir, or restore the file `identity`", root.display()
+        "{} is not a data directory: it is not empty (it contains {found:?}) and has no identity file; set \
+         data.dir to an empty or new directory, or restore the file `identity`", root.display()
     )]
     NotOurs {
         /// The folder.
@@ -46,7 +47,8 @@ pub enum FolderError {
         found: String,
     },
     /// A broker with another format made it.
-    #[error("the data folder {} has format {found}, this broker reads {}: start the broker that fits", root.display(), identity::FORMAT)]
+    #[error("the data directory {} has format {found}, but this broker reads format {}: use a release that \
+         supports it", root.display(), identity::FORMAT)]
     Version {
         /// The folder.
         root: PathBuf,
@@ -54,7 +56,8 @@ pub enum FolderError {
         found: u32,
     },
     /// The identity file does not validate.
-    #[error("{} is damaged ({why}): restore it, or start with an empty data folder and let the broker join as a new node", file.display())]
+    #[error("{} is damaged ({why}): restore it, or start with an empty data directory so that the broker joins as \
+         a new node", file.display())]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -62,7 +65,7 @@ pub enum FolderError {
         why: String,
     },
     /// Another broker is running on it.
-    #[error("the data folder {} is in use by {}: stop that one, or name another as data.dir", root.display(), holder(*pid))]
+    #[error("the data directory {} is in use by {}: stop that process, or set data.dir to another path", root.display(), holder(*pid))]
     InUse {
         /// The folder.
         root: PathBuf,
@@ -70,7 +73,7 @@ pub enum FolderError {
         pid: Option<u32>,
     },
     /// It belongs to another node.
-    #[error("the data folder {} belongs to node {has} of its cluster, not to node {asked}", root.display())]
+    #[error("the data directory {} belongs to node {has} of its cluster, not to node {asked}", root.display())]
     OtherNode {
         /// The folder.
         root: PathBuf,
@@ -205,8 +208,8 @@ impl LockFile {
             return Ok(());
         }
         let root = self.path.parent().unwrap_or(&self.path).display();
-        let source = io::Error::other("it was removed, moved or replaced while the broker ran");
-        Err(Fatal { what: format!("using the data folder {root}"), source })
+        let source = io::Error::other("it was removed, moved or replaced while the broker was running");
+        Err(Fatal { what: format!("using the data directory {root}"), source })
     }
 }
 

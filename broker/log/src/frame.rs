@@ -83,7 +83,9 @@ pub enum FrameError {
         computed: u32,
     },
     /// The header is intact, but its format is unknown to this broker.
-    #[error("frame version {version}, flags {flags:#x}, this broker knows version {VERSION}")]
+    #[error(
+        "unsupported frame version {version} or flags {flags:#x}; this broker supports version {VERSION}"
+    )]
     Version {
         /// Its version.
         version: u8,
@@ -91,7 +93,7 @@ pub enum FrameError {
         flags: u16,
     },
     /// The header is intact, but its kind is unknown. Skipping the entry would make replicas differ.
-    #[error("entry kind {0}, which this broker does not know")]
+    #[error("unknown entry kind {0}")]
     Kind(u8),
 }
 

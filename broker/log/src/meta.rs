@@ -35,8 +35,9 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 pub enum Error {
     /// Bytes that were synced do not validate.
     #[error(
-        "meta log {} is damaged at byte {position}: {why}; it holds votes that cannot be guessed: name another broker of \
-         the cluster in cluster.seeds, restore the data folder, or start with an empty one", file.display()
+        "meta log {} is damaged at byte {position}: {why}; the Raft votes in it cannot be reconstructed: add \
+         another broker of the cluster to cluster.seeds, restore the data directory, or start with an empty \
+         one", file.display()
     )]
     Damaged {
         /// The file.
@@ -48,15 +49,15 @@ pub enum Error {
     },
     /// There are logs, but no meta log.
     #[error(
-        "{} has topics and no meta log (meta.a, meta.b): name another broker of the cluster in cluster.seeds, restore the \
-         data folder, or start with an empty one", root.display()
+        "{} has topics but no meta log (meta.a, meta.b): add another broker of the cluster to cluster.seeds, \
+         restore the data directory, or start with an empty one", root.display()
     )]
     Missing {
         /// The data folder.
         root: PathBuf,
     },
     /// A broker with another format wrote the file.
-    #[error("meta log {} has format {found}, this broker reads {}: start a newer broker", file.display(), record::VERSION)]
+    #[error("meta log {} has format {found}, but this broker reads format {}: install a newer release", file.display(), record::VERSION)]
     Version {
         /// The file.
         file: PathBuf,
@@ -64,7 +65,7 @@ pub enum Error {
         found: u32,
     },
     /// The disk failed, or is full at the first start.
-    #[error("meta log {}: {source}; look at the disk before starting again", file.display())]
+    #[error("meta log {}: {source}; check the disk before you restart the broker", file.display())]
     Io {
         /// The file.
         file: PathBuf,
@@ -233,7 +234,9 @@ impl MetaLog {
     /// Runs something that must not be tried again after a failure.
     fn guarded(&mut self, run: impl FnOnce(&mut MetaLog) -> io::Result<()>) -> io::Result<()> {
         if self.failed {
-            return Err(io::Error::other("the meta log failed before; only a restart reads what it holds"));
+            return Err(io::Error::other(
+                "an earlier operation on the meta log failed; restart the broker to recover it",
+            ));
         }
         self.failed = true;
         run(self)?;

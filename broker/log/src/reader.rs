@@ -91,7 +91,7 @@ pub enum ReadError {
         first_index: Index,
     },
     /// The replica showed uncommitted records as a leader, and does not lead any more.
-    #[error("records from offset {committed} on are not committed here")]
+    #[error("records from offset {committed} onwards are not committed on this replica")]
     Withdrawn {
         /// The offset after the committed records.
         committed: Offset,

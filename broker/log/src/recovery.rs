@@ -89,7 +89,8 @@ pub enum OpenError {
     },
     /// Damaged commands of a state machine that no snapshot contains: the state after them is unknown here.
     #[error(
-        "entries {first}..={last} of this log are damaged, and they are commands: the state behind them is lost"
+        "entries {first} to {last} of this log are damaged, and they are commands: the state derived from \
+         them is lost"
     )]
     State {
         /// The first one.
@@ -108,13 +109,13 @@ pub enum OpenError {
         durable: Index,
     },
     /// There is no log, and it never had an entry: it must be created.
-    #[error("no segments in {path}: the log is not made yet")]
+    #[error("no segments in {path}: the log has not been created yet")]
     NotMade {
         /// The folder.
         path: PathBuf,
     },
     /// A file whose header does not match its name.
-    #[error("{path}: {error}; the file does not belong here, move it away")]
+    #[error("{path}: {error}; the file does not belong here: move it away")]
     Header {
         /// The file.
         path: PathBuf,

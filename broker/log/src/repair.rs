@@ -224,7 +224,7 @@ impl Rebuild {
             Some(found) => found,
             // The lost entries are the last of the stretch.
             None if last == self.stretch.goal.index => (self.stretch.goal, 0),
-            None => return Err(io::Error::other("the entry after the lost ones is not there any more")),
+            None => return Err(io::Error::other("the entry after the lost ones no longer exists")),
         };
         for entry in replacements(before, after, lost) {
             let header = self.gather.push(&entry, self.contents.tip.chain);

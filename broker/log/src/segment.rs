@@ -103,10 +103,10 @@ impl SegmentHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// The header was not written completely, or is damaged.
-    #[error("no segment header, or a damaged one")]
+    #[error("the segment header is missing or damaged")]
     NotAHeader,
     /// Written by a newer broker.
-    #[error("segment version {0}, this broker knows {VERSION}")]
+    #[error("unsupported segment version {0}; this broker supports {VERSION}")]
     Version(u8),
     /// The header of another partition, generation or segment.
     #[error("the file's header names another partition, generation or segment")]

@@ -48,7 +48,7 @@ pub enum SnapshotError {
         why: &'static str,
     },
     /// A broker with another format wrote it.
-    #[error("snapshot {} has format {found}, this broker reads {VERSION}: start a newer broker", file.display())]
+    #[error("snapshot {} has format {found}, but this broker reads format {VERSION}: install a newer release", file.display())]
     Version {
         /// The file.
         file: PathBuf,
@@ -122,10 +122,10 @@ pub fn read(
         Err(source) => return Err(SnapshotError::Io { file: path, source }),
     };
     let damaged = |why| SnapshotError::Damaged { file: path.clone(), why };
-    let bytes = bytes.ok_or(damaged("its length cannot be"))?;
+    let bytes = bytes.ok_or(damaged("its length is invalid"))?;
     let head = &bytes[..HEADER_BYTES];
     if &head[..8] != MAGIC || u32_at(head, SUMMED_BYTES) != crc32fast::hash(&head[..SUMMED_BYTES]) {
-        return Err(damaged("its header does not validate"));
+        return Err(damaged("its header is corrupt"));
     }
     if u32_at(head, 8) != VERSION {
         return Err(SnapshotError::Version { file: path, found: u32_at(head, 8) });
@@ -136,7 +136,7 @@ pub fn read(
         return Err(damaged("it is the snapshot of another partition or index"));
     }
     if u64_at(head, 56) != snapshot.data.len() as u64 || u32_at(head, 64) != crc32c::crc32c(&snapshot.data) {
-        return Err(damaged("its content does not validate"));
+        return Err(damaged("its content is corrupt"));
     }
     Ok(snapshot)
 }

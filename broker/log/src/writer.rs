@@ -121,7 +121,7 @@ impl Log {
     pub fn append(&mut self, entries: &[Entry]) -> Result<(), Fatal> {
         let Some(first) = entries.first() else { return Ok(()) };
         if self.lost_end {
-            return Err(self.broken("the end of this log is lost: it takes no entries"));
+            return Err(self.broken("the end of this log is lost, so it accepts no entries"));
         }
         if first.index <= self.appended.index {
             self.truncate(first.index)?;

@@ -146,9 +146,9 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Cause::Beginning => f.write_str("no leader is known yet"),
-            Cause::Down(node) => write!(f, "node {node}, which led, is down"),
-            Cause::HandedOver(node) => write!(f, "node {node} hands over"),
-            Cause::Silent(node) => write!(f, "node {node}, which led, was not heard in time"),
+            Cause::Down(node) => write!(f, "the previous leader, node {node}, is down"),
+            Cause::HandedOver(node) => write!(f, "node {node} is handing over leadership"),
+            Cause::Silent(node) => write!(f, "the previous leader, node {node}, timed out"),
         }
     }
 }

@@ -17,7 +17,8 @@ use super::shard_message::ShardMessage;
 use crate::consensus;
 
 /// Why a partition is closed if the disk has no room for its new log. It is opened when there is room.
-pub const NO_ROOM_FOR_LOG: &str = "no room on the disk for a new log: free some space, then it is made";
+pub const NO_ROOM_FOR_LOG: &str =
+    "not enough disk space for a new log: free disk space, and it will be created";
 
 /// Identifies a request that waits for a reply. The runtime chooses it; the state machine only returns it.
 pub type Ticket = u64;

@@ -190,13 +190,14 @@ impl Partition {
         if replica_start.group.replica != self.placement.here {
             // It could vote although it must not.
             return Err(format!(
-                "the log on the disk is of replica {}, another one is wanted",
+                "the log on disk belongs to replica {}, not to the expected replica",
                 replica_start.group.replica
             ));
         }
         if replica_start.lost_end {
             self.left = Some(Box::new(status::without_its_end(replica_start)));
-            let why = "acknowledged records at its end are missing from the disk; what is left can be read";
+            let why = "acknowledged records at the end of its log are missing from the disk; the remaining records \
+                 can be read";
             return Err(why.into());
         }
         Ok(())
@@ -260,7 +261,7 @@ impl Partition {
     /// Called after a panic: opens the replica again from its disk, unless that happened a moment ago.
     pub(super) fn reopen(&mut self, now: Now, shard: &mut ShardState) {
         if self.panicked_ms.is_some_and(|at| now.mono_ms.saturating_sub(at) < REOPEN_INTERVAL_MS) {
-            return self.close("it failed twice within a minute; the broker's log has the cause", shard);
+            return self.close("it failed twice within a minute; see the broker's log for the cause", shard);
         }
         self.panicked_ms = Some(now.mono_ms);
         self.end(&Refusal::UnknownOutcome, shard);

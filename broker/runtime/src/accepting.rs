@@ -34,10 +34,10 @@ pub struct Greeting {
 
 /// First bytes of clients that belong to another listener, with an explanation for operators.
 const STRANGERS: [(u8, &str); 4] = [
-    (0, "Kafka's protocol, whose clients connect at kafka.listen"),
-    (b'P', "gRPC, whose clients connect at grpc.listen"),
-    (b'G', "HTTP/1, which http.listen has: metrics and readiness"),
-    (0x16, "TLS, which needs a cluster key: `caudal security init` makes one"),
+    (0, "the Kafka protocol, which is served at kafka.listen"),
+    (b'P', "gRPC, which is served at grpc.listen"),
+    (b'G', "HTTP/1, which is served at http.listen (metrics and readiness)"),
+    (0x16, "TLS, which needs a cluster key: create one with `caudal security init`"),
 ];
 
 /// Logs once for each protocol that a client uses the wrong listener.
@@ -86,7 +86,9 @@ impl FromBrokers {
         permit: OwnedSemaphorePermit,
     ) -> io::Result<()> {
         let waiting = (stream.detach()?, from, Room::of_broker(permit));
-        self.sender.try_send(waiting).map_err(|_| io::Error::other("too many wait for a shard"))
+        self.sender
+            .try_send(waiting)
+            .map_err(|_| io::Error::other("too many connections are waiting for a shard"))
     }
 
     /// The next connection, in the current runtime; `None` if it has failed.

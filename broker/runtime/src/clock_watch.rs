@@ -16,7 +16,8 @@ pub fn begin(clock: Clock, dates_ms: &[i64]) {
     let ahead_ms = newest_ms.saturating_sub(clock.now().wall_ms);
     if ahead_ms > CLOCK_APART_MS.cast_signed() {
         tracing::warn!(
-            "the newest record here is dated {} the broker's clock: that one is slow, or another one was fast",
+            "the timestamp of the newest local record is {} the broker's clock: either this clock is slow, or \
+             an earlier one was fast",
             distance(ahead_ms, ["ahead of", "behind"])
         );
     }
@@ -28,8 +29,9 @@ pub async fn watch(clock: Clock, views: Arc<Views>) {
     loop {
         if let Some(by_ms) = clock.take_followed() {
             tracing::warn!(
-                "the broker follows its clock: the time is {} than before. Nothing gets older by what was skipped until the \
-                 next start: correct a wrong clock before that",
+                "the broker has accepted its changed clock: the time is {} than before. Skipped time does not \
+                 count towards the age of data until the next start; if the clock is wrong, correct it \
+                 before you restart",
                 distance(by_ms, ["later", "earlier"])
             );
         }
@@ -42,12 +44,14 @@ fn text(apart: Apart) -> String {
     let distance = distance(apart.ahead_ms, ["ahead of", "behind"]);
     if apart.confirmed {
         return format!(
-            "the broker's clock is {distance} those of others: it goes by theirs, and leaves leading to them; correct the clock"
+            "the broker's clock is {distance} those of other brokers: it uses their time and hands leadership \
+             over to them; correct the clock"
         );
     }
     format!(
-        "the broker's clock was set, and no other broker says whether that is right: it is {distance} the time that this one \
-         goes by. Nothing is deleted for it; if it stays so for {} minutes, the broker follows",
+        "the broker's clock was changed, and no other broker can confirm the new time: it is {distance} the \
+         time that this broker uses. No data is deleted because of this; the broker accepts the new time if \
+         it persists for {} minutes",
         CLOCK_FOLLOWED_MS / 60_000
     )
 }

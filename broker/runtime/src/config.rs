@@ -15,6 +15,7 @@ use caudal_proto::authority::KEY_PREFIX;
 mod error;
 mod file;
 mod host;
+mod kafka_hints;
 mod keys;
 mod reference;
 mod security;
@@ -314,7 +315,7 @@ impl Draft {
             return Err(ConfigError::NoKafkaAddress { address: *address });
         }
         if !listen.is_empty() && !advertise.is_empty() && listen.len() != advertise.len() {
-            let why = format!("one address for each of the {} of kafka.listen is needed", listen.len());
+            let why = format!("expected one address for each of the {} in kafka.listen", listen.len());
             let (key, value) = ("kafka.advertise".to_owned(), advertise.join(","));
             return Err(ConfigError::Value { key, value, why });
         }

@@ -168,7 +168,7 @@ impl AsyncRead for Connection {
             } else if result.is_pending() && overdue.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(io::Error::new(
                     io::ErrorKind::TimedOut,
-                    "what a client begins with has not come in time",
+                    "the client did not send its first bytes in time",
                 )));
             }
         }

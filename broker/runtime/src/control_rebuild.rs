@@ -25,9 +25,9 @@ use crate::limits::{CONTROL_ENTRIES_LEFT_OUT, DISK_LOOK_MS, SEGMENT_FIRST_BYTES}
 const ID: PartitionId = PartitionId::CONTROL;
 
 /// The note for operators.
-const TOLD: &str = "the list of topics was damaged and is rebuilt from what was left: a topic that lost its name is called \
-                    recovered-ID, and none removes records until its retention is set again; users and rules must \
-                    be made anew; remove this file when that is done";
+const TOLD: &str = "the cluster metadata was damaged and has been rebuilt from what remained: a topic that lost its name is \
+     called recovered-ID, and retention is suspended for each topic until you set it again; create the \
+     users and ACLs again, then remove this file";
 
 /// Recovered logs with their records in the meta log.
 pub type Logs = BTreeMap<PartitionId, (PartitionMeta, Result<Recovered, OpenError>)>;
@@ -39,14 +39,14 @@ pub fn why_lost(fs: &dyn Fs, root: &Path, control: ReplicaId, logs: &[Logs]) -> 
     match log {
         // The log belonged to another replica. If it has no replica id, its record was lost, and this replica takes it over.
         _ if !own && meta.replica_id != 0 => None,
-        Ok(log) if own && log.lost_end => Some("entries at its end are missing".to_owned()),
+        Ok(log) if own && log.lost_end => Some("its last entries are missing".to_owned()),
         // The lost record had the log's end. Without it, a file that is too short shows that entries are missing.
         Ok(log)
             if meta.durable_index == MARK_UNKNOWN
                 && log.last_index < Index(meta.first_index)
                 && is_cut(fs, root, meta) =>
         {
-            Some("its file was cut short".to_owned())
+            Some("its file was truncated".to_owned())
         }
         Ok(log) => log.state(fs, root, ID, meta).err().map(|error| error.to_string()),
         Err(error) => error.is_lost().then(|| error.to_string()),
@@ -74,7 +74,7 @@ impl Alone<'_> {
             // A log is only created by a command, so its topic must be known.
             let mut logs = self.logs.iter().flat_map(BTreeMap::keys).filter(|id| **id != ID);
             logs.any(|id| !catalog.knows(id.topic))
-                .then(|| "there are logs of topics that it lacks".to_owned())
+                .then(|| "there are logs of topics that it does not list".to_owned())
         });
         Some((why?, catalog))
     }
@@ -174,7 +174,7 @@ impl Alone<'_> {
                 set_aside(
                     &**self.fs,
                     &self.home().join(name),
-                    "the control partition is rebuilt without it",
+                    "the control partition is being rebuilt without it",
                 )?;
             }
         }

@@ -31,14 +31,17 @@ fn note(disk: DiskReading, root: &std::path::Path, views: &Views) {
         let free = disk.free_bytes >> 20;
         let what = match (kind, few_inodes(disk)) {
             (ProblemKind::DiskNearlyFull, Some(inodes)) => {
-                format!("{free} MiB and {inodes} inodes (df -i) are free; without inodes no log or segment can begin")
+                format!(
+                    "{free} MiB and {inodes} inodes (df -i) are free; without inodes, no log or segment can \
+                     be created"
+                )
             }
             (ProblemKind::DiskNearlyFull, None) => {
-                format!("{free} MiB are free; at 0 writes are refused and reads go on")
+                format!("{free} MiB are free; when the disk is full, writes are rejected but reads continue")
             }
-            _ => "writes are refused, reads go on".to_owned(),
+            _ => "writes are rejected, but reads continue".to_owned(),
         };
-        let help = "add space, lower `retention.ms` or `retention.bytes`, trim or delete topics";
+        let help = "add disk space, lower `retention.ms` or `retention.bytes`, or trim or delete topics";
         format!("{what}: {help}{}", largest(views))
     });
     for each in [ProblemKind::DiskFull, ProblemKind::DiskNearlyFull] {
@@ -74,7 +77,11 @@ fn largest(views: &Views) -> String {
     sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
     let named = sizes.iter().take(TOPICS_NAMED).map(|(topic, bytes)| format!("{topic} {} MiB", bytes >> 20));
     let named: Vec<String> = named.collect();
-    if named.is_empty() { String::new() } else { format!(" (the largest here: {})", named.join(", ")) }
+    if named.is_empty() {
+        String::new()
+    } else {
+        format!(" (largest topics on this broker: {})", named.join(", "))
+    }
 }
 
 #[cfg(test)]

@@ -118,17 +118,17 @@ impl Elections {
         for (said, (partitions, first)) in std::mem::take(&mut self.together) {
             match said {
                 Said::Stands(why) => {
-                    tracing::info!(%shard, partitions, %first, %why, "further replicas stand for election");
+                    tracing::info!(%shard, partitions, %first, %why, "more replicas started elections");
                 }
-                Said::Won(why) => tracing::info!(%shard, partitions, %first, %why, "further elections won"),
+                Said::Won(why) => tracing::info!(%shard, partitions, %first, %why, "more elections were won"),
                 Said::Serves => {
-                    tracing::info!(%shard, partitions, %first, "further partitions are served here")
+                    tracing::info!(%shard, partitions, %first, "now serving more partitions as leader")
                 }
                 Said::Begins => {
-                    tracing::info!(%shard, partitions, %first, "partitions are led and served here")
+                    tracing::info!(%shard, partitions, %first, "now serving partitions as leader")
                 }
                 Said::Lost => {
-                    tracing::info!(%shard, partitions, %first, "further partitions are led no longer")
+                    tracing::info!(%shard, partitions, %first, "lost leadership of more partitions")
                 }
             }
         }
@@ -138,11 +138,11 @@ impl Elections {
 fn tell_one(election: &Election, partition: &str, took_ms: Option<u64>) {
     let term = election.term;
     match election.step {
-        Step::Stands(why) => tracing::info!(partition, %term, %why, "stands for election"),
+        Step::Stands(why) => tracing::info!(partition, %term, %why, "starting an election"),
         Step::Won(why) => tracing::info!(partition, %term, %why, "won the election"),
-        Step::Serves => tracing::info!(partition, %term, took_ms, "leads and serves"),
-        Step::Lost(Some(leader)) => tracing::info!(partition, %term, %leader, "leads no longer"),
-        Step::Lost(None) => tracing::info!(partition, %term, "leads no longer"),
+        Step::Serves => tracing::info!(partition, %term, took_ms, "now serving as leader"),
+        Step::Lost(Some(leader)) => tracing::info!(partition, %term, %leader, "lost leadership"),
+        Step::Lost(None) => tracing::info!(partition, %term, "lost leadership"),
     }
 }
 
@@ -199,7 +199,10 @@ mod tests {
             elections.second();
         });
         assert_eq!(lines.len(), 3, "{lines:?}");
-        assert!(lines[0].contains("stands for election") && lines[0].contains("node 2, which led, is down"));
+        assert!(
+            lines[0].contains("starting an election")
+                && lines[0].contains("the previous leader, node 2, is down")
+        );
         assert!(lines[1].contains("won the election") && lines[1].contains("term=7"), "{}", lines[1]);
         assert!(lines[2].contains("orders:3") && lines[2].contains("took_ms=12"), "{}", lines[2]);
     }
@@ -215,7 +218,7 @@ mod tests {
             elections.second();
         });
         assert_eq!(lines.len(), 3 * SINGLE_ELECTIONS + 3, "{lines:?}");
-        let stands = lines.iter().find(|line| line.contains("further replicas stand")).unwrap();
+        let stands = lines.iter().find(|line| line.contains("more replicas started")).unwrap();
         assert!(stands.contains("partitions=997") && stands.contains("orders:3"), "{stands}");
     }
 
@@ -234,7 +237,7 @@ mod tests {
             }
         });
         let story: Vec<&String> = lines.iter().filter(|line| line.contains("orders:99")).collect();
-        assert!(story.len() == 3 && story[2].contains("leads and serves"), "{lines:?}");
+        assert!(story.len() == 3 && story[2].contains("now serving as leader"), "{lines:?}");
     }
 
     #[test]
@@ -251,6 +254,6 @@ mod tests {
             elections.second();
         });
         assert!(lines.len() == 1 && lines[0].contains("partitions=3 first=orders:0"), "{lines:?}");
-        assert!(lines[0].contains("partitions are led and served here"), "{lines:?}");
+        assert!(lines[0].contains("now serving partitions as leader"), "{lines:?}");
     }
 }

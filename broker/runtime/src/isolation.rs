@@ -51,7 +51,7 @@ pub async fn watch(views: &Views) {
         let lasting = isolated_ms >= ISOLATION_UNREADY_MS;
         match (views.isolation.0.swap(lasting, Ordering::Relaxed), lasting) {
             (false, true) => tracing::warn!("{PROBLEM}"),
-            (true, false) => tracing::info!("this broker reaches a majority of the cluster again"),
+            (true, false) => tracing::info!("this broker can reach a majority of the cluster again"),
             _ => {}
         }
     }

@@ -119,9 +119,9 @@ impl Lifecycle {
                 match &failure {
                     Failure::Disk(fatal) => tracing::error!("{fatal}"),
                     Failure::Panic { thread } => {
-                        tracing::error!("the broker ends: {thread} panicked, which is a bug");
+                        tracing::error!("the broker is exiting: {thread} panicked, which is a bug");
                     }
-                    Failure::Removed { why } => tracing::error!("the broker ends: {why}"),
+                    Failure::Removed { why } => tracing::error!("the broker is exiting: {why}"),
                 }
                 *first = Some(failure);
             }

@@ -120,7 +120,7 @@ impl Transport {
     fn introduce(&self, node: NodeId, contact: Contact) {
         let address = contact.address.clone();
         if let Some((before, after)) = self.directory.introduce(node, contact) {
-            tracing::info!(%node, address, "the cluster has a broker that was not known here");
+            tracing::info!(%node, address, "discovered a new broker in the cluster");
             self.tell_addresses(&before, &after);
         }
     }

@@ -82,7 +82,7 @@ impl Problems {
             }
             None => {
                 if known.remove(&key).is_some() {
-                    tracing::info!(subject, "{name}: it is over");
+                    tracing::info!(subject, "{name}: resolved");
                 }
             }
         }

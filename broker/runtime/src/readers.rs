@@ -26,7 +26,7 @@ pub struct Readers {
 
 /// The pool has ended, or the read panicked: the broker's log has the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the read was not carried out")]
+#[error("the read was not executed")]
 pub struct NotRead;
 
 impl Readers {
@@ -112,7 +112,7 @@ fn serve(waiting: &Mutex<mpsc::Receiver<Job>>) {
         let job = waiting.lock().blocking_recv();
         let Some(job) = job else { return };
         if catch_unwind(AssertUnwindSafe(job)).is_err() {
-            tracing::error!("a read panicked; the request that asked for it is refused");
+            tracing::error!("a read panicked; its request is rejected");
         }
     }
 }

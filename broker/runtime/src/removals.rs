@@ -25,7 +25,7 @@ impl Remover {
     /// The system cannot start the thread.
     pub(super) fn start(removals: Removals, life: &Arc<Lifecycle>, clock: Clock) -> io::Result<Remover> {
         let (woken, waits) = sync_channel(1);
-        let needed = life.needs("the thread that removes files");
+        let needed = life.needs("the file deletion thread");
         let thread = std::thread::Builder::new().name("removals".to_owned()).spawn(move || {
             let _needed = needed;
             serve(removals, &waits, clock);

@@ -175,7 +175,7 @@ impl Scrubber {
         ScrubPosition::forget(&self.root);
         let done = scrub.end();
         if asked || done.damaged > 0 {
-            tracing::info!(bytes = done.bytes, damaged = done.damaged, "everything on the disk was read");
+            tracing::info!(bytes = done.bytes, damaged = done.damaged, "the scrub has checked all logs");
         }
     }
 
@@ -186,7 +186,7 @@ impl Scrubber {
         match read {
             Ok(Ok(found)) => found,
             Ok(Err(error)) => {
-                tracing::warn!(partition = %view.place(), "a log could not be read through: {error}");
+                tracing::warn!(partition = %view.place(), "the scrub could not read a log completely: {error}");
                 None
             }
             // The panic was logged; the other logs are read.

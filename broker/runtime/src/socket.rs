@@ -54,7 +54,7 @@ impl Socket {
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(meter.stalls.timeout())));
         if stalled.as_mut().poll(cx).is_ready() {
             meter.stuck.fetch_add(1, Ordering::Relaxed);
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer takes nothing")));
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the peer has stopped reading")));
         }
         Poll::Pending
     }

@@ -18,7 +18,7 @@ pub fn raise_files() -> u64 {
         && let Err(error) =
             setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
     {
-        tracing::warn!("the limit of open files stays at {}: {error}", files());
+        tracing::warn!("cannot raise the open file limit above {}: {error}", files());
     }
     files()
 }
@@ -50,7 +50,7 @@ pub fn connections(files: u64, shards: u32) -> usize {
         tracing::warn!(
             files,
             connections_per_shard = each,
-            "few files may be open at once, and that bounds the connections: raise ulimit -n (LimitNOFILE)"
+            "the open file limit is low, which limits the number of connections: raise ulimit -n (LimitNOFILE)"
         );
     }
     each
@@ -60,13 +60,11 @@ pub fn connections(files: u64, shards: u32) -> usize {
 pub fn replicas(files: u64, maps: u64) -> ReplicaLimit {
     let by_files = ReplicaLimit {
         most: for_logs(files),
-        because: Arc::from(format!(": a process may open {files} files there (ulimit -n, LimitNOFILE)")),
+        because: Arc::from(format!(": the open file limit is {files} (ulimit -n, LimitNOFILE)")),
     };
     let by_maps = ReplicaLimit {
         most: maps / limits::MAPS_PER_REPLICA,
-        because: Arc::from(format!(
-            ": a process may have {maps} memory maps there (sysctl vm.max_map_count)"
-        )),
+        because: Arc::from(format!(": the memory map limit is {maps} (sysctl vm.max_map_count)")),
     };
     let all = [ReplicaLimit::default(), by_files, by_maps];
     all.into_iter().min_by_key(|limit| limit.most).unwrap_or_default()
@@ -94,7 +92,7 @@ mod tests {
         assert_eq!(replicas(u64::MAX, u64::MAX), ReplicaLimit::default());
         let few = replicas(limits::FILES_RESERVED + 3000, 65_530);
         assert_eq!(few.most, 1500);
-        assert!(few.because.contains("3512 files"), "{few:?}");
+        assert!(few.because.contains("open file limit is 3512"), "{few:?}");
         let few = replicas(u64::MAX, 65_530);
         assert_eq!(few.most, 13_106);
         assert!(few.because.contains("vm.max_map_count"), "{few:?}");

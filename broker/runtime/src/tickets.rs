@@ -57,7 +57,7 @@ impl ReplyTo {
             (ReplyTo::Trim(to), Reply::Trimmed(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Transfer(to), Reply::Transferring(outcome))
             | (ReplyTo::Confirm(to), Reply::Confirmed(outcome)) => drop(to.send(outcome)),
-            (to, reply) => tracing::error!(?to, ?reply, "a reply of another kind than the call"),
+            (to, reply) => tracing::error!(?to, ?reply, "the response does not match the request"),
         }
     }
 }

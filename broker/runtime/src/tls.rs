@@ -153,7 +153,7 @@ impl Tls {
             Err(error) => return Err(io::Error::other(explain(&error))),
         };
         if stream.proof() != Proof::Broker {
-            return Err(io::Error::other("that is a listener for clients, not a broker's peer.listen"));
+            return Err(io::Error::other("this is a client listener, not a broker's peer.listen address"));
         }
         if carries == Carries::Requests {
             // A gRPC server speaks first. If none takes the connection, the caller knows that no request was carried out.

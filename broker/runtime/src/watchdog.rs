@@ -49,7 +49,10 @@ pub async fn watch(meters: &Meters, problems: &Problems) {
         let stalled = threads.filter(|thread| thread.look()).count();
         let text = (stalled > 0).then(|| {
             let limit = LOOK * STALLED_LOOKS;
-            format!("writes have been blocked for more than {limit:?}: look at the disk (dmesg), it may be frozen or unreachable")
+            format!(
+                "writes have been blocked for more than {limit:?}: check the disk (dmesg), which may be \
+                 frozen or unreachable"
+            )
         });
         problems.note(ProblemKind::Stalled, "", text);
     }

@@ -64,12 +64,12 @@ impl Begin<'_> {
         self.transport.set_membership(peers::membership(&home, me));
         if let Some(other) = cannot_connect(&me.peer_address, &self.elsewhere(&home)) {
             tracing::warn!(
-                "this broker's address is {}, which the broker at {other} cannot reach from another host: give it --seeds or \
-                 node.host at every start",
+                "this broker's address is {}, which the broker at {other} cannot reach from another host: set \
+                 --seeds or node.host at every start",
                 me.peer_address
             );
         }
-        self.life.wait_for("logs are being recovered".to_owned());
+        self.life.wait_for("recovering logs".to_owned());
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
         let meta = self.open_meta(folder, &mut home, &fs).await?;
         prepare_files(&meta)?;
@@ -83,7 +83,9 @@ impl Begin<'_> {
         }
         let why = why_lost(&*opened.fs, folder.root(), opened.home.control, &opened.logs);
         if let Some(why) = why.filter(|_| !self.elsewhere(&opened.home).is_empty()) {
-            tracing::error!("the control partition's log is lost here: {why}; it is replaced by the others'");
+            tracing::error!(
+                "this broker's log of the control partition is lost: {why}; restoring it from the other brokers"
+            );
             opened.meta.note_lost_end(PartitionId::CONTROL)?;
             self.replace_control(folder, &mut opened.home).await?;
         }
@@ -103,11 +105,15 @@ impl Begin<'_> {
         };
         let alone = MetaLog::was_alone(&**fs, folder.root());
         if alone {
-            tracing::error!("{error}; this broker was always alone: it goes on with what its logs hold");
+            tracing::error!(
+                "{error}; this broker has never had peers, so it continues with the contents of its logs"
+            );
         } else if self.elsewhere(home).is_empty() {
             return Err(error.into());
         } else {
-            tracing::error!("{error}; the replicas here take no part any more, and are replaced");
+            tracing::error!(
+                "{error}; the replicas on this broker are taken out of service and will be replaced"
+            );
             self.replace_control(folder, home).await?;
         }
         Ok(MetaLog::begin_anew(Arc::clone(fs), folder.root(), alone)?)
@@ -122,8 +128,9 @@ impl Begin<'_> {
         let alone = Alone { fs: &opened.fs, root, identity: &identity, logs: &opened.logs, now_ms };
         if let Some((why, catalog)) = alone.what_is_left() {
             tracing::error!(
-                "the control partition's log is damaged: {why}; this broker was always alone: its topics are those that are left \
-                 there and those that have a log, and none removes records until its retention is set again"
+                "the control partition's log is damaged: {why}; this broker has never had peers, so it \
+                 rebuilds its topics from the remaining metadata and their logs; retention is suspended for \
+                 each topic until you set it again"
             );
             opened.meta = alone.rebuild(catalog, opened.meta).map_err(ServeError::Disk)?;
             recovery::open_control(&opened.fs, root, &opened.meta, &mut opened.logs);

@@ -91,7 +91,7 @@ fn decide(own: Uuid, heard: &BTreeMap<String, SeedAnswer>) -> Decision {
         .collect();
     let nonsense = said.iter().filter(|(_, me)| !matches!(me.cluster_id.len(), 0 | 16));
     let nonsense: Vec<String> =
-        nonsense.map(|(seed, _)| format!("{seed} does not say which cluster it belongs to")).collect();
+        nonsense.map(|(seed, _)| format!("{seed} did not report which cluster it belongs to")).collect();
     if !nonsense.is_empty() {
         return Decision::Wait(nonsense);
     }
@@ -101,7 +101,7 @@ fn decide(own: Uuid, heard: &BTreeMap<String, SeedAnswer>) -> Decision {
         let places = clusters.iter().map(|(cluster, seed)| format!("{seed} to cluster {cluster}"));
         let places = places.collect::<Vec<_>>().join(", ");
         return Decision::Wait(vec![format!(
-            "the seeds belong to different clusters ({places}): one is wrong"
+            "the seeds belong to different clusters ({places}): correct cluster.seeds"
         )]);
     }
     if let Some((cluster, seed)) = clusters.into_iter().next() {
@@ -137,24 +137,28 @@ fn founders_among(
     for (seed, heard) in heard {
         match heard {
             SeedAnswer::Silence(why) => missing.push(format!("{seed}: {why}")),
-            SeedAnswer::Said(me) => match Uuid::from_slice(&me.node_uuid) {
-                Ok(_) if me.seeds.iter().collect::<BTreeSet<_>>() != seeds => {
-                    let theirs = me.seeds.join(", ");
-                    missing.push(format!("{seed} has other seeds ({theirs}): the lists must be the same"));
+            SeedAnswer::Said(me) => {
+                match Uuid::from_slice(&me.node_uuid) {
+                    Ok(_) if me.seeds.iter().collect::<BTreeSet<_>>() != seeds => {
+                        let theirs = me.seeds.join(", ");
+                        missing.push(format!("{seed} has different seeds ({theirs}): cluster.seeds must be the same on all of them"));
+                    }
+                    Ok(uuid) => founders.push((uuid, seed.clone())),
+                    Err(_) => missing.push(format!("{seed} did not report its identity")),
                 }
-                Ok(uuid) => founders.push((uuid, seed.clone())),
-                Err(_) => missing.push(format!("{seed} does not say who it is")),
-            },
+            }
         }
     }
     if missing.is_empty() && !founders.iter().any(|(uuid, _)| *uuid == own) {
         missing.push(
-            "none of the seeds is this broker: name its peer address among them, or start the others".into(),
+            "this broker is not one of the seeds: add its peer address to cluster.seeds, or start the other \
+             brokers"
+                .into(),
         );
     }
     let different: BTreeSet<&Uuid> = founders.iter().map(|(uuid, _)| uuid).collect();
     if missing.is_empty() && different.len() < founders.len() {
-        missing.push("two of the seeds are one broker: name each once".to_owned());
+        missing.push("two of the seeds are the same broker: list each broker once".to_owned());
     }
     if missing.is_empty() { Ok(founders) } else { Err(missing) }
 }

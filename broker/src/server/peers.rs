@@ -155,7 +155,7 @@ impl ClusterQuestions {
         };
         match answer {
             Ok(Reply::RegisterNode(known)) if known.replica <= lost => {
-                later("the cluster has just heard which release this broker is of", String::new())
+                later("the cluster has only just registered this broker's release", String::new())
             }
             Ok(Reply::RegisterNode(known)) => {
                 let contacts = views.catalog();
@@ -173,8 +173,8 @@ impl ClusterQuestions {
                 })
             }
             Ok(Reply::Done(Err(refusal))) => never(&refusal.to_string()),
-            Ok(_) => never("the control partition answers another question: this is a bug"),
-            Err(Refusal::LeaderNotReady) => later("the control partition is led elsewhere", leader(views)),
+            Ok(_) => never("unexpected response from the control partition: this is a bug"),
+            Err(Refusal::LeaderNotReady) => later("this broker is not the controller", leader(views)),
             Err(refusal) => later(&refusal.to_string(), String::new()),
         }
     }
@@ -221,7 +221,7 @@ impl Questions for ClusterQuestions {
             let kind = match question.kind {
                 Some(question::Kind::Who(_)) => self.me(),
                 Some(question::Kind::Join(join)) => self.take_in(join).await,
-                None => never("the question is not known here: install the same release on both brokers"),
+                None => never("unknown request: install the same release on both brokers"),
             };
             Answer { kind: Some(kind) }
         })

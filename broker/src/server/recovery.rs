@@ -35,7 +35,7 @@ pub(super) fn open_logs(fs: &Arc<dyn Fs>, root: &Path, meta: &MetaLog, shards: u
                     let Some((&partition, meta)) = one else { return };
                     let log = Log::open(Arc::clone(fs), root, partition, meta, config());
                     if let Err(error) = &log {
-                        tracing::error!(%partition, "the log cannot be opened: {error}");
+                        tracing::error!(%partition, "cannot open the log: {error}");
                     }
                     let shard = shard_of(partition, shards).0 as usize;
                     let mut opened = opened.lock();

@@ -129,7 +129,7 @@ impl Shards {
             }
         }
         if self.peers.stop().is_err() {
-            self.life.panicked("the thread for other brokers");
+            self.life.panicked("the peer connection thread");
         }
     }
 }
@@ -222,7 +222,7 @@ impl ShardThread {
         if let Some(auditing) = auditing
             && auditing.await.is_err()
         {
-            tracing::error!("the writer of the audit trail panicked; this is a bug");
+            tracing::error!("the audit log writer panicked; this is a bug");
         }
         // The shard's thread receives until this is handled, so its channel is open.
         let _ = self.own.send(ShardCall::Stop).await;

@@ -164,7 +164,7 @@ impl Access {
                 if self.users.len() >= USERS_MAX {
                     return Err(invalid(
                         "name",
-                        format!("a cluster has at most {USERS_MAX} users: delete some"),
+                        format!("a cluster can have at most {USERS_MAX} users: delete unused ones"),
                     ));
                 }
                 after.salt_key.get_or_insert(salt_key);
@@ -196,7 +196,7 @@ impl Access {
         if count > RULES_PER_REQUEST_MAX {
             return Err(invalid(
                 "rules",
-                format!("{count} are more than the {RULES_PER_REQUEST_MAX} of one request"),
+                format!("{count} ACLs exceed the limit of {RULES_PER_REQUEST_MAX} per request"),
             ));
         }
         let mut changed = AccessChanged::default();
@@ -211,7 +211,9 @@ impl Access {
         if self.rules.count() > RULES_MAX {
             return Err(invalid(
                 "rules",
-                format!("a cluster has at most {RULES_MAX}: one prefix can stand for many names"),
+                format!(
+                    "a cluster can have at most {RULES_MAX} ACLs: use a prefix to cover many names with one"
+                ),
             ));
         }
         Ok(changed)
@@ -224,7 +226,7 @@ impl Access {
             {
                 return Err(invalid(
                     "subjects",
-                    format!("{:?} proves user {:?} already", subject.1, other.name),
+                    format!("{:?} is already mapped to user {:?}", subject.1, other.name),
                 ));
             }
         }
@@ -232,7 +234,7 @@ impl Access {
         if self.by_name.insert(Arc::clone(&user.name), user.id).is_some()
             || self.users.insert(user.id, Arc::clone(&user)).is_some()
         {
-            return Err(invalid("name", "the id that was drawn for it is another user's: try again"));
+            return Err(invalid("name", "the generated id belongs to another user: try again"));
         }
         Ok(user)
     }
@@ -254,10 +256,10 @@ fn invalid(field: &str, why: impl Into<String>) -> Refusal {
 
 fn check_text(field: &str, text: &str, max: usize) -> Result<(), Refusal> {
     if !(1..=max).contains(&text.len()) {
-        return Err(invalid(field, format!("it has {} bytes, and may have 1 to {max}", text.len())));
+        return Err(invalid(field, format!("the length is {} bytes, but must be 1 to {max}", text.len())));
     }
     match text.chars().find(|c| c.is_control()) {
-        Some(found) => Err(invalid(field, format!("{text:?} has the control character {found:?}"))),
+        Some(found) => Err(invalid(field, format!("{text:?} contains the control character {found:?}"))),
         None => Ok(()),
     }
 }

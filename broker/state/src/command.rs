@@ -105,16 +105,18 @@ pub struct Growth {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// The encoding is malformed.
-    #[error("the bytes are no command: {0}")]
+    #[error("cannot decode a command: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// A newer release wrote it.
-    #[error("the command is of level {found}, this broker knows {LEVEL}: install a newer release")]
+    #[error(
+        "the command has format level {found}, but this broker supports up to {LEVEL}: install a newer release"
+    )]
     Level { found: u32 },
     /// The kind is missing or unknown.
-    #[error("the command's kind is not known here: install a newer release")]
+    #[error("unknown command type: install a newer release")]
     UnknownKind,
     /// A field is not valid.
-    #[error("the command's {field} has no value that may be")]
+    #[error("the command has an invalid {field}")]
     Field { field: &'static str },
 }
 

@@ -197,7 +197,9 @@ pub(super) fn check_against_replicas(values: &Values, replicas: i32) -> Result<(
     Err(Refusal::UnsupportedConfig {
         key: keys::MIN_INSYNC_REPLICAS.to_owned(),
         value: value.clone(),
-        why: format!("of {replicas} replicas a majority of {majority} acknowledges; set at most {majority}"),
+        why: format!(
+            "a write is acknowledged by a majority, {majority} of {replicas} replicas; set at most {majority}"
+        ),
     })
 }
 
@@ -205,8 +207,8 @@ pub(super) fn check_against_replicas(values: &Values, replicas: i32) -> Result<(
 fn with_unit(name: &str, value: &str) -> &'static str {
     match name.rsplit('.').next() {
         _ if value.trim().parse::<i64>().is_ok() => "",
-        Some("ms") => " (`caudal` also takes 500ms, 12h, 7d)",
-        Some("bytes") => " (`caudal` also takes 64MiB, 10GiB)",
+        Some("ms") => " (`caudal` also accepts 500ms, 12h, 7d)",
+        Some("bytes") => " (`caudal` also accepts 64MiB, 10GiB)",
         _ => "",
     }
 }

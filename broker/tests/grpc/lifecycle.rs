@@ -97,7 +97,7 @@ async fn what_keeps_a_broker_from_starting_is_said() {
     let file = other.path().join("file");
     std::fs::write(&file, "x").unwrap();
     let no_folder = start(&file, "127.0.0.1:0").to_string();
-    assert!(no_folder.contains("not a folder"), "{no_folder}");
+    assert!(no_folder.contains("not a directory"), "{no_folder}");
     let full = start(other.path(), "127.0.0.1:0").to_string();
     assert!(full.contains("not empty"), "{full}");
     // The one that runs was not disturbed.

@@ -107,7 +107,10 @@ fn each_offset_reads_its_range() {
         let ran = broker.run(&command, b"");
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{beyond:?}: {}", ran.stderr);
         assert!(
-            ran.stderr.contains("t:0") && ran.stderr.contains("offset 6 is outside 0..=5"),
+            ran.stderr.contains("t:0")
+                && ran.stderr.contains(
+                    "offset 6 is out of range: the partition's first offset is 0, and its next offset is 5"
+                ),
             "{}",
             ran.stderr
         );
@@ -241,7 +244,10 @@ fn records_that_wait_for_room_say_so_while_they_do() {
     let mut stdin = writer.stdin.take().unwrap();
     let feeding = std::thread::spawn(move || stdin.write_all(&b"0123456789abcde\n".repeat(900_000)));
     let said = Lines::from(writer.stderr.take().unwrap()).next().expect("a line, long before it gives up");
-    assert!(said.starts_with("warning: retrying records") && said.contains("no room on the disk"), "{said}");
+    assert!(
+        said.starts_with("warning: retrying records") && said.contains("not enough space on the disk"),
+        "{said}"
+    );
     writer.kill().unwrap();
     // The command may have read all of it, or only a part.
     let _ = feeding.join().unwrap();

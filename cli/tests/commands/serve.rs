@@ -47,7 +47,7 @@ fn a_first_start_and_a_first_topic_are_told_in_three_lines() {
     // Warnings about the machine: a low limit for open files, or little free disk space.
     told.retain(|line| !line.contains(" WARN "));
     assert_eq!(told.len(), 3, "{told:#?}");
-    assert!(told[0].contains("starting with an empty data folder"), "{}", told[0]);
+    assert!(told[0].contains("starting with an empty data directory"), "{}", told[0]);
     assert!(told[0].contains(folder.path().to_str().unwrap()) && told[0].contains("version="), "{}", told[0]);
     assert!(told[1].contains("ready") && told[1].contains(broker.address()), "{}", told[1]);
 }
@@ -62,7 +62,10 @@ fn a_kafka_client_at_the_port_for_grpc_is_told_to_the_owner() {
     let told =
         std::iter::from_fn(|| log.next()).find(|line| line.contains(" WARN ") && line.contains("speaks"));
     let told = told.expect("a line");
-    assert!(told.contains("grpc.listen speaks Kafka's protocol") && told.contains("kafka.listen"), "{told}");
+    assert!(
+        told.contains("grpc.listen speaks the Kafka protocol") && told.contains("kafka.listen"),
+        "{told}"
+    );
 }
 
 #[test]

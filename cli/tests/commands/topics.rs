@@ -71,9 +71,9 @@ fn refusals_are_one_line_and_say_what_to_do() {
     for (arguments, says) in [
         (&["topic", "create", "a/b"][..], "a/b"),
         (&["topic", "create", "__groups"], "__groups"),
-        (&["topic", "create", "t", "-p", "0"], "0 partitions"),
-        (&["topic", "create", "t", "-p", "1000000"], "1000000 partitions"),
-        (&["topic", "create", "t", "-r", "2"], "2 replicas"),
+        (&["topic", "create", "t", "-p", "0"], "invalid partition count 0"),
+        (&["topic", "create", "t", "-p", "1000000"], "invalid partition count 1000000"),
+        (&["topic", "create", "t", "-r", "2"], "invalid replication factor 2"),
         (&["topic", "create", "t", "-c", "retention.sm=1"], "retention.ms"),
         (&["topic", "create", "t", "-c", "cleanup.policy=compact"], "cleanup.policy=compact"),
         (&["topic", "alter", "nowhere", "--set", "retention.ms=1d"], "nowhere"),

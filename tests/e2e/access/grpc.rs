@@ -89,7 +89,7 @@ async fn the_broker_that_decides_checks_the_first_caller() {
         ("changed", "ann", "created topic \"ann-2\"", 1),
         ("refused", "ann", "delete topic \"orders\"", 1),
         ("login", "ann", "password", 3),
-        ("login-failed", "", "the name or the password is wrong", 3),
+        ("login-failed", "", "wrong user name or password", 3),
     ];
     until(async || {
         let mut events: Vec<Value> = Vec::new();

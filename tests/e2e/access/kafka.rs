@@ -67,7 +67,8 @@ async fn each_mechanism_takes_the_password_and_no_other() {
     let mut greedy = connect().await;
     greedy.io.write_all(&[0, 1, 0, 1, 0, 0]).await.unwrap();
     assert_eq!(greedy.frame().await, None);
-    until(async || secured.cluster.brokers[0].log().contains("comes before the login").then_some(())).await;
+    until(async || secured.cluster.brokers[0].log().contains("applies before authentication").then_some(()))
+        .await;
 }
 
 #[tokio::test]

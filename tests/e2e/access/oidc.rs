@@ -232,7 +232,7 @@ async fn a_failed_fetch_keeps_the_keys_and_shows_in_health() {
     for (head, body, expected) in [
         ("503 Service Unavailable", "down".to_owned(), "503"),
         ("302 Found\r\nlocation: https://127.0.0.1/moved", "moved".to_owned(), "redirects to"),
-        ("200 OK", "<html>".to_owned(), "not JSON"),
+        ("200 OK", "<html>".to_owned(), "not valid JSON"),
         ("200 OK", r#"{"keys": []}"#.to_owned(), "jwks_uri"),
         ("200 OK", " ".repeat(2 << 20), "larger than"),
     ] {

@@ -217,8 +217,9 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
         };
         for (user, lacks) in users.around(rights).await {
             let heard = heard(&secured.grpc(0, user), call).await;
-            let is_served =
-                heard.contains(listed) && !heard.contains("may not") && !heard.contains("not logged in");
+            let is_served = heard.contains(listed)
+                && !heard.contains("may not")
+                && !heard.contains("authentication failed");
             assert_eq!(is_served, lacks.is_none(), "{method} without a right on {lacks:?}: {heard:?}");
         }
         assert!(
@@ -417,7 +418,7 @@ async fn metrics_need_their_right_and_probes_need_nothing() {
     assert_eq!(&over_tls(ann.clone(), "/metrics", None).await[..3], "403");
     for (login, code) in [(login(PASSWORD), "200"), (login("wrong"), "401"), (None, "401")] {
         assert_eq!(&over_tls(secured.key.anonymous(), "/metrics", login.clone()).await[..3], code);
-        assert!(plain("/metrics", login).await.contains("only over TLS"));
+        assert!(plain("/metrics", login).await.contains("requires TLS"));
     }
     assert_eq!((&plain("/healthz", None).await[..3], &plain("/readyz", None).await[..3]), ("200", "200"));
     secured

@@ -163,7 +163,7 @@ async fn who_reads_without_being_a_member_commits_to_a_group_without_members() {
     let transaction = find_coordinator::Request { key: "x".into(), key_type: 1, ..Default::default() };
     let refused = client.ask(3, &transaction).await;
     assert_eq!(refused.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
-    assert!(refused.error_message.unwrap().contains("no transactions"));
+    assert!(refused.error_message.unwrap().contains("does not support transactions"));
     let short = join_group::Request { session_timeout_ms: 5, ..joining("") };
     assert_eq!(client.ask(5, &short).await.error_code, ErrorCode::INVALID_SESSION_TIMEOUT);
 }
@@ -223,7 +223,7 @@ async fn classic_members_are_explained_by_their_topics_and_partitions() {
         String::from_utf8(shown.stdout).unwrap()
     };
     let text = explained("typo").await;
-    assert!(text.contains("they subscribe to \"typo\""), "{text}");
+    assert!(text.contains("the subscription is \"typo\""), "{text}");
     let text = explained("t").await;
     assert!(!text.is_empty() && !text.contains("no partitions"), "{text}");
     let shown = caudal(stage.broker.address(), &["group", "describe", "g"], b"").unwrap();

@@ -183,7 +183,13 @@ impl World {
 
     /// Something failed: the process ends.
     fn die(&mut self, error: &str) {
-        let planned = ["planned", "no storage space", "failed before", "is full"];
+        let planned = [
+            "planned",
+            "no storage space",
+            "an earlier write or sync failed",
+            "an earlier operation on the meta log failed",
+            "is full",
+        ];
         assert!(planned.iter().any(|text| error.contains(text)), "not planned: {error}");
         self.end_process(self.power_on_cut);
     }

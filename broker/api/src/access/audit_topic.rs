@@ -50,7 +50,7 @@ pub(super) async fn write(context: RequestContext) {
             failures = if failed.is_some() { failures + 1 } else { 0 };
             if let Some(why) = failed.filter(|_| failures == AUDIT_FOLD_MS / ACCESS_TICK_MS) {
                 tracing::warn!(
-                    "the audit trail waits in memory, since {AUDIT_TOPIC} takes no records: {why}"
+                    "audit events are buffered in memory because {AUDIT_TOPIC} cannot be written: {why}"
                 );
             }
         }
@@ -61,7 +61,7 @@ pub(super) async fn write(context: RequestContext) {
     }
     events.extend(context.security.audit.take(context.clock.now(), true));
     if timeout(2 * tick, write_all(&context, &mut events)).await != Ok(Ok(())) {
-        tracing::warn!("{} events of the audit trail are not written before the stop", events.len());
+        tracing::warn!("{} audit events could not be written before shutdown", events.len());
     }
 }
 

@@ -111,7 +111,7 @@ impl Login {
                 password.ok_or(ended("the password was changed"))?.until_ms
             }
             ProvenBy::Subject { subject, until_ms } if user.subjects.contains(subject) => *until_ms,
-            ProvenBy::Subject { .. } => return Err(ended("this subject proves the user no more")),
+            ProvenBy::Subject { .. } => return Err(ended("this subject is no longer mapped to the user")),
             ProvenBy::ClusterKey => None,
         };
         Ok((user, until_ms))

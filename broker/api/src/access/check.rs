@@ -18,7 +18,8 @@ use crate::errors::shown;
 pub struct Allowed(());
 
 const NO_USER: AccessRefusal = AccessRefusal::NotAuthenticated {
-    why: "this broker needs a password, a token, or a certificate that belongs to a user; `caudal user create` makes one",
+    why: "this broker requires a password, a token, or a certificate that is mapped to a user; ask an \
+          administrator for credentials",
 };
 
 /// What the rules say, whatever the mode.

@@ -133,7 +133,7 @@ impl ClientConnection {
             Some(named) => {
                 let listeners = context.about.endpoints.keys().copied();
                 let named = named.to_str().ok().and_then(|named| security.forwarded(named, listeners));
-                caller = Caller { needs, ..named.ok_or_else(|| invalid(CALLER, "it names no caller"))? };
+                caller = Caller { needs, ..named.ok_or_else(|| invalid(CALLER, "no caller is specified"))? };
             }
             None => {
                 let header = headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());

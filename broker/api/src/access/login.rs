@@ -81,7 +81,7 @@ impl Security {
             _ => Err(self.failed(
                 caller,
                 "",
-                "`authorization` is neither `Bearer TOKEN` nor `Basic BASE64(name:password)`",
+                "the `authorization` header must be `Bearer TOKEN` or `Basic BASE64(name:password)`",
             )),
         }
     }
@@ -119,8 +119,8 @@ impl Security {
         first: &[u8],
     ) -> Result<(Scram, Vec<u8>), Refusal> {
         check_count("bytes of a login", first.len(), SCRAM_MESSAGE_BYTES_MAX)?;
-        let first = ClientFirst::parse(first)
-            .map_err(|_| self.failed(caller, "", "that is no first message of SCRAM"))?;
+        let first =
+            ClientFirst::parse(first).map_err(|_| self.failed(caller, "", "invalid first SCRAM message"))?;
         let name = shown(first.user());
         let (_, Credential { salt, iterations, .. }) = self.credential(&name, mechanism);
         let (challenge, answer) =
@@ -147,15 +147,15 @@ impl Security {
 
     pub(crate) async fn by_oidc(&self, caller: &Caller, token: &str) -> Result<Identity, Refusal> {
         let Some(provider) = &self.provider else {
-            let why = "this broker accepts no OpenID tokens: it has neither oidc.keys_url nor oidc.keys";
+            let why = "this broker does not accept OIDC tokens: neither oidc.keys_url nor oidc.keys is set";
             return Err(self.failed(caller, "", why));
         };
         provider.wait_for_key(token).await;
         let verified = provider.verify(token, self.clock.now().wall_ms);
         let (subject, until_ms) = verified.map_err(|why| self.failed(caller, "", why))?;
         let identity = self.of_subject(SubjectKind::Oidc, &subject.into(), Some(until_ms));
-        let identity =
-            identity.ok_or_else(|| self.failed(caller, "", "no user has the subject of this token"))?;
+        let identity = identity
+            .ok_or_else(|| self.failed(caller, "", "the subject of this token is not mapped to a user"))?;
         self.audit_login(caller, &identity, "OIDC");
         Ok(identity)
     }
@@ -190,7 +190,7 @@ impl Security {
 
     /// Not audited: the login that the token came from was, and after a restart every client brings an old one.
     fn by_token(&self, token: &str) -> Result<(Identity, u64), Refusal> {
-        let why = "the token has expired, or is from another broker or an earlier start: log in again";
+        let why = "the token has expired, or was issued by another broker or before a restart: log in again";
         let claims = self.tokens.read(token, self.clock.now().mono_ms);
         let Claims { user, generation, until_ms } = claims.ok_or(AccessRefusal::NotAuthenticated { why })?;
         Ok((self.identity(user, ProvenBy::Password { generation }), until_ms))
@@ -241,7 +241,7 @@ impl Security {
         let Some((user, (generation, proof))) = user.zip(proven) else {
             self.guesses.failed(guesser, now.mono_ms);
             // An unknown name is not recorded: it may be a password in the wrong field.
-            return Err(self.failed(caller, user.map_or("", |_| name), "the name or the password is wrong"));
+            return Err(self.failed(caller, user.map_or("", |_| name), "wrong user name or password"));
         };
         self.guesses.succeeded(&guesser);
         Ok((self.identity(user, ProvenBy::Password { generation }), proof))

@@ -70,17 +70,18 @@ impl KeySet {
     /// # Errors
     /// The text has no key that can be used.
     pub fn parse(text: &str) -> Result<KeySet, String> {
-        let set: Value = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
+        let set: Value =
+            serde_json::from_str(text).map_err(|error| format!("it is not valid JSON: {error}"))?;
         let keys = set["keys"].as_array().into_iter().flatten();
         let keys: Vec<_> =
             keys.filter_map(|key| Some((key["kid"].as_str().map(str::to_owned), Key::of(key)?))).collect();
         if keys.is_empty() {
-            return Err("its \"keys\" has no RSA, P-256, P-384, P-521 or Ed25519 key for signatures: use the document that \
-                        `jwks_uri` names in the provider's /.well-known/openid-configuration"
+            return Err("its \"keys\" contain no RSA, P-256, P-384, P-521 or Ed25519 signing key: use the document at \
+                 `jwks_uri` in the provider's /.well-known/openid-configuration"
                 .to_owned());
         }
         if keys.len() > OIDC_KEYS_MAX {
-            return Err(format!("it has more than {OIDC_KEYS_MAX} keys for signatures"));
+            return Err(format!("it has more than {OIDC_KEYS_MAX} signing keys"));
         }
         Ok(KeySet(keys))
     }
@@ -184,22 +185,25 @@ impl Provider {
     /// The token's subject, and until when it holds. Errors: why it proves nothing.
     pub(super) fn verify(&self, token: &str, now_ms: i64) -> Result<(String, i64), &'static str> {
         let claims = self.signed_claims(token).ok_or(match self.has_keys() {
-            true => "no key of the OpenID provider has signed this token",
-            false => "this broker has not been able to fetch oidc.keys_url: see `caudal cluster health`",
+            true => "the token is not signed by any key of the OIDC provider",
+            false => {
+                "this broker has not been able to fetch oidc.keys_url: ask an administrator to check the \
+                 cluster's health"
+            }
         })?;
         let ms = |claim: &str| claims[claim].as_f64().map(|seconds| (seconds * 1000.0) as i64);
         let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
-        let until_ms = ms("exp").ok_or("the token has no `exp`")?.saturating_add(OIDC_LEEWAY_MS);
+        let until_ms = ms("exp").ok_or("the token has no `exp` claim")?.saturating_add(OIDC_LEEWAY_MS);
         if claims["iss"] != *self.issuer {
-            Err("the token's `iss` is not this broker's oidc.issuer")
+            Err("the token's `iss` does not match this broker's oidc.issuer")
         } else if !audiences.iter().any(|audience| *audience == *self.audience) {
-            Err("the token's `aud` does not have this broker's oidc.audience")
+            Err("the token's `aud` does not include this broker's oidc.audience")
         } else if until_ms <= now_ms {
             Err("the token has expired")
         } else if ms("nbf").is_some_and(|from_ms| from_ms > now_ms + OIDC_LEEWAY_MS) {
             Err("the token is not valid yet")
         } else {
-            Ok((claims["sub"].as_str().ok_or("the token has no `sub`")?.to_owned(), until_ms))
+            Ok((claims["sub"].as_str().ok_or("the token has no `sub` claim")?.to_owned(), until_ms))
         }
     }
 

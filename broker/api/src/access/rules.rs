@@ -87,13 +87,17 @@ pub fn host(text: &str) -> Result<Option<IpAddr>, Refusal> {
     if ["", EVERY].contains(&text) {
         return Ok(None);
     }
-    let why =
-        |_| invalid("host", format!("{:?} is no IP address; rules take no names or ranges", shown(text)));
+    let why = |_| {
+        invalid(
+            "host",
+            format!("{:?} is not an IP address; ACLs do not support host names or ranges", shown(text)),
+        )
+    };
     Ok(Some(text.parse::<IpAddr>().map_err(why)?.to_canonical()))
 }
 
 fn right(operation: i32, resource: i32, name: &str) -> Result<Right<'_>, Refusal> {
-    let unknown = |field, number| invalid(field, format!("{number} is none that rules can name"));
+    let unknown = |field, number| invalid(field, format!("{number} is not a valid value in an ACL"));
     Ok(Right {
         operation: Operation::of_number(operation).ok_or_else(|| unknown("operation", operation))?,
         resource: ResourceType::of_number(resource).ok_or_else(|| unknown("resource_type", resource))?,

@@ -62,10 +62,10 @@ impl Subjects {
             Some([first, others @ ..]) if others.iter().all(|other| user(other) == user(first)) => {
                 Ok(Arc::clone(first))
             }
-            Some(_) => {
-                Err(format!("several users have the certificate subject \"{subject}\": keep it for one"))
-            }
-            None => Err(format!("no user has the certificate subject \"{subject}\"")),
+            Some(_) => Err(format!(
+                "the certificate subject \"{subject}\" is mapped to several users: map it to only one"
+            )),
+            None => Err(format!("the certificate subject \"{subject}\" is not mapped to a user")),
         }
     }
 }

@@ -43,10 +43,10 @@ impl Security {
             all.pop_last();
         } else {
             let lacks = match &client.missing {
-                Some(rule) => format!("the rule: {rule}"),
+                Some(rule) => format!("the ACL: {rule}"),
                 None => (if plaintext { "TLS and a user" } else { "a user" }).to_owned(),
             };
-            tracing::info!(%address, listener, "security.require=true would refuse a client: it lacks {lacks}");
+            tracing::info!(%address, listener, "security.require=true would reject a client, which lacks {lacks}");
         }
         all.insert(client, now_ms);
     }

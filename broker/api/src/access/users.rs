@@ -170,7 +170,9 @@ async fn derive(context: &RequestContext, name: &str, change: &mut v1::UserChang
     if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) || !change.credentials.is_empty() {
         return Err(invalid(
             "password",
-            format!("it has 1 to {PASSWORD_BYTES_MAX} bytes, and no `credentials` beside it"),
+            format!(
+                "must be 1 to {PASSWORD_BYTES_MAX} bytes long, and cannot be combined with `credentials`"
+            ),
         ));
     }
     let user = context
@@ -213,7 +215,7 @@ pub fn credential(
 /// # Errors
 /// There is no mechanism of this name.
 pub fn mechanism(name: &str) -> Result<Mechanism, Refusal> {
-    Mechanism::named(name).ok_or_else(|| invalid("mechanism", "it is SCRAM-SHA-256 or SCRAM-SHA-512"))
+    Mechanism::named(name).ok_or_else(|| invalid("mechanism", "expected SCRAM-SHA-256 or SCRAM-SHA-512"))
 }
 
 fn parse(context: &RequestContext, change: Option<v1::UserChange>) -> Result<UserChange, Refusal> {

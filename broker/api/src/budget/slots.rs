@@ -159,7 +159,7 @@ impl RequestSlots {
             return false;
         };
         let (address, unused) = (origin.address, origin.unused.load(Ordering::Relaxed));
-        tracing::warn!(%address, "a connection with {unused} requests that are not used is closed: others need their room");
+        tracing::warn!(%address, "closing a connection with {unused} idle requests to free capacity for other clients");
         let open = origin.open.load(Ordering::Relaxed);
         self.ending.fetch_add(open, Ordering::Relaxed);
         if let Some(share) = origin.share.get() {

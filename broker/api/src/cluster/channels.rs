@@ -62,7 +62,7 @@ impl Channels {
             return Ok(known.channel.clone());
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| Refusal::Internal { why: format!("{address:?} is no address: {error}") })?
+            .map_err(|error| Refusal::Internal { why: format!("invalid address {address:?}: {error}") })?
             .timeout(Duration::from_millis(FORWARD_MS));
         let channel = match self.tls.mode() {
             Mode::Open => endpoint.connect_timeout(Duration::from_millis(FORWARD_CONNECT_MS)).connect_lazy(),

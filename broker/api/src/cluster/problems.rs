@@ -61,7 +61,7 @@ async fn elsewhere(context: &RequestContext) -> Vec<v1::Problem> {
 
 async fn there(context: &RequestContext, node: NodeId) -> Vec<v1::Problem> {
     let silent = |why: String| {
-        let text = format!("other brokers hear it, and its clients' address does not answer: {why}");
+        let text = format!("other brokers can reach it, but its client address does not respond: {why}");
         vec![v1::Problem { node_id: node.0, kind: "no-answer".to_owned(), subject: String::new(), text }]
     };
     let Ok(channel) = context.channel(node) else { return Vec::new() };
@@ -72,6 +72,6 @@ async fn there(context: &RequestContext, node: NodeId) -> Vec<v1::Problem> {
         // An older release does not have this method.
         Ok(Err(status)) if status.code() == Code::Unimplemented => Vec::new(),
         Ok(Err(status)) => silent(status.message().to_owned()),
-        Err(_) => silent("it takes too long".to_owned()),
+        Err(_) => silent("the request timed out".to_owned()),
     }
 }

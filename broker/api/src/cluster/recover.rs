@@ -28,7 +28,7 @@ impl RequestContext {
         }
         let v1::RecoverPartitionRequest { topic, partition, accept_loss, validate_only } = request;
         if !accept_loss && !validate_only {
-            let why = "acknowledged records may be lost by this: say that you accept it";
+            let why = "recovery may lose acknowledged records: you must accept the loss explicitly";
             return Err(Refusal::InvalidArgument { field: "accept_loss".into(), why: why.into() }.into());
         }
         check_leaderless(self, &topic, partition)?;
@@ -52,7 +52,7 @@ fn check_leaderless(context: &RequestContext, topic: &str, partition: i32) -> Re
     let name = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(topic.to_owned())) };
     let view = locate::locate(context, Some(&name), Some(partition));
     if view.is_ok_and(|view| view.state().ready) {
-        let (partition, why) = (format!("{topic}:{partition}"), "this broker leads it".to_owned());
+        let (partition, why) = (format!("{topic}:{partition}"), "this broker is its leader".to_owned());
         return Err(Refusal::MajorityIntact { partition, why });
     }
     Ok(())

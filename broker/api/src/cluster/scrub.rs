@@ -66,14 +66,14 @@ async fn elsewhere(context: &RequestContext, begin: bool) -> Vec<v1::NodeScrub> 
 }
 
 async fn there(context: &RequestContext, node: NodeId, begin: bool) -> Result<v1::NodeScrub, String> {
-    let silent = || "it does not answer".to_owned();
+    let silent = || "it does not respond".to_owned();
     let channel = context.channel(node).ok().filter(|_| context.views.is_up(node)).ok_or_else(silent)?;
     let mut other = forward::cluster(channel);
     let asking = other.scrub(Request::new(v1::ScrubRequest { begin, own: true }));
     match timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), asking).await {
         Ok(Ok(answer)) => answer.into_inner().nodes.pop().ok_or_else(silent),
         Ok(Err(status)) if status.code() == Code::Unimplemented => {
-            Err("its release does not look for damage".to_owned())
+            Err("its release does not support scrubbing".to_owned())
         }
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(_) => Err(silent()),

@@ -54,11 +54,11 @@ pub fn shown(name: &str) -> String {
 pub fn check_count(field: &str, count: usize, max: usize) -> Result<(), Refusal> {
     match count <= max {
         true => Ok(()),
-        false => Err(invalid(field, format!("{count} are more than the {max} of one request"))),
+        false => Err(invalid(field, format!("{count} exceeds the limit of {max} per request"))),
     }
 }
 
 /// The control partition's answer does not fit the request.
 pub(crate) fn mismatched_reply() -> Refusal {
-    Refusal::Internal { why: "the control partition's answer is of another kind than the request".to_owned() }
+    Refusal::Internal { why: "the control partition's response does not match the request".to_owned() }
 }

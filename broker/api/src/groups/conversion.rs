@@ -97,7 +97,7 @@ pub fn conversion(catalog: &Catalog, group: GroupDescription) -> Result<Conversi
     let refuse = |why: String| GroupRefusal::Inconsistent { group: name.to_string(), why };
     if *group.summary.protocol_type != *CONSUMER {
         return Err(refuse(format!(
-            "its members share out {:?}, not partitions",
+            "the group's protocol type is {:?}, which does not assign partitions",
             group.summary.protocol_type
         )));
     }
@@ -115,11 +115,11 @@ pub fn conversion(catalog: &Catalog, group: GroupDescription) -> Result<Conversi
             continue;
         }
         let Some(mut reads) = reads(catalog, metadata) else {
-            return Err(refuse(format!("what its member {member} wants to read cannot be understood")));
+            return Err(refuse(format!("cannot decode the subscription of member {member}")));
         };
         let Some(mut partitions) = given(catalog, assignment) else {
-            let why = "tells its members more than which partitions they have: stop them before others join";
-            return Err(refuse(format!("its assignor {:?} {why}", group.assignor)));
+            let why = "sends custom data with its assignments: stop the existing members before others join";
+            return Err(refuse(format!("the group's assignor {:?} {why}", group.assignor)));
         };
         // It may still read partitions that this assignment takes from it.
         partitions.extend(reads.owned);

@@ -40,7 +40,7 @@ impl RequestContext {
         }
 
         if asked.topics.is_empty() {
-            return Err(invalid("topics", "name those whose offsets shall go").into());
+            return Err(invalid("topics", "specify the topics whose offsets are to be deleted").into());
         }
         let partitions = requests::partitions(self, &asked.topics)?;
         let read = self.topics_read_by(&group).await?;

@@ -54,7 +54,7 @@ pub(super) fn offset(context: &RequestContext, asked: &v1::OffsetToCommit) -> Re
     let partition = locate::partition(&topic, Some(asked.partition))?;
     let bytes = asked.metadata.len();
     if bytes > GROUP_METADATA_BYTES_MAX {
-        let why = format!("{bytes} bytes are more than the {GROUP_METADATA_BYTES_MAX} of one offset");
+        let why = format!("{bytes} bytes exceed the limit of {GROUP_METADATA_BYTES_MAX} per offset");
         return Err(invalid("metadata", why));
     }
     Ok(NewOffset {

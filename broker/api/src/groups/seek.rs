@@ -35,7 +35,7 @@ impl RequestContext {
             return answered(forward::groups(coordinator).seek_group(self.forward(asked))).await;
         }
 
-        let to = asked.to.as_ref().ok_or_else(|| invalid("to", "it is needed"))?;
+        let to = asked.to.as_ref().ok_or_else(|| invalid("to", "a value is required"))?;
         let before = committed(self, &group).await?;
         let other = match to {
             To::Group(other) => Some(of_other(self, other).await?),
@@ -102,8 +102,8 @@ fn choose(
     chosen.dedup();
     if chosen.is_empty() {
         let why = match &asked.to {
-            Some(To::Group(other)) => format!("group {other:?} has committed nothing there"),
-            _ => "the group has committed nothing: name the topics that are meant".to_owned(),
+            Some(To::Group(other)) => format!("group {other:?} has no committed offsets for these topics"),
+            _ => "the group has no committed offsets: specify the topics".to_owned(),
         };
         return Err(invalid("topics", why));
     }
@@ -111,7 +111,7 @@ fn choose(
     let shifted = matches!(asked.to, Some(To::Shift(_)));
     match chosen.iter().find(|id| shifted && !before.contains_key(id)) {
         Some(id) => {
-            let why = format!("the group has committed nothing of {id} that it could be shifted from");
+            let why = format!("the group has no committed offset for {id} to shift from");
             Err(invalid("shift", why))
         }
         None => Ok(chosen),
@@ -128,7 +128,7 @@ fn place(to: &To) -> Result<At, Refusal> {
                 Ok(v1::SeekAnchor::Start | v1::SeekAnchor::End)
             ) =>
         {
-            Err(invalid("anchor", "SEEK_ANCHOR_START or SEEK_ANCHOR_END is needed"))
+            Err(invalid("anchor", "expected SEEK_ANCHOR_START or SEEK_ANCHOR_END"))
         }
         _ => Ok(At::Anchor(v1::OffsetAnchor::End.into())),
     }

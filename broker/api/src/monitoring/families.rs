@@ -35,77 +35,77 @@ macro_rules! families {
 }
 
 families! {
-    BUILD Gauge "caudal_build_info" "The release that runs: always 1";
-    BROKER Gauge "caudal_broker_info" "Who this broker is: always 1, once it belongs to a cluster";
-    UPTIME Gauge "caudal_uptime_seconds" "Time since the broker began to start";
-    READY Gauge "caudal_ready" "1 where /readyz says 200";
-    TLS_EXPIRY Gauge "caudal_tls_certificate_expiry_timestamp_seconds" "When the certificate that clients are shown expires, since 1970";
-    CPU Counter "process_cpu_seconds_total" "Processor time of the process, user and kernel";
-    RESIDENT Gauge "process_resident_memory_bytes" "Memory in RAM, with the mapped pages of segments";
-    ANONYMOUS Gauge "caudal_process_anonymous_bytes" "Memory in RAM that is no page of a file";
+    BUILD Gauge "caudal_build_info" "The running release; always 1";
+    BROKER Gauge "caudal_broker_info" "The identity of this broker; always 1 once it belongs to a cluster";
+    UPTIME Gauge "caudal_uptime_seconds" "Time since the broker started";
+    READY Gauge "caudal_ready" "1 if /readyz returns 200";
+    TLS_EXPIRY Gauge "caudal_tls_certificate_expiry_timestamp_seconds" "Expiry time of the certificate presented to clients, as Unix time";
+    CPU Counter "process_cpu_seconds_total" "User and system CPU time of the process";
+    RESIDENT Gauge "process_resident_memory_bytes" "Resident memory, including mapped segment pages";
+    ANONYMOUS Gauge "caudal_process_anonymous_bytes" "Resident memory that is not backed by a file";
     OPEN_FILES Gauge "process_open_fds" "Open file descriptors";
-    OPEN_FILES_MAX Gauge "process_max_fds" "How many the process may open";
+    OPEN_FILES_MAX Gauge "process_max_fds" "Maximum number of open file descriptors";
     THREADS Gauge "caudal_process_threads" "Threads of the process";
-    DISK_SIZE Gauge "caudal_disk_size_bytes" "Size of the file system of the data folder";
-    DISK_FREE Gauge "caudal_disk_free_bytes" "What the broker may still write there";
-    PROBLEMS Gauge "caudal_problems" "What is wrong with this broker, by kind: caudal cluster health has the words";
-    CLOCK_AHEAD Gauge "caudal_clock_ahead_seconds" "How far a broker's clock is ahead of the time that this one goes by; below 0 it is behind";
-    SCRUB_READ Counter "caudal_scrub_read_bytes_total" "Bytes that the scrub has read of the logs here, to find damage";
-    SCRUB_DAMAGE Counter "caudal_scrub_damage_total" "Damaged places that it has found";
-    LOG_SIZE Gauge "caudal_log_size_bytes" "Bytes of the frames of all logs here";
+    DISK_SIZE Gauge "caudal_disk_size_bytes" "Size of the file system that holds the data directory";
+    DISK_FREE Gauge "caudal_disk_free_bytes" "Space available to the broker on that file system";
+    PROBLEMS Gauge "caudal_problems" "Current problems of this broker, by kind; caudal cluster health describes them";
+    CLOCK_AHEAD Gauge "caudal_clock_ahead_seconds" "How far a broker's clock is ahead of the time that this broker uses; negative if it is behind";
+    SCRUB_READ Counter "caudal_scrub_read_bytes_total" "Bytes of local logs that the scrub has checked for corruption";
+    SCRUB_DAMAGE Counter "caudal_scrub_damage_total" "Damaged ranges found by the scrub";
+    LOG_SIZE Gauge "caudal_log_size_bytes" "Total size of the entries in all local logs";
 
-    PRODUCED_RECORDS Counter "caudal_topic_produced_records_total" "Records written, without duplicates";
-    PRODUCED_BYTES Counter "caudal_topic_produced_bytes_total" "Bytes of their batches, as they were sent";
-    FETCHED_RECORDS Counter "caudal_topic_fetched_records_total" "Records of the batches handed to consumers";
-    FETCHED_BYTES Counter "caudal_topic_fetched_bytes_total" "Bytes of these batches";
+    PRODUCED_RECORDS Counter "caudal_topic_produced_records_total" "Records written, excluding duplicates";
+    PRODUCED_BYTES Counter "caudal_topic_produced_bytes_total" "Bytes of the batches written, as sent by producers";
+    FETCHED_RECORDS Counter "caudal_topic_fetched_records_total" "Records in the batches sent to consumers";
+    FETCHED_BYTES Counter "caudal_topic_fetched_bytes_total" "Bytes of the batches sent to consumers";
 
-    REQUESTS Counter "caudal_requests_total" "Requests answered, and streams opened, by outcome: OK, or the reason of the refusal";
-    REQUEST_SECONDS Histogram "caudal_request_duration_seconds" "How long requests took; of Fetch with the wait that was asked for. No streams";
-    BATCHES Counter "caudal_batches_total" "Producers' batches, of requests and streams, by outcome: OK, or the reason of the refusal";
-    COMMIT_SECONDS Histogram "caudal_commit_duration_seconds" "From when a batch with acks=all reached its partition's shard until it was answered";
-    ROUND_SECONDS Histogram "caudal_disk_round_duration_seconds" "How long the disk took for a round: writes, syncs, files made and removed";
-    KAFKA_SECONDS Histogram "caudal_kafka_request_duration_seconds" "How long requests of Kafka's clients took, with the waits that they asked for";
-    KAFKA_CONNECTIONS Gauge "caudal_kafka_connections" "Connections of Kafka's clients, by what these say of themselves";
-    OPEN_REQUESTS Gauge "caudal_open_requests" "Requests and streams that are open";
-    CONNECTIONS Gauge "caudal_connections" "Connections of clients that are open";
-    ACCEPTED Counter "caudal_connections_accepted_total" "Connections of clients that were accepted";
-    STALLED Counter "caudal_stalled_total" "Connections closed because the client took nothing: seen at its socket, or at one of its responses";
+    REQUESTS Counter "caudal_requests_total" "Requests completed and streams opened, by outcome: OK or the error reason";
+    REQUEST_SECONDS Histogram "caudal_request_duration_seconds" "Request latency, including the requested wait of Fetch; streams are excluded";
+    BATCHES Counter "caudal_batches_total" "Batches produced through requests and streams, by outcome: OK or the error reason";
+    COMMIT_SECONDS Histogram "caudal_commit_duration_seconds" "Time from the arrival of an acks=all batch at its partition's shard to its acknowledgement";
+    ROUND_SECONDS Histogram "caudal_disk_round_duration_seconds" "Duration of one round of disk work: writes, syncs, and file creation and deletion";
+    KAFKA_SECONDS Histogram "caudal_kafka_request_duration_seconds" "Latency of Kafka requests, including the waits that clients requested";
+    KAFKA_CONNECTIONS Gauge "caudal_kafka_connections" "Connections of Kafka clients, by the client software that they report";
+    OPEN_REQUESTS Gauge "caudal_open_requests" "Open requests and streams";
+    CONNECTIONS Gauge "caudal_connections" "Open client connections";
+    ACCEPTED Counter "caudal_connections_accepted_total" "Accepted client connections";
+    STALLED Counter "caudal_stalled_total" "Connections closed because the client stopped reading from its socket or from a response";
 
-    NODES Gauge "caudal_nodes" "Brokers of the cluster";
-    NODE_UP Gauge "caudal_node_up" "1 where this broker hears the other one";
-    CONTROL_LEADER Gauge "caudal_control_leader" "1 at the broker that leads the control partition";
-    REPLICAS Gauge "caudal_replicas" "Replicas here by state: live, opening, closed";
+    NODES Gauge "caudal_nodes" "Brokers in the cluster";
+    NODE_UP Gauge "caudal_node_up" "1 if this broker receives messages from the other broker";
+    CONTROL_LEADER Gauge "caudal_control_leader" "1 if this broker is the controller (the leader of the control partition)";
+    REPLICAS Gauge "caudal_replicas" "Local replicas by state: live, opening or closed";
     LEADERS Gauge "caudal_leaders" "Partitions that this broker leads and serves";
-    LEADERLESS Gauge "caudal_leaderless_partitions" "Replicas here that know no leader";
-    UNDER_REPLICATED Gauge "caudal_under_replicated_partitions" "Partitions led here with a replica that is not in step";
-    ELECTIONS_BEGUN Counter "caudal_elections_begun_total" "Times that a replica here began to stand for election";
-    ELECTIONS_WON Counter "caudal_elections_won_total" "Times that one won";
-    ELECTIONS_LOST Counter "caudal_leaderships_lost_total" "Times that one stopped leading";
+    LEADERLESS Gauge "caudal_leaderless_partitions" "Local replicas without a known leader";
+    UNDER_REPLICATED Gauge "caudal_under_replicated_partitions" "Partitions led by this broker that have an out-of-sync replica";
+    ELECTIONS_BEGUN Counter "caudal_elections_begun_total" "Elections started by local replicas";
+    ELECTIONS_WON Counter "caudal_elections_won_total" "Elections won by local replicas";
+    ELECTIONS_LOST Counter "caudal_leaderships_lost_total" "Times that a local replica lost leadership";
 
-    PEER_CONNECTIONS Gauge "caudal_peer_connections" "Connections to the other broker: one for each shard is meant";
-    PEER_ENVELOPES Gauge "caudal_peer_queue_envelopes" "Envelopes that wait for the other broker's connections";
-    PEER_BYTES Gauge "caudal_peer_queue_bytes" "Their bytes";
-    PEER_DROPPED Counter "caudal_peer_dropped_messages_total" "Messages that did not leave: no connection, or a full queue. Raft sends them again";
-    BACKLOG_DROPPED Counter "caudal_peer_backlog_dropped_total" "Envelopes of other brokers dropped here because a shard had too many";
+    PEER_CONNECTIONS Gauge "caudal_peer_connections" "Connections to the other broker; one per shard is expected";
+    PEER_ENVELOPES Gauge "caudal_peer_queue_envelopes" "Messages queued for the other broker";
+    PEER_BYTES Gauge "caudal_peer_queue_bytes" "Bytes of the messages queued for the other broker";
+    PEER_DROPPED Counter "caudal_peer_dropped_messages_total" "Messages dropped because there was no connection or the queue was full; Raft resends them";
+    BACKLOG_DROPPED Counter "caudal_peer_backlog_dropped_total" "Messages from other brokers dropped because a shard's queue was full";
 
-    MEMORY Gauge "caudal_memory_bytes" "What is used of each memory budget";
-    MEMORY_LIMIT Gauge "caudal_memory_limit_bytes" "Each memory budget";
-    QUEUE Gauge "caudal_queue_length" "Calls that wait at the shards, reads that wait for a thread";
-    QUEUE_LIMIT Gauge "caudal_queue_limit" "How many may wait";
-    PRODUCERS Gauge "caudal_producers" "Producers remembered, over all partitions";
-    DAMAGED_RANGES Gauge "caudal_damaged_ranges" "Ranges of offsets known to be damaged: found at a start, or by a read";
-    DAMAGED_OFFSETS Gauge "caudal_damaged_offsets" "Offsets in these ranges";
+    MEMORY Gauge "caudal_memory_bytes" "Usage of each memory budget";
+    MEMORY_LIMIT Gauge "caudal_memory_limit_bytes" "Size of each memory budget";
+    QUEUE Gauge "caudal_queue_length" "Calls queued at the shards, and reads waiting for a thread";
+    QUEUE_LIMIT Gauge "caudal_queue_limit" "Capacity of each queue";
+    PRODUCERS Gauge "caudal_producers" "Producers whose state is kept, summed over all partitions";
+    DAMAGED_RANGES Gauge "caudal_damaged_ranges" "Offset ranges known to be damaged, found at start-up or by a read";
+    DAMAGED_OFFSETS Gauge "caudal_damaged_offsets" "Offsets in the damaged ranges";
 
-    HIGH_WATERMARK Gauge "caudal_partition_high_watermark" "The first offset that readers may not see, as known here";
-    LOG_START Gauge "caudal_partition_log_start" "The first offset that readers may see";
-    PARTITION_SIZE Gauge "caudal_partition_size_bytes" "Bytes of the frames of the log here";
-    REPLICA_LAG Gauge "caudal_replica_lag_entries" "Of a partition led here: entries of its log (a batch is one) that the other replica is not known to have synced";
-    REPLICA_IN_STEP Gauge "caudal_replica_in_step" "Of a partition led here: 1 where the other replica is heard and lacks nothing that was committed a second ago";
+    HIGH_WATERMARK Gauge "caudal_partition_high_watermark" "The high watermark known to this broker: the first offset that consumers cannot read yet";
+    LOG_START Gauge "caudal_partition_log_start" "The log start offset: the first offset that consumers can read";
+    PARTITION_SIZE Gauge "caudal_partition_size_bytes" "Size of the entries in the partition's local log";
+    REPLICA_LAG Gauge "caudal_replica_lag_entries" "Log entries (a batch is one entry) that the follower is not known to have synced; reported by the leader";
+    REPLICA_IN_STEP Gauge "caudal_replica_in_step" "1 if the follower is reachable and has everything that was committed a second ago; reported by the leader";
 
     GROUPS Gauge "caudal_groups" "Consumer groups that this broker coordinates";
     GROUP_MEMBERS Gauge "caudal_group_members" "Members of a consumer group that this broker coordinates";
-    GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Records of a partition that the group has not committed";
-    GROUP_LAG_SECONDS Gauge "caudal_group_lag_seconds" "The age of the oldest of these records, since its leader took it; 0 where there is none";
+    GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Consumer lag: records in the partition that the group has not committed";
+    GROUP_LAG_SECONDS Gauge "caudal_group_lag_seconds" "Age of the oldest record that the group has not committed, since the leader appended it; 0 if there is no lag";
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ impl Monitor {
         let why = self.readiness().err()?;
         Some(match client.may_read_reasons(self).await {
             true => why,
-            false => "not ready: a user is told why, and so is the log".to_owned(),
+            false => "not ready: authenticate to see the reason, or check the broker's log".to_owned(),
         })
     }
 }

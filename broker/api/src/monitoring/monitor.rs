@@ -87,10 +87,10 @@ impl Monitor {
     pub(super) fn readiness(&self) -> Result<(), String> {
         match self.life.phase() {
             Phase::Starting => Err(self.life.waits_for()),
-            Phase::Stopping => Err("the broker is stopping: what was taken is being answered".to_owned()),
-            Phase::Failed => {
-                Err("a write or sync failed, and the broker ends: its log says which".to_owned())
+            Phase::Stopping => {
+                Err("the broker is shutting down and completing the requests in progress".to_owned())
             }
+            Phase::Failed => Err("a write or sync failed, and the broker is exiting: see its log".to_owned()),
             Phase::Serving => {
                 let local = self.drained().or_else(|| self.full()).or_else(|| self.stalled());
                 local.or_else(|| self.running()?.views.isolation.problem()).map_or(Ok(()), Err)
@@ -112,7 +112,9 @@ impl Monitor {
         let (node, catalog) = (views.node()?, views.catalog());
         let draining = catalog.member(node).is_some_and(|member| !member.takes_replicas());
         draining.then(|| {
-            format!("node {node} is drained: it leads nothing until `caudal cluster undrain {node}`")
+            format!(
+                "node {node} is drained: it leads no partitions until you run `caudal cluster undrain {node}`"
+            )
         })
     }
 }

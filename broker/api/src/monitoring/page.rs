@@ -68,7 +68,7 @@ pub(super) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
     // Ten thousand partitions take a while: a blocking thread writes them, so that other requests are answered meanwhile.
     let written = tokio::task::spawn_blocking(move || write(input)).await;
     written.unwrap_or_else(|error| {
-        tracing::error!("the page of metrics could not be made: {error}");
+        tracing::error!("cannot generate the metrics page: {error}");
         String::new()
     })
 }

@@ -132,6 +132,6 @@ async fn ask_there(context: &RequestContext, node: NodeId, places: Asked) -> Vec
 
 /// The error for a leader that does not answer: it names the broker.
 fn silent(node: NodeId, error: &v1::PartitionError) -> v1::PartitionError {
-    let message = format!("node {node}, which leads the partition, does not answer: {}", error.message);
+    let message = format!("the partition's leader, node {node}, does not respond: {}", error.message);
     v1::PartitionError { message, retriable: true, ..error.clone() }
 }

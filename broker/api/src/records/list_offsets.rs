@@ -85,7 +85,7 @@ async fn one(
     if let Some(refusal) = not_led.get(&view.id) {
         return Err(refusal.clone());
     }
-    let at = item.at.ok_or_else(|| invalid("at", "an anchor, a timestamp or an offset is needed"))?;
+    let at = item.at.ok_or_else(|| invalid("at", "an anchor, a timestamp or an offset is required"))?;
     find(context, &view, at, times).await
 }
 
@@ -111,7 +111,7 @@ pub(crate) async fn find(
             Ok(v1::OffsetAnchor::Start) => log_start,
             Ok(v1::OffsetAnchor::End) => high_watermark,
             _ => {
-                return Err(invalid("anchor", "OFFSET_ANCHOR_START or OFFSET_ANCHOR_END is needed"));
+                return Err(invalid("anchor", "expected OFFSET_ANCHOR_START or OFFSET_ANCHOR_END"));
             }
         },
         At::TimestampMs(timestamp) => {

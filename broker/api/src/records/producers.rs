@@ -21,7 +21,8 @@ impl RequestContext {
             let asked = v1::InitProducerRequest { producer_id, producer_epoch };
             let told = answered(forward::produce(leader).init_producer(self.forward(asked))).await?;
             let epoch = i16::try_from(told.producer_epoch);
-            let why = |_| Refusal::Internal { why: format!("epoch {} is none", told.producer_epoch) };
+            let why =
+                |_| Refusal::Internal { why: format!("invalid producer epoch {}", told.producer_epoch) };
             return Ok((told.producer_id, epoch.map_err(why)?));
         }
         match self.shards.with(allowed).control(Request::InitProducer { continue_from }).await? {

@@ -160,9 +160,7 @@ pub(crate) fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> R
         }
         error @ (ReadError::Io(_) | ReadError::DamagedEntry { .. }) => {
             tracing::error!(partition = %view.id, offset = %from, "a read failed: {error}");
-            Refusal::Internal {
-                why: format!("the disk did not give the records from offset {from}: {error}"),
-            }
+            Refusal::Internal { why: format!("cannot read the records at offset {from} from disk: {error}") }
         }
     }
 }

@@ -65,7 +65,7 @@ impl RequestContext {
         let FinishedRead { from, outcome } = read;
         match outcome.map_err(|error| Refusal::Internal { why: error.to_string() })? {
             Ok(read) if read.next_offset <= from => {
-                Err(Refusal::Internal { why: format!("nothing was found at offset {from}") })
+                Err(Refusal::Internal { why: format!("no record was found at offset {from}") })
             }
             Ok(read) => {
                 self.note_fetched(&partition.0, &read.batches);

@@ -67,7 +67,8 @@ pub(super) async fn room_for<'a>(
     let partitions = topics.map(|topic| topic.partitions.len()).sum::<usize>();
     if partitions > PARTITIONS_TOLD_MAX {
         let why = format!(
-            "they have {partitions} partitions, more than the {PARTITIONS_TOLD_MAX} of one answer: name fewer"
+            "these topics have {partitions} partitions, but the limit per response is {PARTITIONS_TOLD_MAX}: \
+             request fewer topics"
         );
         return Err(invalid(field, why));
     }

@@ -34,11 +34,11 @@ impl RequestContext {
     pub fn topic(&self, topic: Option<&v1::TopicRef>) -> Result<Arc<Topic>, Refusal> {
         let reference = topic.and_then(|topic| topic.topic.as_ref());
         match reference {
-            None => Err(invalid("topic", "a name or an id is needed")),
+            None => Err(invalid("topic", "a name or an id is required")),
             Some(v1::topic_ref::Topic::Name(name)) => self.topic_by_name(name),
             Some(v1::topic_ref::Topic::Id(bytes)) => {
                 let id = TopicId::from_slice(bytes).ok_or_else(|| {
-                    invalid("topic.id", format!("an id has 16 bytes, this one has {}", bytes.len()))
+                    invalid("topic.id", format!("an id must be 16 bytes long, not {}", bytes.len()))
                 })?;
                 self.topic_by_id(id)
             }
@@ -159,7 +159,7 @@ fn missing(views: &Views, unknown: Refusal) -> Refusal {
 
 /// The partition of a topic that a request names; a missing number is refused.
 pub fn partition(topic: &Topic, partition: Option<i32>) -> Result<PartitionId, Refusal> {
-    let partition = partition.ok_or_else(|| invalid("partition", "a partition is needed"))?;
+    let partition = partition.ok_or_else(|| invalid("partition", "a partition is required"))?;
     if !(0..topic.partition_count()).contains(&partition) {
         return Err(Refusal::UnknownPartition { topic: topic.name.to_string(), partition });
     }

@@ -29,7 +29,8 @@ impl RequestContext {
     pub async fn trim_topic(&self, request: v1::TrimTopicRequest) -> Result<v1::TrimTopicResponse, Refusal> {
         let name = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(request.name.clone())) };
         let topic = self.topic(Some(&name))?;
-        let before = request.before.ok_or_else(|| invalid("before", "an offset or a timestamp is needed"))?;
+        let before =
+            request.before.ok_or_else(|| invalid("before", "an offset or a timestamp is required"))?;
         let partitions: Vec<PartitionId> = match request.partition {
             Some(number) => vec![locate::partition(&topic, Some(number))?],
             None => topic.placements().map(|(id, _)| id).collect(),

@@ -6,23 +6,23 @@ use crate::rights::{Operation, ResourceType, Right};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessRefusal {
     #[error(
-        "this broker takes that only over TLS: connect with the profile or the settings that `caudal user create` \
-         gives, or as the operator with --cluster-key FILE"
+        "this broker requires TLS for this request: connect with the profile or client settings that your \
+         administrator gave you, or as the operator with --cluster-key FILE"
     )]
     TlsRequired,
-    #[error("not logged in: {why}")]
+    #[error("authentication failed: {why}")]
     NotAuthenticated { why: &'static str },
     #[error(
-        "user {user:?} may not {}: `caudal access explain` says why, `caudal access allow` gives rights",
+        "permission denied: user {user:?} may not {}; ask an administrator to grant this permission",
         Right { operation: *.operation, resource: *.resource, name }
     )]
     NotAllowed { user: String, operation: Operation, resource: ResourceType, name: String },
-    #[error("no user is named {user:?}: `caudal user list` shows those that exist")]
+    #[error("user {user:?} does not exist: `caudal user list` shows all users")]
     UnknownUser { user: String },
-    #[error("a user named {user:?} exists")]
+    #[error("user {user:?} already exists")]
     UserExists { user: String },
     #[error(
-        "this broker has no cluster key, and so neither users nor rules: `caudal security init` makes one"
+        "this broker has no cluster key, so users and ACLs are disabled: create a key with `caudal security init`"
     )]
     SecurityDisabled,
 }

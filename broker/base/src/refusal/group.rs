@@ -6,7 +6,7 @@ use crate::ids::{NodeId, PartitionId};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupRefusal {
     /// The text is not a valid group name.
-    #[error("{group:?} cannot be a group's name: {why}")]
+    #[error("invalid group name {group:?}: {why}")]
     InvalidName {
         /// The text, cut at 300 characters.
         group: String,
@@ -14,13 +14,15 @@ pub enum GroupRefusal {
         why: String,
     },
     /// No group has this name.
-    #[error("no group is named {group:?}")]
+    #[error("group {group:?} does not exist")]
     Unknown {
         /// The name.
         group: String,
     },
     /// No member has this id.
-    #[error("group {group:?} has no member {member}: its session ended, or it never joined; join anew")]
+    #[error(
+        "group {group:?} has no member {member}: its session expired, or it never joined; join the group again"
+    )]
     UnknownMember {
         /// The group.
         group: String,
@@ -28,7 +30,7 @@ pub enum GroupRefusal {
         member: String,
     },
     /// The member's epoch is not the current one.
-    #[error("member {member} sent epoch {sent}, and has {current} by now")]
+    #[error("member {member} sent epoch {sent}, but its current epoch is {current}")]
     FencedEpoch {
         /// The member.
         member: String,
@@ -38,7 +40,9 @@ pub enum GroupRefusal {
         current: i32,
     },
     /// Another process has the instance id.
-    #[error("another process took over instance {instance:?} of group {group:?}: this one ends")]
+    #[error(
+        "another process took over instance {instance:?} of group {group:?}: this member is fenced and must stop"
+    )]
     FencedInstance {
         /// The group.
         group: String,
@@ -46,7 +50,7 @@ pub enum GroupRefusal {
         instance: String,
     },
     /// The member does not have the partition.
-    #[error("member {member} does not have partition {partition}, or had it under an older epoch")]
+    #[error("partition {partition} is not assigned to member {member}, or the member's epoch is out of date")]
     NotAssigned {
         /// The member.
         member: String,
@@ -54,7 +58,7 @@ pub enum GroupRefusal {
         partition: PartitionId,
     },
     /// The group has members.
-    #[error("group {group:?} has members, and this needs it empty: stop {members}")]
+    #[error("group {group:?} has active members, but must be empty for this operation: stop {members}")]
     NotEmpty {
         /// The group.
         group: String,
@@ -62,7 +66,7 @@ pub enum GroupRefusal {
         members: String,
     },
     /// The pattern cannot be used.
-    #[error("pattern {pattern:?} cannot be used: {why}")]
+    #[error("invalid pattern {pattern:?}: {why}")]
     InvalidPattern {
         /// The pattern, cut at 300 characters.
         pattern: String,
@@ -71,7 +75,8 @@ pub enum GroupRefusal {
     },
     /// The subscription has more partitions than a group may have.
     #[error(
-        "the subscription has {partitions} partitions, and a group may have {limit}: subscribe to fewer topics"
+        "the subscription covers {partitions} partitions, but the limit for a group is {limit}: subscribe to \
+         fewer topics"
     )]
     SubscriptionTooLarge {
         /// How many it has.
@@ -88,13 +93,13 @@ pub enum GroupRefusal {
         limit: u64,
     },
     /// There is no such assignor.
-    #[error("no assignor is named {name:?}: uniform, range and sticky are")]
+    #[error("unknown assignor {name:?}: use uniform, range or sticky")]
     UnknownAssignor {
         /// The name.
         name: String,
     },
     /// The group is of another kind, or its members have no protocol in common.
-    #[error("group {group:?} cannot take this member: {why}")]
+    #[error("this member cannot join group {group:?}: {why}")]
     Inconsistent {
         /// The group.
         group: String,
@@ -110,7 +115,7 @@ pub enum GroupRefusal {
         why: String,
     },
     /// Another broker coordinates the group.
-    #[error("this broker does not coordinate the group; {} does", leader.map_or("nobody known".to_owned(), |n| format!("node {n}")))]
+    #[error("this broker is not the group's coordinator; the coordinator is {}", leader.map_or("not known".to_owned(), |n| format!("node {n}")))]
     NotCoordinator {
         /// Which broker does, if known.
         leader: Option<NodeId>,
@@ -118,7 +123,7 @@ pub enum GroupRefusal {
         address: Option<String>,
     },
     /// The group rebalances: its members have to join again.
-    #[error("the members of group {group:?} are joining anew: join again")]
+    #[error("group {group:?} is rebalancing: join the group again")]
     Rebalancing {
         /// The group.
         group: String,

@@ -86,7 +86,7 @@ async fn scram(
     outlet: Outlet<v1::AuthenticateResponse>,
 ) -> Result<(), Status> {
     let rejected = |refusal| status(&refusal);
-    let missing = || rejected(invalid("message", "a login by SCRAM has two"));
+    let missing = || rejected(invalid("message", "SCRAM authentication requires two messages"));
     let first = requests.message().await?.ok_or_else(missing)?;
     let mechanism = scram_mechanism(&first.mechanism).map_err(rejected)?;
     let (scram, challenge) = context.begin_scram(mechanism, &first.message).map_err(rejected)?;

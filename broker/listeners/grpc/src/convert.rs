@@ -17,7 +17,9 @@ pub(crate) fn acks(acks: i32) -> Result<Acks, Refusal> {
         Ok(v1::Acks::Unspecified | v1::Acks::All) => Ok(Acks::All),
         Ok(v1::Acks::Leader) => Ok(Acks::Leader),
         Ok(v1::Acks::None) => Ok(Acks::None),
-        Err(_) => Err(invalid("acks", format!("{acks} is none of ACKS_ALL, ACKS_LEADER, ACKS_NONE"))),
+        Err(_) => {
+            Err(invalid("acks", format!("invalid value {acks}: expected ACKS_ALL, ACKS_LEADER or ACKS_NONE")))
+        }
     }
 }
 

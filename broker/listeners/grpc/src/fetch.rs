@@ -59,11 +59,11 @@ impl<'a> Call<'a> {
         check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
         if request.max_wait_ms > limits::FETCH_WAIT_MS_MAX {
             let why =
-                format!("{} is above the limit of {} ms", request.max_wait_ms, limits::FETCH_WAIT_MS_MAX);
+                format!("{} exceeds the limit of {} ms", request.max_wait_ms, limits::FETCH_WAIT_MS_MAX);
             return Err(invalid("max_wait_ms", why));
         }
         let format = v1::FetchFormat::try_from(request.format)
-            .map_err(|_| invalid("format", format!("{} is no FetchFormat", request.format)))?;
+            .map_err(|_| invalid("format", format!("{} is not a valid FetchFormat", request.format)))?;
         let items = request.items.into_iter().map(|item| Item {
             view: context.partition(item.topic.as_ref(), item.partition),
             offset: Offset(item.offset),

@@ -97,14 +97,17 @@ impl Stream {
         watcher: Arc<Watcher>,
     ) -> Result<Stream, Refusal> {
         let Some(Asked::Open(open)) = first.and_then(|request| request.message) else {
-            return Err(invalid("message", "the first one is `open`"));
+            return Err(invalid("message", "the first message must be `open`"));
         };
         let heartbeat_ms = match open.heartbeat_ms {
             0 => limits::FETCH_HEARTBEAT_MS_DEFAULT,
             ms if limits::FETCH_HEARTBEAT_MS.contains(&ms) => ms,
             ms => {
                 let (least, most) = limits::FETCH_HEARTBEAT_MS.into_inner();
-                return Err(invalid("heartbeat_ms", format!("{ms} is outside {least}..={most}")));
+                return Err(invalid(
+                    "heartbeat_ms",
+                    format!("{ms} is out of range: expected {least} to {most}"),
+                ));
             }
         };
         let max_bytes = match open.max_bytes as usize {
@@ -161,8 +164,10 @@ impl Stream {
             Some(Asked::Credit(v1::FetchCredit { bytes })) => {
                 self.credit = self.credit.saturating_add(i64::try_from(bytes).unwrap_or(i64::MAX));
             }
-            Some(Asked::Open(_)) => return Err(invalid("message", "`open` comes once, first")),
-            None => return Err(invalid("message", "it is empty")),
+            Some(Asked::Open(_)) => {
+                return Err(invalid("message", "`open` is allowed only as the first message"));
+            }
+            None => return Err(invalid("message", "the value must not be empty")),
         }
         Ok(())
     }
@@ -170,7 +175,7 @@ impl Stream {
     fn subscribe(&mut self, subscribe: v1::FetchSubscribe) -> Result<(), Refusal> {
         let number = subscribe.subscription;
         if self.subscriptions.contains_key(&number) {
-            return Err(invalid("subscription", format!("{number} is in use on this stream")));
+            return Err(invalid("subscription", format!("{number} is already in use on this stream")));
         }
         check_count("subscription", self.subscriptions.len() + 1, limits::SUBSCRIPTIONS_PER_STREAM_MAX)?;
         match self.context.partition(subscribe.topic.as_ref(), subscribe.partition) {
@@ -188,7 +193,7 @@ impl Stream {
     fn seek(&mut self, seek: v1::FetchSeek) {
         let Some(subscription) = self.subscriptions.get_mut(&seek.subscription) else { return };
         if seek.generation <= subscription.generation {
-            let why = format!("{} does not rise above {}", seek.generation, subscription.generation);
+            let why = format!("{} must be greater than {}", seek.generation, subscription.generation);
             let generation = subscription.generation;
             return self.end(seek.subscription, generation, &invalid("generation", why));
         }

@@ -66,7 +66,7 @@ fn batch_of(context: &RequestContext, item: v1::ProduceItem) -> Result<(Partitio
             view.check_size(plain.records.iter().map(bytes_of).sum())?;
             convert::plain_records(&plain.records, now)?
         }
-        None => return Err(invalid("data", "a batch or records are needed")),
+        None => return Err(invalid("data", "a batch or records are required")),
     };
     Ok((view, bytes))
 }
@@ -88,10 +88,10 @@ fn continue_from(request: &v1::InitProducerRequest) -> Result<Option<(i64, i16)>
         (None, None) => Ok(None),
         (Some(id), Some(epoch)) if id >= 0 => match i16::try_from(epoch) {
             Ok(epoch) if epoch >= 0 => Ok(Some((id, epoch))),
-            _ => Err(invalid("producer_epoch", format!("{epoch} is outside 0..=32767"))),
+            _ => Err(invalid("producer_epoch", format!("{epoch} is out of range: expected 0 to 32767"))),
         },
-        (Some(id), Some(_)) => Err(invalid("producer_id", format!("{id} is below 0"))),
-        (Some(_), None) => Err(invalid("producer_epoch", "needed with producer_id")),
-        (None, Some(_)) => Err(invalid("producer_id", "needed with producer_epoch")),
+        (Some(id), Some(_)) => Err(invalid("producer_id", format!("{id} must not be negative"))),
+        (Some(_), None) => Err(invalid("producer_epoch", "required with producer_id")),
+        (None, Some(_)) => Err(invalid("producer_id", "required with producer_epoch")),
     }
 }

@@ -54,7 +54,7 @@ pub(crate) async fn serve(
             }
             request = requests.message(), if reading && has_room => match request? {
                 Some(v1::ProduceStreamRequest { message: Some(Asked::Send(send)) }) => stream.send(send).await?,
-                Some(_) => return Err(status(&invalid("message", "after `open` only `send` follows"))),
+                Some(_) => return Err(status(&invalid("message", "only `send` is allowed after `open`"))),
                 None => reading = false,
             },
             () = &mut stopping, if reading => {
@@ -71,7 +71,7 @@ pub(crate) async fn serve(
 fn open(first: Option<v1::ProduceStreamRequest>) -> Result<Acks, Refusal> {
     match first.and_then(|request| request.message) {
         Some(Asked::Open(open)) => convert::acks(open.acks),
-        _ => Err(invalid("message", "the first one is `open`")),
+        _ => Err(invalid("message", "the first message must be `open`")),
     }
 }
 
@@ -132,7 +132,10 @@ impl Stream {
     async fn send(&mut self, send: v1::ProduceSend) -> Result<(), Status> {
         let (sequence, bytes) = (send.sequence, send.batch.len() as u64);
         if sequence != self.sequence + 1 {
-            let why = format!("{sequence} follows {}; sequences rise by one from 1", self.sequence);
+            let why = format!(
+                "{sequence} follows {}, but sequences must start at 1 and increase by 1",
+                self.sequence
+            );
             return Err(status(&invalid("sequence", why)));
         }
         self.sequence = sequence;
@@ -156,13 +159,13 @@ impl Stream {
 
     /// The number of a partition within the stream; its first batch creates it.
     fn tag(&mut self, topic: Option<v1::TopicRef>, partition: Option<i32>) -> Result<u32, Refusal> {
-        let number = partition.ok_or_else(|| invalid("partition", "a partition is needed"))?;
+        let number = partition.ok_or_else(|| invalid("partition", "a partition is required"))?;
         let named = match topic.as_ref().and_then(|topic| topic.topic.as_ref()) {
             Some(v1::topic_ref::Topic::Id(id)) => (true, id.clone(), number),
             Some(v1::topic_ref::Topic::Name(name)) => {
                 (false, Bytes::copy_from_slice(name.as_bytes()), number)
             }
-            None => return Err(invalid("topic", "a name or an id is needed")),
+            None => return Err(invalid("topic", "a name or an id is required")),
         };
         if let Some(&tag) = self.tag_of.get(&named) {
             return Ok(tag);

@@ -184,7 +184,7 @@ impl Walk {
                 return Ok(Next::Tag);
             }
             Part::Text(_) if bytes > TEXT_BYTES_MAX => {
-                return Err(over(format!("a text of {bytes} bytes is above the {TEXT_BYTES_MAX} of one")));
+                return Err(over(format!("a string of {bytes} bytes exceeds the limit of {TEXT_BYTES_MAX}")));
             }
             Part::Text(listed) => {
                 self.taken += bytes + if listed == Listed::Yes { in_list(size_of::<String>()) } else { 0 };
@@ -201,13 +201,14 @@ impl Walk {
     fn check(&self) -> Result<(), Refusal> {
         if self.fields > self.fields_max {
             return Err(over(format!(
-                "it has more than the {} fields of one: send several",
+                "it exceeds the limit of {} fields: split it into several requests",
                 self.fields_max
             )));
         }
         if self.taken > REQUEST_BYTES_MAX {
             let why = format!(
-                "it would take more than the {REQUEST_BYTES_MAX} bytes of memory of one: send several"
+                "decoding it would exceed the memory limit of {REQUEST_BYTES_MAX} bytes: split it into \
+                 several requests"
             );
             return Err(over(why));
         }
@@ -274,15 +275,15 @@ mod tests {
     #[test]
     fn what_grows_when_it_is_decoded_is_refused_before() {
         // An item is field 2 of a request, a topic is field 1: two bytes each.
-        refused(PRODUCE, &[0x12, 0].repeat(2 << 20), "bytes of memory");
-        refused(PRODUCE, &records(3 * PLAIN_RECORDS_MAX), "bytes of memory");
+        refused(PRODUCE, &[0x12, 0].repeat(2 << 20), "exceed the memory limit");
+        refused(PRODUCE, &records(3 * PLAIN_RECORDS_MAX), "exceed the memory limit");
         // Unknown fields: a number, and an empty field with a length.
         refused(PRODUCE, &[0x78, 1].repeat(2 << 20), "fields");
         refused(CREATE, &[0x7a, 0].repeat(2 << 20), "fields");
         let topic = |name: String| v1::NewTopic { name, ..v1::NewTopic::default() };
         let long =
             v1::CreateTopicsRequest { topics: vec![topic("x".repeat(10 << 20))], ..Default::default() };
-        refused(CREATE, &long.encode_to_vec(), "a text of 10485760 bytes");
+        refused(CREATE, &long.encode_to_vec(), "a string of 10485760 bytes");
         let configs = (0..600_000).map(|n| (n.to_string(), String::new())).collect();
         let many = v1::NewTopic { configs, ..topic(String::new()) };
         let many = v1::CreateTopicsRequest { topics: vec![many], ..Default::default() };

@@ -45,7 +45,7 @@ impl HttpThread {
                 _ = stopped => {}
                 ended = serve(listener, state) => {
                     if let Err(error) = ended {
-                        tracing::error!("the HTTP listener cannot be used: {error}");
+                        tracing::error!("cannot use the HTTP listener: {error}");
                     }
                 }
             }

@@ -39,11 +39,11 @@ impl Routes {
     pub(crate) async fn answer(&self, method: &Method, uri: &Uri, client: &Credentials) -> Response<Whole> {
         let path = uri.path();
         if !["/metrics", "/healthz", "/readyz"].contains(&path) {
-            let what = "there is nothing here: /metrics, /healthz and /readyz are what is shown\n";
+            let what = "not found: the available paths are /metrics, /healthz and /readyz\n";
             return text(StatusCode::NOT_FOUND, what);
         }
         if method != Method::GET {
-            let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "only GET is answered\n");
+            let mut refused = text(StatusCode::METHOD_NOT_ALLOWED, "only GET is supported\n");
             refused.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
             return refused;
         }
@@ -63,11 +63,12 @@ impl Routes {
 
     async fn metrics(&self, metrics: Metrics<'_>, query: Option<&str>) -> Response<Whole> {
         let Some(detail) = detail(query) else {
-            let why = "the query is not known: partitions=no leaves out what is told of single partitions\n";
+            let why =
+                "unknown query: only partitions=no is supported, which omits the per-partition metrics\n";
             return text(StatusCode::BAD_REQUEST, why);
         };
         let Ok(permit) = Arc::clone(&self.pages).try_acquire_owned() else {
-            return text(StatusCode::SERVICE_UNAVAILABLE, "too many scrapes at a time: try again\n");
+            return text(StatusCode::SERVICE_UNAVAILABLE, "too many concurrent scrapes: try again\n");
         };
         let page = metrics.page(detail).await;
         let whole = Whole { bytes: Some(page.into()), _permit: Some(permit) };
@@ -88,7 +89,7 @@ fn refused(refusal: &Refusal) -> Response<Whole> {
         // Also without TLS, where no browser should be asked for a password.
         Refusal::Access(_) => text(StatusCode::FORBIDDEN, why),
         Refusal::Throttled { .. } => text(StatusCode::TOO_MANY_REQUESTS, why),
-        _ => text(StatusCode::SERVICE_UNAVAILABLE, "the broker does not know its users yet: try again\n"),
+        _ => text(StatusCode::SERVICE_UNAVAILABLE, "the broker has not loaded its users yet: try again\n"),
     }
 }
 
@@ -200,7 +201,7 @@ mod tests {
         assert_eq!(said(&routes, Method::GET, "/readyz").await, (200, "ready\n".to_owned()));
         life.stop();
         let (status, why) = said(&routes, Method::GET, "/readyz").await;
-        assert!(status == 503 && why.contains("stop"), "{why}");
+        assert!(status == 503 && why.contains("shutting down"), "{why}");
         assert_eq!(said(&routes, Method::GET, "/healthz").await.0, 200);
     }
 

@@ -34,7 +34,7 @@ pub(super) enum Closed {
     #[error(transparent)]
     Protocol(#[from] Error),
     /// The request is valid, but this broker does not support it.
-    #[error("{api:?} is not offered in version {version}: ApiVersions tells what is")]
+    #[error("{api:?} version {version} is not supported: ApiVersions lists the supported versions")]
     NotOffered {
         /// The request.
         api: Api,
@@ -44,7 +44,10 @@ pub(super) enum Closed {
     /// A batch was refused whose producer wants no answer, or a limit is exceeded.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    #[error("a request of {bytes} bytes comes before the login, where {LOGIN_MESSAGE_BYTES_MAX} are allowed")]
+    #[error(
+        "a request of {bytes} bytes exceeds the limit of {LOGIN_MESSAGE_BYTES_MAX} that applies before \
+         authentication"
+    )]
     TooLargeForLogin { bytes: usize },
     /// The socket failed.
     #[error("{0}")]

@@ -102,7 +102,9 @@ impl KafkaListener {
         };
         let mut endpoints: Vec<Endpoint> = config.kafka_listen.iter().enumerate().map(endpoint).collect();
         if config.kafka_is_unreachable() {
-            tracing::info!("Kafka's clients are not served: set kafka.listen to an address that they reach");
+            tracing::info!(
+                "the Kafka listener is disabled: set kafka.listen to an address that clients can reach"
+            );
             endpoints.clear();
         }
         let new_topics =

@@ -416,7 +416,7 @@ fn check_single(records: &[u8]) -> Result<(), Refusal> {
     let is_batch = records.get(16) == Some(&2);
     let whole = length.and_then(|length| usize::try_from(length).ok()).map_or(0, |length| length + 12);
     if records.is_empty() || (is_batch && whole >= batch::HEADER_BYTES && whole < records.len()) {
-        let why = "a partition takes exactly one batch of a request".to_owned();
+        let why = "a request must contain exactly one batch per partition".to_owned();
         return Err(Refusal::InvalidArgument { field: "records".to_owned(), why });
     }
     Ok(())

@@ -77,7 +77,7 @@ pub(super) async fn out_of_order(
     _: &RequestHeader,
     _: sasl_authenticate::Request,
 ) -> sasl_authenticate::Response {
-    failure(ErrorCode::ILLEGAL_SASL_STATE, "a login begins with SaslHandshake".to_owned())
+    failure(ErrorCode::ILLEGAL_SASL_STATE, "authentication must start with SaslHandshake".to_owned())
 }
 
 fn failure(error_code: ErrorCode, why: String) -> sasl_authenticate::Response {
@@ -105,7 +105,7 @@ impl Exchange<'_> {
         let mechanisms = offered.into_iter().map(Into::into).collect();
         self.respond(header, &sasl_handshake::Response { error_code, mechanisms }).await?;
         possible?;
-        if is_offered { Ok(()) } else { Err(refused("its sasl.mechanism is not offered")) }
+        if is_offered { Ok(()) } else { Err(refused("the client's sasl.mechanism is not supported")) }
     }
 
     /// The user, and the broker's last message.
@@ -122,11 +122,11 @@ impl Exchange<'_> {
             return Ok(context.verify_scram(scram, &self.next().await?).await?);
         }
         let identity = if mechanism == PLAIN {
-            let (name, password) =
-                plain(&first).ok_or_else(|| refused("that is no message of PLAIN for one user"))?;
+            let (name, password) = plain(&first)
+                .ok_or_else(|| refused("the PLAIN message is malformed, or names two different users"))?;
             context.verify_password(name, Secret::new(password)).await?
         } else {
-            let token = bearer(&first).ok_or_else(|| refused("that message of OAUTHBEARER has no token"))?;
+            let token = bearer(&first).ok_or_else(|| refused("the OAUTHBEARER message has no token"))?;
             context.verify_oidc_token(token).await?
         };
         Ok((identity, Vec::new()))
@@ -152,7 +152,7 @@ impl Exchange<'_> {
         }
         let (header, body) = RequestHeader::read(frame)?;
         if header.api != Api::SaslAuthenticate {
-            return Err(refused("another request came in the middle of the login"));
+            return Err(refused("another request arrived during authentication"));
         }
         Ok(self.header.insert(header).body::<sasl_authenticate::Request>(body)?.auth_bytes)
     }

@@ -105,7 +105,7 @@ fn new_topic(kafka: &Kafka, topic: &create_topics::Topic) -> Result<v1::NewTopic
     let mut assignments: Vec<_> = topic.assignments.iter().collect();
     assignments.sort_by_key(|partition| partition.partition_index);
     if !assignments.iter().map(|partition| partition.partition_index).eq(0..assignments.len() as i32) {
-        let why = "the partitions that are assigned to brokers are numbered from 0, each once";
+        let why = "the partitions of a replica assignment must be numbered consecutively from 0";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.to_owned()));
     }
     let (partitions, replicas) = (topic.num_partitions, i32::from(topic.replication_factor));

@@ -37,7 +37,7 @@ pub struct Removals {
 
 /// A path that cannot be removed.
 #[derive(Debug, thiserror::Error)]
-#[error("{} was removed and still takes room on the disk: {source}; delete it by hand", path.display())]
+#[error("{} is no longer used, but could not be deleted: {source}; delete it manually", path.display())]
 pub struct RemovalError {
     path: PathBuf,
     source: io::Error,

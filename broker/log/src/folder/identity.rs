@@ -79,7 +79,7 @@ impl Identity {
         if !(whole(paths::identity_path(root)) && whole(paths::identity_copy_path(root)))
             && let Err(error) = self.write(root)
         {
-            tracing::warn!("the identity of the data folder has no copy: {error}");
+            tracing::warn!("cannot keep a backup copy of the data directory's identity file: {error}");
         }
     }
 
@@ -124,20 +124,20 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
     let sum_at = text.rfind("crc32 ").ok_or(wrong("it has no checksum"))?;
     let (lines, sum) = text.split_at(sum_at);
     if sum != format!("crc32 {:08x}\n", crc32fast::hash(lines.as_bytes())) {
-        return Err(wrong("its checksum does not hold"));
+        return Err(wrong("its checksum does not match"));
     }
     let mut lines = lines.lines().peekable();
     let mut value = |key: &str| {
         let line = lines.next_if(|line| line.starts_with(key)).and_then(|line| line.strip_prefix(key));
-        line.ok_or(Wrong::Text(format!("it has no {:?} where that belongs", key.trim())))
+        line.ok_or(Wrong::Text(format!("the expected {:?} is missing", key.trim())))
     };
     match value("caudal data folder, format ")?.parse() {
         Ok(FORMAT) => {}
         Ok(other) => return Err(Wrong::Format(other)),
-        Err(_) => return Err(wrong("its format is no number")),
+        Err(_) => return Err(wrong("its format is not a number")),
     }
-    let uuid = |text: &str| Uuid::parse_str(text).map_err(|_| Wrong::Text(format!("{text:?} is no UUID")));
-    let node = |text: &str| text.parse().map(NodeId).map_err(|_| wrong("a node id is no number"));
+    let uuid = |text: &str| Uuid::parse_str(text).map_err(|_| Wrong::Text(format!("{text:?} is not a UUID")));
+    let node = |text: &str| text.parse().map(NodeId).map_err(|_| wrong("a node id is not a number"));
     let pair = |text: &str| {
         let pair = text.split_once(' ').map(|(id, address)| (id.to_owned(), address.to_owned()));
         pair.ok_or(wrong("a node has no address"))
@@ -146,14 +146,14 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
     let Ok(cluster) = value("cluster ") else {
         return match lines.next() {
             None => Ok(Identity { node_uuid, home: None }),
-            Some(line) => Err(Wrong::Text(format!("{line:?} is not known here"))),
+            Some(line) => Err(Wrong::Text(format!("unknown line {line:?}"))),
         };
     };
     let mut home = Home {
         cluster_id: uuid(cluster)?,
         node_id: node(value("node-id ")?)?,
         control: ReplicaId(
-            value("control-replica ")?.parse().map_err(|_| wrong("a replica id is no number"))?,
+            value("control-replica ")?.parse().map_err(|_| wrong("a replica id is not a number"))?,
         ),
         founders: Vec::new(),
         contacts: Vec::new(),
@@ -168,7 +168,7 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
     }
     match lines.next() {
         None => Ok(Identity { node_uuid, home: Some(home) }),
-        Some(line) => Err(Wrong::Text(format!("{line:?} is not known here"))),
+        Some(line) => Err(Wrong::Text(format!("unknown line {line:?}"))),
     }
 }
 

@@ -160,7 +160,7 @@ fn another_format_is_named() {
     rewrite(dir.path(), "format 1", "format 2");
     let error = open(dir.path()).unwrap_err();
     assert!(matches!(error, FolderError::Version { found: 2, .. }), "{error}");
-    assert!(error.to_string().contains("has format 2, this broker reads 1"), "{error}");
+    assert!(error.to_string().contains("has format 2, but this broker reads format 1"), "{error}");
 }
 
 #[test]

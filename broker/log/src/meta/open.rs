@@ -49,7 +49,7 @@ pub(super) fn open(fs: Arc<dyn Fs>, root: &Path, rewrite_bytes: u64) -> Result<M
     let (newest, other) = pick(a, b)?;
     if let State::Whole(_, scan) = &newest.state {
         let why = match () {
-            () if scan.next < mark.next_record => Some("records that were synced are missing behind it"),
+            () if scan.next < mark.next_record => Some("synced records are missing after that position"),
             () if orphans::any(&*fs, root, &scan.partitions).map_err(|e| at(root, e))? => {
                 Some("a log that holds entries has no record")
             }
@@ -190,16 +190,15 @@ impl Side {
     fn judge(&mut self, sequence: u64) -> Result<(), Error> {
         self.state = match Header::find(&self.bytes) {
             HeaderCheck::Empty => State::Free,
-            HeaderCheck::Broken => {
-                State::Unusable(Stop { position: 0, why: "the file's header does not validate" })
-            }
+            HeaderCheck::Broken => State::Unusable(Stop { position: 0, why: "the file's header is corrupt" }),
             HeaderCheck::Version(found) => return Err(Error::Version { file: self.path.clone(), found }),
-            HeaderCheck::Valid(header, _) if header.sequence % 2 != sequence % 2 => {
-                State::Unusable(Stop { position: 0, why: "the file has the header of the other one" })
-            }
+            HeaderCheck::Valid(header, _) if header.sequence % 2 != sequence % 2 => State::Unusable(Stop {
+                position: 0,
+                why: "the file has the header of the other meta log file",
+            }),
             HeaderCheck::Valid(header, sum) => match record::scan(&self.bytes, &header, sum) {
                 Ok(scan) if scan.end >= HEADER_BYTES as u64 + header.live_bytes => State::Whole(header, scan),
-                Ok(scan) => State::Unusable(Stop { position: scan.end, why: "a record does not validate" }),
+                Ok(scan) => State::Unusable(Stop { position: scan.end, why: "a record is corrupt" }),
                 Err(stop) => State::Unusable(stop),
             },
         };
@@ -221,7 +220,7 @@ impl Side {
         let length = file.len()?;
         if length > FILE_BYTES_MAX {
             return Err(io::Error::other(format!(
-                "{length} bytes are more than a meta log has ({FILE_BYTES_MAX})"
+                "{length} bytes exceed the maximum size of a meta log ({FILE_BYTES_MAX})"
             )));
         }
         let mut pages = Pages::new(Arc::clone(&file), From::Disk)?;

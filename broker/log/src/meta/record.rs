@@ -135,7 +135,7 @@ pub(super) fn check_size(meta: &PartitionMeta) -> io::Result<()> {
     if length <= PAYLOAD_MAX {
         return Ok(());
     }
-    let text = format!("a meta record of {length} bytes is above the limit of {PAYLOAD_MAX}");
+    let text = format!("a meta record of {length} bytes exceeds the limit of {PAYLOAD_MAX}");
     Err(io::Error::new(io::ErrorKind::InvalidInput, text))
 }
 
@@ -184,16 +184,16 @@ pub(super) fn scan(file: &[u8], header: &Header, header_sum: u32) -> Result<Scan
         }
         let stop = |why| Stop { position: scan.end, why };
         if record.kind != KIND_PARTITION {
-            return Err(stop("a record of a kind that this version does not know"));
+            return Err(stop("a record has a kind that this release does not support"));
         }
-        let (partition, meta) = record.partition().ok_or(stop("a whole record that does not decode"))?;
+        let (partition, meta) = record.partition().ok_or(stop("a complete record cannot be decoded"))?;
         scan.partitions.insert(partition, meta);
         (scan.end, scan.chain, scan.next) = (scan.end + record.bytes as u64, record.sum, scan.next + 1);
     }
     if synced_beyond(file, scan.end, header) {
         return Err(Stop {
             position: scan.end,
-            why: "a record is missing that a later one knows to be synced",
+            why: "a record is missing, although a later one shows that it was synced",
         });
     }
     Ok(scan)

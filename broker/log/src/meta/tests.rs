@@ -155,7 +155,7 @@ fn an_end_that_was_synced_is_no_torn_tail() {
                 Error::Damaged { position, why, .. } => {
                     assert_eq!(
                         (position, why),
-                        (starts[from], "records that were synced are missing behind it")
+                        (starts[from], "synced records are missing after that position")
                     );
                 }
                 other => panic!("{other}"),

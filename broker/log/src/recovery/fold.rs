@@ -156,11 +156,11 @@ impl<'a> Fold<'a> {
         self.unread_end = end == ScanEnd::Unread && !end_is_gone;
         let (file, position) = (found.path.display(), contents.end);
         if self.unread_end {
-            tracing::error!(%file, position, "the disk does not give what follows: where it works again, mount its file system anew");
+            tracing::error!(%file, position, "cannot read the file beyond this position: once the disk works again, remount its file system");
         }
         let renewed = pages.count_renewed();
         if renewed > 0 {
-            tracing::warn!(%file, renewed, "blocks that the disk did not give are written anew, as the cache has them");
+            tracing::warn!(%file, renewed, "rewrote unreadable blocks from the page cache");
         }
         let written_end = pages.end_of_rest(contents.end).map_err(io)?;
         self.verified &= pages.verified();

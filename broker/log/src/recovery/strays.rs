@@ -45,7 +45,7 @@ pub(super) fn sort_out(fs: &dyn Fs, dir: &Path, log: &SegmentHeader) -> Result<V
             Some(header) if !is_of(&header) => {
                 let SegmentHeader { partition, generation, sequence } = header;
                 let whose = format!("segment {sequence} of generation {generation} of partition {partition}");
-                aside(&path, &format!("its header says that it is {whose}"))?;
+                aside(&path, &format!("its header identifies it as {whose}"))?;
             }
             Some(header) if header.sequence != named => {
                 let away = free_name(fs, &path, AWAY).map_err(OpenError::io(&path))?;
@@ -62,7 +62,7 @@ pub(super) fn sort_out(fs: &dyn Fs, dir: &Path, log: &SegmentHeader) -> Result<V
         let taken = fs.exists(&own).map_err(OpenError::io(&own))?;
         match (name.ends_with(AWAY), taken) {
             (true, false) => rename(&path, &own)?,
-            (true, true) => aside(&path, "its header says that it is a segment which has a file")?,
+            (true, true) => aside(&path, "its header identifies it as a segment that already has a file")?,
             (false, false) => strays.push(Stray { sequence: header.sequence, path }),
             (false, true) => {}
         }

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Why a segment is set aside if its frames do not follow those before.
-pub(super) const UNFIT: &str = "its entries follow none of those before it";
+pub(super) const UNFIT: &str = "its entries do not follow those of any earlier segment";
 
 /// What is in the place of a segment's first frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -34,7 +34,7 @@ impl RoomFor {
 
 /// The disk has no room; nothing changed.
 #[derive(Debug, thiserror::Error)]
-#[error("no room for {bytes} bytes: {source}")]
+#[error("not enough disk space for {bytes} bytes: {source}")]
 pub struct NoSpace {
     /// How many bytes were asked for.
     pub bytes: u64,

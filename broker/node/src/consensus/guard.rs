@@ -116,7 +116,7 @@ impl Replica {
         let proposal = Proposal { kind: Kind::Loss, count: 0, max_timestamp: -1, payload };
         // Retention keeps a gap as long as records, for the readers in it. Other elections do not put retention off.
         let time = if skips { self.guard.now_ms } else { i64::MIN };
-        let entry = self.propose_at(proposal, to, time).ok_or("Raft refuses a leader's loss entry")?;
+        let entry = self.propose_at(proposal, to, time).ok_or("Raft rejected a leader's loss entry")?;
         self.guard.loss = (entry.term, entry.index);
         Ok(())
     }

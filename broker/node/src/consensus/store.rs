@@ -143,7 +143,7 @@ impl Store {
             let left_out = entry.kind == Kind::Loss && entry.base_offset > before.next_offset;
             if entry.base_offset != before.next_offset && !left_out {
                 return Err(format!(
-                    "entry {index} begins at offset {}, the log goes on at {}",
+                    "entry {index} begins at offset {}, but the log continues at {}",
                     entry.base_offset, before.next_offset
                 ));
             }

@@ -170,19 +170,19 @@ impl Partition {
         let followers = live.followers();
         match followers.iter().find(|follower| follower.replica == *replica) {
             Some(follower) if !follower.voter => {
-                Err(refuse(format!("the replica on node {to} does not vote yet")))
+                Err(refuse(format!("the replica on node {to} is not a voter yet")))
             }
             Some(follower) if shard.down.contains(&to) || !follower.active => {
-                Err(refuse(format!("node {to} does not answer")))
+                Err(refuse(format!("node {to} does not respond")))
             }
             Some(follower) if live.leadership.slow.contains(&follower.replica) => {
-                Err(refuse(format!("the disk of node {to} is slow or its clock wrong: its log says which")))
+                Err(refuse(format!("node {to} has a slow disk or a wrong clock: see its log")))
             }
             Some(follower) if live.full_disks.is_full(follower.replica) => {
-                Err(refuse(format!("the disk of node {to} is full: free some space there")))
+                Err(refuse(format!("the disk of node {to} is full: free disk space there")))
             }
             Some(follower) if follower.matched < live.leadership.commit_before => {
-                Err(refuse(format!("the replica on node {to} is behind: wait until it is in step")))
+                Err(refuse(format!("the replica on node {to} is behind: wait until it is in sync")))
             }
             Some(_) if live.replica.transfer_to(*replica) => {
                 shard.dirty.insert(*id);
@@ -190,7 +190,7 @@ impl Partition {
             }
             // It is being handed to another one already.
             Some(_) => Err(Refusal::LeaderNotReady),
-            None => Err(refuse(format!("the replica on node {to} does not vote yet"))),
+            None => Err(refuse(format!("the replica on node {to} is not a voter yet"))),
         }
     }
 }

@@ -67,10 +67,11 @@ impl OpenReplica {
             (snapshot.index, snapshot.term) == (restart.index.0, restart.entry_term.0)
                 && snapshot.voters.clone().map(voters_from_peer).as_ref() == Some(&restart.voters)
         });
-        let arrived = arrived
-            .ok_or_else(|| format!("a jump to entry {} came without what is before it", restart.index))?;
+        let arrived = arrived.ok_or_else(|| {
+            format!("a snapshot at entry {} arrived without the preceding state", restart.index)
+        })?;
         if producers_of(&arrived).is_none() {
-            return Err(format!("a jump to entry {} says what no leader would", restart.index));
+            return Err(format!("a snapshot at entry {} is invalid", restart.index));
         }
         Ok(arrived)
     }

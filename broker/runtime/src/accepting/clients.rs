@@ -51,8 +51,9 @@ impl Clients {
             if !std::mem::replace(&mut own.told, true) {
                 tracing::warn!(
                     %client,
-                    "a connection is closed: its client has {} to this shard, half of all that there may be. \
-                     All behind one proxy or NAT are one client; a higher ulimit -n (LimitNOFILE) may allow more",
+                    "closing a connection: its client already has {} connections to this shard, half of the \
+                     limit. Clients behind one proxy or NAT count as one; a higher ulimit -n (LimitNOFILE) \
+                     may allow more",
                     own.open
                 );
             }

@@ -37,11 +37,11 @@ impl Value {
         };
         text.ok_or_else(|| {
             let form = match kind {
-                Kind::Text => "text in quotes is needed",
-                Kind::Integer => "a whole number without quotes is needed",
-                Kind::Size => "a whole number, or a size in quotes such as \"100MiB\", is needed",
-                Kind::Boolean => "true or false without quotes is needed",
-                Kind::List => "texts in brackets are needed, as in [\"a:1\", \"b:1\"]",
+                Kind::Text => "expected a string in quotes",
+                Kind::Integer => "expected an integer without quotes",
+                Kind::Size => "expected an integer, or a size in quotes such as \"100MiB\"",
+                Kind::Boolean => "expected true or false without quotes",
+                Kind::List => "expected a list of strings in brackets, such as [\"a:1\", \"b:1\"]",
             };
             form.to_owned()
         })
@@ -54,7 +54,7 @@ impl Value {
             Value::Toml(toml::Value::Integer(number)) => Ok(number.to_string()),
             Value::Toml(toml::Value::Float(number)) => Ok(number.to_string()),
             Value::Toml(toml::Value::Boolean(value)) => Ok(value.to_string()),
-            Value::Toml(_) => Err("a number, true, false, or text in quotes is needed".to_owned()),
+            Value::Toml(_) => Err("expected a number, true, false, or a string in quotes".to_owned()),
         }
     }
 

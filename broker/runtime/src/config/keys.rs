@@ -58,8 +58,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("./caudal-data"),
         example: "",
-        doc: "The folder that holds everything the broker keeps. It is made where it is not there, and belongs to one \
-              broker at a time.",
+        doc: "The directory in which the broker stores all its data. It is created if it does not exist. Only \
+              one broker can use it at a time.",
         set: |config, text| path(text).map(|path| config.data_dir = path),
     },
     Key {
@@ -67,7 +67,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("127.0.0.1:7171"),
         example: "",
-        doc: "Where clients connect: IP:PORT. Port 0 takes a free one; the line that starts with \"ready\" says which.",
+        doc: "The address of the gRPC listener, which the CLI and the SDK use: IP:PORT. Port 0 selects a free \
+              port, which the broker prints in its \"ready\" line.",
         set: |config, text| listen(text).map(|address| config.grpc_listen = address),
     },
     Key {
@@ -75,8 +76,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "broker1.example.org:7171",
-        doc: "HOST:PORT that clients are told to connect to. Where it is not set they are told the address that is \
-              listened on; it must be set where that is 0.0.0.0 or [::].",
+        doc: "The HOST:PORT advertised to gRPC clients. Defaults to grpc.listen, and is required if that is \
+              0.0.0.0 or [::].",
         set: |config, text| host_and_port(text).map(|address| config.grpc_advertise = Some(address)),
     },
     Key {
@@ -84,7 +85,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("127.0.0.1:7172"),
         example: "",
-        doc: "Where other brokers connect: IP:PORT.",
+        doc: "The address of the listener for other brokers: IP:PORT.",
         set: |config, text| listen(text).map(|address| config.peer_listen = address),
     },
     Key {
@@ -92,8 +93,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "broker1.example.org:7172",
-        doc: "HOST:PORT that other brokers are told to connect to. Where it is not set they are told the address that is \
-              listened on; it must be set where that is 0.0.0.0 or [::].",
+        doc: "The HOST:PORT advertised to other brokers. Defaults to peer.listen, and is required if that is \
+              0.0.0.0 or [::].",
         set: |config, text| host_and_port(text).map(|address| config.peer_advertise = Some(address)),
     },
     Key {
@@ -101,9 +102,10 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("127.0.0.1:9092"),
         example: "",
-        doc: "Where Kafka's clients connect: IP:PORT; several with commas. Empty is nowhere. Where it is not set, a \
-              broker whose port is taken, or that has a peer.listen for other machines and no node.host, starts \
-              without it. docs/reference/kafka-protocol.md says what they can do.",
+        doc: "The addresses of the Kafka listener: IP:PORT, separated by commas. An empty value disables it. \
+              If this is not set, the broker starts without the listener when the default port is in use, \
+              or when peer.listen is reachable from other machines and node.host is not set. See \
+              docs/reference/kafka-protocol.md.",
         set: |config, text| {
             let addresses = text.split(',').map(str::trim).filter(|address| !address.is_empty());
             config.kafka_listen = addresses.map(listen).collect::<Result<_, _>>()?;
@@ -115,8 +117,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "broker1.example.org:9092",
-        doc: "HOST:PORT that Kafka's clients are told to connect to, one for each address of kafka.listen. Where it is not \
-              set they are told the address that is listened on; it must be set where that is 0.0.0.0 or [::].",
+        doc: "The HOST:PORT advertised to Kafka clients, one for each address in kafka.listen. Defaults to \
+              kafka.listen, and is required if that is 0.0.0.0 or [::].",
         set: |config, text| {
             config.kafka_advertise =
                 text.split(',').map(|address| host_and_port(address.trim())).collect::<Result<_, _>>()?;
@@ -128,8 +130,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Boolean,
         default: Some("true"),
         example: "",
-        doc: "Whether a topic is made that a Kafka client names and that does not exist, where the client asks for it. \
-              Producers do.",
+        doc: "Whether a topic that does not exist is created automatically when a Kafka client requests that, \
+              as producers do.",
         set: |config, text| boolean(text).map(|create| config.kafka_auto_create_topics = create),
     },
     Key {
@@ -137,13 +139,13 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Integer,
         default: Some("1"),
         example: "",
-        doc: "Partitions of a topic that a Kafka client makes without a number of its own.",
+        doc: "The number of partitions of a topic that a Kafka client creates without specifying one.",
         set: |config, text| match text.parse() {
             Ok(partitions) if partitions > 0 => {
                 config.kafka_partitions = partitions;
                 Ok(())
             }
-            _ => Err("a whole number above 0 is needed".to_owned()),
+            _ => Err("expected an integer greater than 0".to_owned()),
         },
     },
     Key {
@@ -151,8 +153,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("127.0.0.1:7173"),
         example: "",
-        doc: "Where operators look: IP:PORT. /metrics is for Prometheus, /healthz says whether the process lives, /readyz \
-              whether it takes requests.",
+        doc: "The address of the HTTP listener: IP:PORT. It serves /metrics (Prometheus), /healthz (liveness) \
+              and /readyz (readiness).",
         set: |config, text| listen(text).map(|address| config.http_listen = address),
     },
     Key {
@@ -160,10 +162,10 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::List,
         default: Some(""),
         example: "",
-        doc: "HOST:PORT of the peer listeners of some brokers of the cluster, this one among them where it founds it. A \
-              new cluster begins when all of them see each other; a broker with an empty folder whose seeds belong to \
-              a cluster joins it. Empty is a broker that founds a cluster alone, which others may join. The port 7172 may \
-              be left out.",
+        doc: "The peer addresses (HOST:PORT; the default port is 7172) of some brokers of the cluster. To \
+              form a new cluster, include this broker: the cluster forms when all seeds can reach each \
+              other. A broker with an empty data directory joins the cluster to which its seeds belong. \
+              With an empty list, the broker forms a cluster of its own, which others can join.",
         set: |config, text| {
             let seeds = text.split(',').map(str::trim).filter(|seed| !seed.is_empty());
             config.cluster_seeds = seeds.map(seed).collect::<Result<_, _>>()?;
@@ -175,15 +177,15 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Size,
         default: Some("104857600"),
         example: "",
-        doc: "Bytes a second that this broker reads for new replicas of partitions that it leads, all of them together: \
-              those that move, and those of a broker that is replaced. A partition that takes more than that in a \
-              second cannot move. Replicas that were there before and lag are not held up.",
+        doc: "The maximum total rate, in bytes per second, at which this broker sends data to new replicas \
+              when partitions move or a broker is replaced. A partition that is written faster than this \
+              cannot finish moving. Existing replicas that are catching up are not throttled.",
         set: |config, text| match parse_size(text) {
             Ok(bytes) if bytes >= MOVE_BYTES_PER_SECOND_MIN => {
                 config.move_bytes_per_second = bytes;
                 Ok(())
             }
-            _ => Err(format!("a size from {MOVE_BYTES_PER_SECOND_MIN} is needed, such as 100MiB")),
+            _ => Err(format!("expected a size of at least {MOVE_BYTES_PER_SECOND_MIN}, such as 100MiB")),
         },
     },
     Key {
@@ -191,14 +193,15 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Size,
         default: Some("33554432"),
         example: "",
-        doc: "Bytes a second that the broker reads of its own logs, past the page cache, to find damage while other \
-              replicas still have the records: 100 GB in 50 minutes. It begins anew five minutes after each end.",
+        doc: "The rate, in bytes per second, at which the broker reads its own logs, bypassing the page \
+              cache, to detect corruption while other replicas still have the records. At the default, 100 \
+              GB take 50 minutes. Each pass starts five minutes after the previous one ends.",
         set: |config, text| match parse_size(text) {
             Ok(bytes) if bytes >= SCRUB_BYTES_PER_SECOND_MIN => {
                 config.scrub_bytes_per_second = bytes;
                 Ok(())
             }
-            _ => Err(format!("a size from {SCRUB_BYTES_PER_SECOND_MIN} is needed, such as 32MiB")),
+            _ => Err(format!("expected a size of at least {SCRUB_BYTES_PER_SECOND_MIN}, such as 32MiB")),
         },
     },
     Key {
@@ -206,9 +209,9 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "10.0.0.1",
-        doc: "This machine's name or IP address. Listeners whose address is not set listen there; they, and those on \
-              0.0.0.0, advertise it. Where neither it nor peer.listen is set, a broker with a cluster key takes the seed \
-              that is an address of this machine.",
+        doc: "The host name or IP address of this machine. Listeners without a configured address bind to it \
+              and advertise it; listeners on 0.0.0.0 also advertise it. If neither this nor peer.listen is \
+              set, a broker with a cluster key uses the seed that is an address of this machine.",
         set: |config, text| host(text).map(|host| config.node_host = Some(host)),
     },
     Key {
@@ -216,11 +219,12 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "rack-7",
-        doc: "Where the machine stands: replicas of a partition go to different racks where there are enough.",
+        doc: "The rack or availability zone of this broker. The replicas of a partition are placed in \
+              different racks if there are enough racks.",
         set: |config, text| {
             let text = not_blank(text)?;
             if text.len() > 249 || text.chars().any(char::is_control) {
-                return Err("at most 249 bytes without control characters are needed".to_owned());
+                return Err("expected at most 249 bytes without control characters".to_owned());
             }
             config.node_rack = Some(text.to_owned());
             Ok(())
@@ -231,14 +235,14 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Integer,
         default: Some("0"),
         example: "",
-        doc: "Threads that own partitions, each with its own connections. 0 is one for each core. It may change at any \
-              restart.",
+        doc: "The number of shards: threads that each own a set of partitions and connections. 0 means one \
+              per core. You can change it at any restart.",
         set: |config, text| match text.parse() {
             Ok(shards) if shards <= SHARDS_MAX => {
                 config.shards = shards;
                 Ok(())
             }
-            _ => Err(format!("a whole number from 0 to {SHARDS_MAX} is needed")),
+            _ => Err(format!("expected an integer from 0 to {SHARDS_MAX}")),
         },
     },
     Key {
@@ -246,14 +250,14 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Integer,
         default: Some("200"),
         example: "",
-        doc: "While requests come less than this many microseconds apart, a shard polls for the next one instead of \
-              sleeping. That shortens their latency and keeps its core busy. 0 turns it off.",
+        doc: "While requests arrive less than this many microseconds apart, a shard polls for the next one \
+              instead of sleeping. This reduces latency but keeps a core busy. 0 disables polling.",
         set: |config, text| match text.parse() {
             Ok(micros) if micros <= POLL_MICROS_MAX => {
                 config.poll_us = micros;
                 Ok(())
             }
-            _ => Err(format!("a whole number from 0 to {POLL_MICROS_MAX} is needed")),
+            _ => Err(format!("expected an integer from 0 to {POLL_MICROS_MAX}")),
         },
     },
     Key {
@@ -269,7 +273,7 @@ pub(super) const KEYS: &[Key] = &[
                 Ok(())
             }
             _ => Err(format!(
-                "a whole number from {} to {} is needed",
+                "expected an integer from {} to {}",
                 STALL_TIMEOUT_MS.start(),
                 STALL_TIMEOUT_MS.end()
             )),
@@ -280,9 +284,10 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/cluster.key",
-        doc: "The file of the cluster key, which `caudal security init` makes. It turns on TLS and logins. Where this is \
-              not set, the key is taken from the variable CAUDAL_CLUSTER_KEY, or from a file cluster.key among systemd's \
-              credentials, beside this file, or in the working folder. See docs/guides/security.md.",
+        doc: "The path of the cluster key, which `caudal security init` creates. The key enables TLS and \
+              authentication. If this is not set, the broker uses the environment variable \
+              CAUDAL_CLUSTER_KEY, or looks for cluster.key in systemd's credentials, next to this file, and \
+              in the working directory. See docs/guides/security.md.",
         set: |config, text| path(text).map(|path| config.security.key = Some(KeySource::File(path))),
     },
     Key {
@@ -290,8 +295,9 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Boolean,
         default: Some("true"),
         example: "",
-        doc: "With a cluster key: whether plaintext and clients without a login are refused. false is for the time in \
-              which a running cluster moves over. Where true is written here, a broker without a key does not start.",
+        doc: "Whether a broker with a cluster key rejects plaintext connections and unauthenticated clients. \
+              Use false only while you migrate a running cluster. If this is explicitly true, the broker \
+              does not start without a key.",
         set: |config, text| boolean(text).map(|require| config.security.require = require),
     },
     Key {
@@ -299,8 +305,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Boolean,
         default: Some("false"),
         example: "",
-        doc: "Without a cluster key, or with security.require=false, whoever reaches a listener may do everything. Then \
-              addresses that are not of this machine alone are refused, unless this is true.",
+        doc: "Without a cluster key, or with security.require=false, anybody who can reach a listener has \
+              full access. In that case the broker listens only on loopback addresses, unless this is true.",
         set: |config, text| boolean(text).map(|allow| config.allow_insecure = allow),
     },
     Key {
@@ -308,8 +314,9 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Boolean,
         default: Some("false"),
         example: "",
-        doc: "A data directory that has been used with a cluster key does not start without one, unless this is true. The \
-              broker then ignores its users and ACLs, and anybody who reaches it may do everything.",
+        doc: "A broker does not start without a cluster key on a data directory that has been used with one, \
+              unless this is true. It then ignores its users and ACLs, and anybody who can reach it has \
+              full access.",
         set: |config, text| boolean(text).map(|disabled| config.security.disabled = disabled),
     },
     Key {
@@ -317,8 +324,9 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/fullchain.pem",
-        doc: "A PEM file with your own certificate and its chain, shown to clients in place of the one that is made from \
-              the cluster key. It must name the advertised hosts. Changed files are taken without a restart.",
+        doc: "A PEM file with your own certificate and its chain, presented to clients instead of the \
+              certificate derived from the cluster key. It must cover the advertised hosts. The file is \
+              reloaded when it changes.",
         set: |config, text| path(text).map(|path| config.security.certificate = Some(path)),
     },
     Key {
@@ -326,7 +334,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/privkey.pem",
-        doc: "A PEM file with the private key of that certificate, without a password.",
+        doc: "A PEM file with the unencrypted private key of that certificate.",
         set: |config, text| path(text).map(|path| config.security.certificate_key = Some(path)),
     },
     Key {
@@ -334,8 +342,8 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/clients.pem",
-        doc: "A PEM file with authorities whose client certificates are accepted. Such a certificate proves the user that \
-              has its subject.",
+        doc: "A PEM file with the CAs that are trusted for client certificates (mTLS). A certificate \
+              authenticates the user to whom its subject is mapped.",
         set: |config, text| path(text).map(|path| config.security.client_authority = Some(path)),
     },
     Key {
@@ -363,7 +371,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "/etc/caudal/provider-ca.pem",
-        doc: "A PEM file with the CAs that verify the server of keys_url. By default, those of the system do.",
+        doc: "A PEM file with the CAs that are trusted for the server of keys_url. Defaults to the system's CAs.",
         set: |config, text| path(text).map(|path| config.oidc.get_or_insert_default().ca_file = Some(path)),
     },
     Key {
@@ -371,11 +379,11 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "5m",
-        doc: "The time between two fetches of keys_url: from 1s to 1d, by default 5m.",
+        doc: "The interval between fetches of keys_url, from 1s to 1d. Defaults to 5m.",
         set: |config, text| {
             let refresh = Some(parse_duration(text)?).filter(|time| (1..=86_400).contains(&time.as_secs()));
             config.oidc.get_or_insert_default().refresh =
-                Some(refresh.ok_or("write a duration from 1s to 1d")?);
+                Some(refresh.ok_or("expected a duration from 1s to 1d")?);
             Ok(())
         },
     },
@@ -384,7 +392,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "https://login.example.org",
-        doc: "The issuer (iss) that a token must name. Nothing is fetched from it.",
+        doc: "The issuer (iss) that a token must have. Nothing is fetched from it.",
         set: |config, text| {
             not_blank(text).map(|text| config.oidc.get_or_insert_default().issuer = text.into())
         },
@@ -394,7 +402,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: None,
         example: "caudal",
-        doc: "The audience (aud) that a token must name.",
+        doc: "The audience (aud) that a token must have.",
         set: |config, text| {
             not_blank(text).map(|text| config.oidc.get_or_insert_default().audience = text.into())
         },
@@ -404,7 +412,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("info"),
         example: "",
-        doc: "The least important messages that are logged to stderr: error, warn, info, debug or trace.",
+        doc: "The minimum level of the messages logged to stderr: error, warn, info, debug or trace.",
         set: |config, text| {
             use LogLevel::{Debug, Error, Info, Trace, Warn};
             config.log_level =
@@ -417,7 +425,7 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("text"),
         example: "",
-        doc: "How they are written: text for people, json for one object a line.",
+        doc: "The log format: text, or json for one object per line.",
         set: |config, text| {
             config.log_format = one_of(text, [("text", LogFormat::Text), ("json", LogFormat::Json)])?;
             Ok(())
@@ -432,7 +440,7 @@ pub(super) fn find(name: &str) -> Result<&'static Key, ConfigError> {
 
 fn not_blank(text: &str) -> Result<&str, String> {
     match text.contains('\0') || text.trim().is_empty() {
-        true => Err("it must not be empty".to_owned()),
+        true => Err("the value must not be empty".to_owned()),
         false => Ok(text),
     }
 }
@@ -448,12 +456,12 @@ fn path(text: &str) -> Result<PathBuf, String> {
 pub fn folder(path: &Path) -> Result<PathBuf, String> {
     let Ok(inside) = path.strip_prefix("~") else {
         return match path.to_str().is_some_and(|path| path.starts_with('~')) {
-            true => Err("only ~ and ~/… are understood: write the whole path, or ./~…".to_owned()),
+            true => Err("only ~ and ~/… are expanded: write the full path, or ./~…".to_owned()),
             false => Ok(path.to_owned()),
         };
     };
     let home = std::env::home_dir().filter(|home| home.is_absolute());
-    Ok(home.ok_or("there is no home folder (HOME): write the whole path")?.join(inside))
+    Ok(home.ok_or("cannot expand ~ because HOME is not set: write the full path")?.join(inside))
 }
 
 fn boolean(text: &str) -> Result<bool, String> {
@@ -463,7 +471,7 @@ fn boolean(text: &str) -> Result<bool, String> {
 fn one_of<T, const N: usize>(text: &str, words: [(&str, T); N]) -> Result<T, String> {
     let known: Vec<String> = words.iter().map(|(word, _)| (*word).to_owned()).collect();
     let found = words.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(text)).map(|(_, value)| value);
-    found.ok_or_else(|| format!("one of {} is needed", known.join(", ")))
+    found.ok_or_else(|| format!("expected one of {}", known.join(", ")))
 }
 
 /// IP:PORT, where `localhost` is 127.0.0.1.
@@ -472,12 +480,12 @@ fn listen(text: &str) -> Result<SocketAddr, String> {
         Some(port) => format!("127.0.0.1:{port}"),
         None => text.to_owned(),
     };
-    numeric.parse().map_err(|_| "IP:PORT is needed, as in 127.0.0.1:7171 or [::1]:7171".to_owned())
+    numeric.parse().map_err(|_| "expected IP:PORT, such as 127.0.0.1:7171 or [::1]:7171".to_owned())
 }
 
 /// HOST:PORT as clients or brokers use it to connect to this one.
 fn host_and_port(text: &str) -> Result<String, String> {
-    let needed = || "HOST:PORT is needed, as in broker1.example.org:7171".to_owned();
+    let needed = || "expected HOST:PORT, such as broker1.example.org:7171".to_owned();
     let (host, port) = text.rsplit_once(':').ok_or_else(needed)?;
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let is_host = match bare {
@@ -499,7 +507,7 @@ fn host(text: &str) -> Result<String, String> {
     let checked = host_and_port(&with_port(bare, PEER_PORT));
     checked
         .map(|_| bare.to_owned())
-        .map_err(|_| "a name or an IP address without a port is needed".to_owned())
+        .map_err(|_| "expected a host name or an IP address without a port".to_owned())
 }
 
 /// HOST:PORT of a peer listener, from that or from a host alone.

@@ -7,18 +7,18 @@ use caudal_broker_state::{Effect, TOPIC_KEYS};
 use super::keys::{KEYS, Key, Kind, STALL_TIMEOUT};
 
 const HEAD: &str = "\
-# The configuration of a Caudal broker: every key, with its default.
+# The configuration of a Caudal broker: every setting, with its default.
 #
 #   caudal serve -c broker.toml --set key=value
 #
-# A key that is absent has its default, and --set wins over the file. `log.level = \"warn\"` means the same as
-# `level = \"warn\"` below [log]. A key that is not known, or a value that cannot be, stops the start.
+# An omitted setting has its default, and --set overrides the file. `log.level = \"warn\"` is the same as
+# `level = \"warn\"` in the section [log]. The broker does not start with an unknown setting or an invalid value.
 ";
 
 const TOPIC_HEAD: &str = "\
-# Values of topics that set none themselves, taken when a topic is made: a later change here is for later topics. The
-# keys are Kafka's, and durability. Further keys of Kafka's are taken too, unless their effect is not built. A key that
-# ends in .ms also takes a duration, \"7d\", and one that ends in .bytes a size, \"64MiB\".
+# Defaults for new topics. They are copied when a topic is created, so a change here does not affect existing topics.
+# The names are Kafka's, except for durability and memory.sync. Some other Kafka topic settings are accepted but have
+# no effect. A setting that ends in .ms also accepts a duration (\"7d\"), and one that ends in .bytes a size (\"64MiB\").
 ";
 
 /// The text of `config/broker.toml`: every key with its default and what it does.

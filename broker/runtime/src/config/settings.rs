@@ -90,6 +90,6 @@ mod tests {
         assert_eq!(dir("~/caudal").unwrap(), home.join("caudal"));
         assert_eq!(dir("~").unwrap(), home);
         assert_eq!(dir("./~/a~").unwrap(), std::path::Path::new("./~/a~"));
-        assert!(dir("~somebody/caudal").unwrap_err().to_string().contains("whole path"));
+        assert!(dir("~somebody/caudal").unwrap_err().to_string().contains("full path"));
     }
 }

@@ -212,14 +212,14 @@ fn an_unknown_key_is_named_with_the_nearest_known_one() {
 fn a_value_of_another_type_is_named_with_its_key_and_what_does() {
     for (text, parts) in [
         ("shards = \"4\"", ["shards=", "without quotes"]),
-        ("shards = 1.5", ["shards=1.5", "whole number"]),
+        ("shards = 1.5", ["shards=1.5", "an integer"]),
         ("shards = -1", ["shards=-1", "from 0 to 1024"]),
         ("[grpc]\nlisten = 7171", ["grpc.listen=7171", "in quotes"]),
         ("[security]\nallow_insecure = \"yes\"", ["security.allow_insecure=", "true or false"]),
         ("[cluster]\nseeds = \"a:1\"", ["cluster.seeds=", "in brackets"]),
         ("[cluster]\nseeds = [1]", ["cluster.seeds=", "in brackets"]),
         ("[data]\ndir = { a = 1 }", ["data.dir=", "in quotes"]),
-        ("shards = {}", ["shards=", "whole number"]),
+        ("shards = {}", ["shards=", "an integer"]),
         ("[topic]\nretention.ms = {}", ["topic.retention.ms=", "a number"]),
         ("[topic]\nretention.ms = [1]", ["topic.retention.ms=", "a number"]),
         ("[topic]\nretention.ms = 1979-05-27", ["topic.retention.ms=1979-05-27", "a number"]),
@@ -232,14 +232,14 @@ fn a_value_of_another_type_is_named_with_its_key_and_what_does() {
 #[test]
 fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
     for (set, why) in [
-        ("shards=four", "whole number"),
+        ("shards=four", "an integer"),
         ("shards=1025", "to 1024"),
         ("poll_us=10001", "from 0 to 10000"),
         ("stall_timeout_ms=999", "from 1000 to 3600000"),
         ("stall_timeout_ms=3600001", "from 1000 to 3600000"),
-        ("cluster.move_bytes_per_second=1048575", "from 1048576"),
-        ("cluster.move_bytes_per_second=0", "from 1048576"),
-        ("scrub.bytes_per_second=0", "from 1048576"),
+        ("cluster.move_bytes_per_second=1048575", "at least 1048576"),
+        ("cluster.move_bytes_per_second=0", "at least 1048576"),
+        ("scrub.bytes_per_second=0", "at least 1048576"),
         ("data.dir=", "empty"),
         ("grpc.listen=7171", "IP:PORT"),
         ("grpc.listen=example.org:7171", "IP:PORT"),
@@ -255,7 +255,7 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
         ("security.allow_insecure=1", "true, false"),
         ("log.level=loud", "error, warn, info, debug, trace"),
         ("log.format=xml", "text, json"),
-        ("topic.retention.ms=7moons", "whole number"),
+        ("topic.retention.ms=7moons", "an integer"),
         ("topic.cleanup.policy=compact", "not supported yet"),
         ("topic.durability=none", "synced, memory"),
     ] {
@@ -342,7 +342,7 @@ fn three_brokers_on_one_machine_have_files_of_their_own() {
 #[test]
 fn a_seed_is_named_once() {
     let error = with(&["cluster.seeds=a:1,b:2,a:1"]).unwrap_err();
-    assert!(error.contains("cluster.seeds names a:1 twice"), "{error}");
+    assert!(error.contains("cluster.seeds lists a:1 twice"), "{error}");
 }
 
 #[test]
@@ -359,9 +359,9 @@ fn a_mistaken_security_setting_stops_the_start() {
         (&[key, "oidc.issuer=i", "oidc.audience=a"], "oidc.keys_url or oidc.keys is not"),
         (&[key, "oidc.keys=k", "oidc.issuer=i", "oidc.audience=a", "oidc.ca_file=c"], "oidc.keys_url is not"),
         (&[key, "oidc.refresh=10ms"], "from 1s to 1d"),
-        (&[key, exposed, "security.require=false"], "lets everybody in"),
+        (&[key, exposed, "security.require=false"], "admits unauthenticated clients"),
         (&["security.key="], "must not be empty"),
-        (&["security.key=caudal-key-1:planted"], "name the file"),
+        (&["security.key=caudal-key-1:planted"], "give the path of that file"),
         (&["node.host=a:1"], "without a port"),
     ] {
         let error = with(sets).unwrap_err();
@@ -378,7 +378,7 @@ fn a_copy_of_the_shipped_file_follows_node_host() {
 #[test]
 fn what_is_no_configuration_says_where() {
     let error = parse("shards = 1\n[grpc\n").unwrap_err();
-    assert!(error.starts_with("line 2 of the configuration is not TOML: "), "{error}");
+    assert!(error.starts_with("invalid TOML at line 2 of the configuration: "), "{error}");
     assert!(!error.contains('\n'));
     assert!(parse("shards = 1\nshards = 2").unwrap_err().contains("line 2"));
     assert!(parse(&"[".repeat(100_000)).is_err());
@@ -401,7 +401,7 @@ fn a_file_is_read_and_one_that_cannot_be_is_named() {
     std::fs::write(&path, "#".repeat(CONFIG_FILE_BYTES_MAX as usize + 1)).unwrap();
     for endless in [path.as_path(), Path::new("/dev/zero")] {
         let error = Config::load(Some(endless), &[]).unwrap_err().to_string();
-        assert!(error.contains("more than the 1048576 bytes"), "{error}");
+        assert!(error.contains("larger than the limit of 1048576 bytes"), "{error}");
     }
 }
 

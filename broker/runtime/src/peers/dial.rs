@@ -39,8 +39,8 @@ async fn dial(tls: &Tls, carries: Carries, encrypted: &str, plaintext: &str) -> 
     }
     if tls.mode() == Mode::Required {
         return Err(io::Error::other(
-            "it closes the connection instead of a TLS handshake, as a broker without the cluster key does: copy \
-             cluster.key to it",
+            "it closed the connection during the TLS handshake, as a broker without the cluster key does: \
+             copy cluster.key to it",
         ));
     }
     Ok(tls.plaintext_peer(connect(plaintext).await?))

@@ -103,10 +103,10 @@ pub(super) fn held_bytes(message: &Message) -> usize {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum EnvelopeError {
     /// It is not a valid envelope.
-    #[error("a frame is no envelope: {0}")]
+    #[error("cannot decode a message from another broker: {0}")]
     Malformed(#[from] DecodeError),
     /// It has more of something than an envelope may have.
-    #[error("an envelope holds more than {max} {what}")]
+    #[error("a message from another broker has more than {max} {what}")]
     TooMany {
         /// What there is too much of.
         what: &'static str,

@@ -26,13 +26,13 @@ pub(super) enum FrameError {
     #[error("the connection was closed")]
     End,
     /// The length exceeds the limit: no memory was taken for it.
-    #[error("a frame is longer than {max} bytes, or these are not frames")]
+    #[error("a frame is longer than {max} bytes, or the peer uses another protocol")]
     TooLong {
         /// The limit.
         max: usize,
     },
     /// The bytes are not a valid message.
-    #[error("a frame is not what it should be: {0}")]
+    #[error("invalid frame: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// The connection failed, or ended within a frame.
     #[error(transparent)]

@@ -25,34 +25,35 @@ const QUOTED_CHARS: usize = 400;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum HelloRefusal {
     /// The versions differ.
-    #[error("peer protocol {found} is not {PROTOCOL}: install the same release on both brokers")]
+    #[error(
+        "peer protocol version {found} differs from {PROTOCOL}: install the same release on both brokers"
+    )]
     Protocol {
         /// The other broker's version.
         found: u32,
     },
     /// A required field is missing or malformed.
-    #[error("the hello has no valid {field}")]
+    #[error("the handshake has no valid {field}")]
     Malformed {
         /// Its name.
         field: &'static str,
     },
     /// The connection is not encrypted.
-    #[error("this broker has a cluster key, and the one that connects has none: copy cluster.key to it")]
+    #[error("this broker has a cluster key, but the connecting broker has none: copy cluster.key to it")]
     Plaintext,
     /// The certificate is another broker's.
-    #[error("the certificate is for the identity {certified}, and the broker names another")]
+    #[error("the certificate is for the identity {certified}, but the broker claims another")]
     OtherCertificate {
         /// The identity in the certificate.
         certified: Uuid,
     },
     /// The broker has connected to itself.
-    #[error(
-        "this address leads back to the broker that connects: check its peer.advertise and those of the others"
-    )]
+    #[error("this address leads back to the connecting broker: check peer.advertise on all brokers")]
     Myself,
     /// Two processes have the same identity.
     #[error(
-        "another process with the identity of {who} is running at {address}: a data folder was copied; stop one of the two"
+        "another process with the identity of {who} is running at {address}: a data directory was copied; \
+         stop one of the two"
     )]
     Twin {
         /// `node N`, or the identity.
@@ -61,10 +62,12 @@ pub(super) enum HelloRefusal {
         address: String,
     },
     /// The broker belongs to no cluster yet.
-    #[error("one of the two brokers belongs to no cluster yet")]
+    #[error("one of the two brokers has not joined a cluster yet")]
     NoCluster,
     /// The brokers belong to different clusters.
-    #[error("the cluster is {mine} here, and {theirs} there: check cluster.seeds and data.dir of both")]
+    #[error(
+        "the cluster ids differ ({mine} here, {theirs} there): check cluster.seeds and data.dir on both brokers"
+    )]
     OtherCluster {
         /// The cluster of the broker that refuses.
         mine: Uuid,
@@ -72,7 +75,7 @@ pub(super) enum HelloRefusal {
         theirs: Uuid,
     },
     /// The broker is not a member, or not known here yet.
-    #[error("the cluster has no node {node}, as far as is known here")]
+    #[error("node {node} is not a known member of the cluster")]
     UnknownNode {
         /// Its number.
         node: NodeId,
@@ -85,7 +88,8 @@ pub(super) enum HelloRefusal {
     },
     /// The member has another identity than its data folder.
     #[error(
-        "node {node} has the identity {known}, not {found}: its data folder was replaced, or its address is another broker's"
+        "node {node} has the identity {known}, not {found}: its data directory was replaced, or its address \
+         belongs to another broker"
     )]
     OtherIdentity {
         /// Its number.
@@ -96,7 +100,7 @@ pub(super) enum HelloRefusal {
         found: Uuid,
     },
     /// Another member answers at this address.
-    #[error("node {found} is there, not node {meant}: check peer.advertise of both")]
+    #[error("reached node {found} instead of node {meant}: check peer.advertise on both brokers")]
     OtherNode {
         /// The member that was expected.
         meant: NodeId,
@@ -105,7 +109,8 @@ pub(super) enum HelloRefusal {
     },
     /// The broker would not understand the cluster's commands.
     #[error(
-        "the release of node {node} knows level {level} of commands, and the cluster uses {in_use}: install on it what the others run"
+        "node {node} supports format level {level}, but the cluster uses {in_use}: install the release that \
+         the other brokers run"
     )]
     OldRelease {
         /// Its number.
@@ -116,7 +121,7 @@ pub(super) enum HelloRefusal {
         in_use: u32,
     },
     /// There are too many connections.
-    #[error("there are {max} connections already")]
+    #[error("the limit of {max} connections has been reached")]
     Full {
         /// The limit.
         max: usize,
@@ -135,7 +140,7 @@ pub enum GreetError {
         source: io::Error,
     },
     /// The connection has no valid answer.
-    #[error("no answer from {address}, which must be the peer.listen address of a broker: {why}")]
+    #[error("no response from {address}, which must be the peer.listen address of a broker: {why}")]
     Answer {
         /// HOST:PORT.
         address: String,
@@ -143,7 +148,7 @@ pub enum GreetError {
         why: String,
     },
     /// Another live process has this one's identity.
-    #[error("{address} refuses: {why}")]
+    #[error("{address} rejected the connection: {why}")]
     Twin {
         /// HOST:PORT.
         address: String,
@@ -151,7 +156,7 @@ pub enum GreetError {
         why: String,
     },
     /// The cluster has removed this broker.
-    #[error("{address} says: {why}")]
+    #[error("{address} reported: {why}")]
     Removed {
         /// HOST:PORT.
         address: String,
@@ -159,7 +164,7 @@ pub enum GreetError {
         why: String,
     },
     /// The other broker refuses.
-    #[error("{address} refuses: {why}")]
+    #[error("{address} rejected the connection: {why}")]
     Refused {
         /// HOST:PORT.
         address: String,
@@ -350,7 +355,7 @@ pub(super) async fn greet(address: &str, hello: &Hello, tls: &Tls) -> Result<(Fr
     let answer = match timeout(wait, asked).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("it said nothing for {wait:?}")),
+        Err(_) => Err(format!("nothing was received for {wait:?}")),
     };
     let answer = answer.map_err(|why| GreetError::Answer { address: address.to_owned(), why })?;
     let refused = |why: &str| GreetError::Refused { address: address.to_owned(), why: quoted(why) };

@@ -62,7 +62,7 @@ impl PeerThread {
                 _ = stopped => {}
                 ended = serve(listener, transport, questions, life) => {
                     if let Err(error) = ended {
-                        tracing::error!("the peer listener cannot be used: {error}");
+                        tracing::error!("cannot use the peer listener: {error}");
                     }
                 }
             }
@@ -195,7 +195,7 @@ impl Handshakes {
                 });
             }
             Err(refusal @ HelloRefusal::Twin { .. }) => {
-                let text = format!("a connection from {from} is refused: {refusal}");
+                let text = format!("rejected a connection from {from}: {refusal}");
                 self.transport.troubles.note(NodeId(hello.node_id), text);
             }
             Err(refusal) => tracing::debug!(%from, "a connection is refused: {refusal}"),
@@ -205,12 +205,12 @@ impl Handshakes {
     /// Passes a member's connection for forwarded requests to a shard.
     fn take_requests(&self, stream: Stream, from: SocketAddr) -> io::Result<()> {
         if matches!(self.life.phase(), Phase::Stopping | Phase::Failed) {
-            return Err(io::Error::other("this broker stops"));
+            return Err(io::Error::other("this broker is shutting down"));
         }
         let directory = &self.transport.directory;
         let is_member = |uuid| directory.membership().nodes.keys().any(|node| directory.knows(*node, uuid));
         if !stream.broker().is_some_and(is_member) {
-            return Err(io::Error::other("the broker is no member of the cluster"));
+            return Err(io::Error::other("the broker is not a member of the cluster"));
         }
         let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX).map_err(io::Error::other)?;
         self.transport.from_brokers.push(stream, from, permit)

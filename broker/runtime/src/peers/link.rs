@@ -78,7 +78,7 @@ impl Route {
                 Some(Connected { stream: frames.into_inner(), _lives: lives })
             }
             Err(refusal) => {
-                transport.troubles.note(*to, format!("{address} is of no use: {refusal}"));
+                transport.troubles.note(*to, format!("cannot use {address}: {refusal}"));
                 None
             }
         }
@@ -234,9 +234,10 @@ impl LinkTask {
         let (mut incoming, mut outgoing) = tokio::io::split(stream);
         let ended = async {
             match incoming.read_u8().await {
-                Ok(_) => {
-                    io::Error::new(io::ErrorKind::InvalidData, "the other end spoke, and it is to listen")
-                }
+                Ok(_) => io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "received unexpected data on a send-only connection",
+                ),
                 Err(error) => error,
             }
         };

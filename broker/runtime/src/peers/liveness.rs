@@ -99,7 +99,7 @@ impl Liveness {
         let mut table = self.table();
         let gone: Vec<NodeId> = table.peers.keys().copied().filter(|node| !member(*node)).collect();
         for node in gone {
-            self.down(&mut table, node, "it is no member any more");
+            self.down(&mut table, node, "it is no longer a member");
             table.peers.remove(&node);
         }
     }
@@ -171,7 +171,7 @@ impl Liveness {
         }
         if peer.state != PeerState::Up {
             peer.state = PeerState::Up;
-            tracing::info!(%node, "the broker is heard");
+            tracing::info!(%node, "the broker is up");
             self.tell(&PeerEvent::Up(node));
             self.came_up.send_replace(Some(node));
         }
@@ -194,7 +194,7 @@ impl Liveness {
         if *open == 0 {
             peer.streams.remove(&boot);
             if peer.boot == Some(boot) {
-                self.down(&mut table, node, "its connections have ended");
+                self.down(&mut table, node, "its connections were closed");
             }
         }
     }
@@ -220,7 +220,7 @@ impl Liveness {
         let silent: Vec<NodeId> =
             table.peers.iter().filter(|(_, peer)| silent(peer)).map(|(node, _)| *node).collect();
         for node in silent {
-            self.down(&mut table, node, "it is silent");
+            self.down(&mut table, node, "it has stopped responding");
         }
     }
 

@@ -69,7 +69,7 @@ impl QuestionConnection {
         let answer = match timeout(wait, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it said nothing for {wait:?}"),
+            Err(_) => format!("nothing was received for {wait:?}"),
         };
         Err(GreetError::Answer { address: self.address.clone(), why: answer })
     }
@@ -94,7 +94,8 @@ async fn answer_on(
     asker: &Hello,
     directory: &Directory,
 ) -> Result<(), FrameError> {
-    let within = |ms| move |_| FrameError::Io(std::io::Error::other(format!("nothing for {ms} ms")));
+    let within =
+        |ms| move |_| FrameError::Io(std::io::Error::other(format!("nothing was received for {ms} ms")));
     loop {
         let wait = Duration::from_millis(limits::PEER_QUESTION_WAIT_MS);
         let question = timeout(wait, frame::next_message::<Question>(frames))
@@ -104,7 +105,7 @@ async fn answer_on(
         let answer = if let Some(question::Kind::Join(join)) = &question.kind
             && let Err(refusal) = hello::check_join(asker, &join.node_uuid, directory)
         {
-            let why = format!("{refusal}: start with an empty data folder");
+            let why = format!("{refusal}: start with an empty data directory");
             Answer { kind: Some(answer::Kind::Refused(Refused { why, ..Refused::default() })) }
         } else {
             timeout(wait, questions.answer(question)).await.map_err(within(limits::PEER_ANSWER_MS))?

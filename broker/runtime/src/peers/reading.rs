@@ -60,7 +60,7 @@ impl Incoming {
     /// The sender did not wait for the answer to its hello, or the system refuses.
     pub(super) fn new(frames: Frames, sender: Sender, permit: OwnedSemaphorePermit) -> io::Result<Self> {
         if !frames.read_buffer().is_empty() {
-            let why = "it spoke before its hello was answered";
+            let why = "it sent data before the handshake was complete";
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         Ok(Incoming { stream: frames.into_inner().detach()?, sender, permit })
@@ -73,7 +73,7 @@ impl Incoming {
             Ok(stream) => {
                 read(frame::frames(stream, frame_bytes_max(sender.class)), sender, transport).await;
             }
-            Err(error) => tracing::warn!(node = %sender.node, "a connection cannot be read: {error}"),
+            Err(error) => tracing::warn!(node = %sender.node, "cannot read from a connection: {error}"),
         }
         drop(permit);
     }
@@ -86,10 +86,11 @@ enum End {
     Frame(#[from] FrameError),
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
-    #[error("the broker is no member any more")]
+    #[error("the broker is no longer a member")]
     NoMember,
     #[error(
-        "another process has the identity of this broker now: a data folder was copied, or it slept for long"
+        "another process now has the identity of this broker: a data directory was copied, or the broker was \
+         suspended for a long time"
     )]
     Superseded,
 }

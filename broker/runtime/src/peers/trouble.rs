@@ -26,7 +26,7 @@ impl Troubles {
     /// Notes that a broker is connected: from now on, troubles are new.
     pub(super) fn over(&self, node: NodeId) {
         if self.0.lock().remove(&node).is_some() {
-            tracing::info!(%node, "the broker is connected to");
+            tracing::info!(%node, "connected to the broker");
         }
     }
 }

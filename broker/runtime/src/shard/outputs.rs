@@ -85,11 +85,12 @@ impl Shard {
             }
             Output::DiskStalled(true) => {
                 tracing::warn!(
-                    "the disk has not finished a write for {} ms: other brokers lead where they can",
+                    "the disk has not finished a write for {} ms: handing leadership over to other brokers \
+                     where possible",
                     DISK_STALL_TICKS * TICK_MS
                 );
             }
-            Output::DiskStalled(false) => tracing::info!("the disk finishes what it is asked for again"),
+            Output::DiskStalled(false) => tracing::info!("the disk is completing writes again"),
         }
         Ok(())
     }
@@ -218,7 +219,7 @@ impl Shard {
             }
             // Replicas that are older than this broker's records may have existed here.
             None if partition != PartitionId::CONTROL && replica < self.control => {
-                let why = "this broker lost its records, and nothing of this replica is left".to_owned();
+                let why = "this broker lost its data, including all of this replica".to_owned();
                 self.log_event(now, partition, LogEvent::Lost { why, durable: Index(0) });
             }
             recorded => {
@@ -331,7 +332,7 @@ impl Shard {
             }
         };
         for range in recovered.damage.iter() {
-            tracing::error!(%partition, first = %range.first, last = %range.last, "stored records are damaged: they are refused, the others are served");
+            tracing::error!(%partition, first = %range.first, last = %range.last, "stored records are damaged and cannot be read; other records are still served");
         }
         if meta.guarded && self.written_ends.is_behind(partition, (recovered.last_term, recovered.last_index))
         {
@@ -340,7 +341,7 @@ impl Shard {
             self.change(partition, MetaField::Marked(Term(meta.term)));
         }
         if meta.guarded && meta.marked_term > 0 {
-            tracing::warn!(%partition, %topic, "unsynced records may be lost here: the next leader may skip offsets");
+            tracing::warn!(%partition, %topic, "unsynced records may have been lost on this broker: the next leader may skip offsets");
         }
         recovered.log.set_config(log_config_of(partition, &config));
         let replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
@@ -473,6 +474,6 @@ pub(super) fn log_config_of(partition: PartitionId, config: &TopicConfig) -> Log
 pub(super) fn note(meta: &mut PartitionMeta, change: &MetaChange) {
     match PartitionMeta::after(Some(meta.clone()), change) {
         Ok(changed) => *meta = changed,
-        Err(error) => tracing::error!(%error, "a change that the meta log will refuse"),
+        Err(error) => tracing::error!(%error, "a change that the meta log will reject"),
     }
 }

@@ -87,7 +87,7 @@ impl LogRead {
 /// otherwise wait for its entries as long as its leader leads.
 fn attempt<T, E>(work: impl FnOnce() -> Result<T, E>) -> Option<T> {
     let Ok(result) = catch_unwind(AssertUnwindSafe(work)) else {
-        tracing::error!("work on the files of a log panicked; it counts as failed");
+        tracing::error!("a file operation on a log panicked and is treated as failed");
         return None;
     };
     result.ok()

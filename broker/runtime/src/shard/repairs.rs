@@ -181,16 +181,18 @@ impl Shard {
             }
             Some(Progress::Differs(rebuild)) => {
                 let place = format!("{}:{}", open.topic, partition.partition);
-                tracing::error!(partition = %place, segment, "what other replicas have does not fit what is here: a damaged segment is not repaired");
+                tracing::error!(partition = %place, segment, "cannot repair a damaged segment: the data on other replicas does not match the local log");
                 self.give_up(partition, &stretch, &rebuild, REPAIR_AGAIN_TICKS);
             }
             Some(Progress::Unread(rebuild)) => {
                 let place = format!("{}:{}", open.topic, partition.partition);
-                tracing::error!(partition = %place, segment, "records are kept for which new replicas wait: the disk does not give all of a segment, or a file with another name has its header; where that is put right, or the file taken away, start the broker anew");
+                tracing::error!(partition = %place, segment, "cannot rebuild a segment for which new replicas are waiting: part of it is unreadable, \
+                     or a file with another name has its header; fix the disk or move that file away, then \
+                     restart the broker");
                 self.give_up(partition, &stretch, &rebuild, REPAIR_AGAIN_TICKS);
             }
             None => {
-                tracing::warn!(%partition, segment, "a damaged segment could not be read or written: it is tried again");
+                tracing::warn!(%partition, segment, "cannot read or write a damaged segment; the repair will be retried");
                 open.log.put_off(&stretch, self.ticks + REPAIR_RETRY_TICKS);
             }
         }
@@ -270,10 +272,10 @@ impl Shard {
                 let place = format!("{}:{}", open.topic, partition.partition);
                 match repair.gives_up {
                     true => {
-                        tracing::warn!(partition = %place, segment, %first, %next, "a damaged segment is built anew without the records that no replica has")
+                        tracing::warn!(partition = %place, segment, %first, %next, "rebuilt a damaged segment without the records that no replica has")
                     }
                     false => {
-                        tracing::info!(partition = %place, segment, %first, %next, "a damaged segment is repaired")
+                        tracing::info!(partition = %place, segment, %first, %next, "repaired a damaged segment")
                     }
                 }
                 self.log_event(now, partition, LogEvent::Repaired(terms));
@@ -298,7 +300,7 @@ impl Shard {
         let Some(open) = self.logs.get(&partition).filter(|_| !lost.is_empty()) else { return };
         let place = format!("{}:{}", open.topic, partition.partition);
         for OffsetRange { first, last } in lost {
-            tracing::error!(partition = %place, %first, %last, "stored records are damaged, and no replica that answers has them: readers are refused");
+            tracing::error!(partition = %place, %first, %last, "stored records are damaged, and no reachable replica has a copy: reads of them are rejected");
         }
         self.mended(partition);
     }
@@ -325,11 +327,11 @@ fn in_words(log: &Log) -> Option<String> {
     let lost = log.lost();
     Some(if lost.is_empty() {
         let damaged = offsets(&log.damage());
-        format!("{damaged} on this disk do not validate: other replicas are asked for them, and readers wait")
+        format!("{damaged} on this disk are damaged: fetching them from other replicas while consumers wait")
     } else {
         format!(
-            "{} do not validate, and no replica that answers has them: readers are refused; they are asked for again when \
-             another broker comes back, and every ten minutes",
+            "{} are damaged, and no reachable replica has a copy: reads of them are rejected; the repair is \
+             retried when another broker returns, and every ten minutes",
             offsets(&lost)
         )
     })

@@ -13,7 +13,7 @@ pub(super) fn replica_start(
 ) -> Result<ReplicaStart, String> {
     if recovered.put_right > 0 {
         let entries = recovered.put_right;
-        tracing::warn!(%partition, entries, "stored entries had a wrong byte that their checksums tell: they are right again");
+        tracing::warn!(%partition, entries, "corrected a corrupt byte in stored entries by using their checksums");
     }
     // A log with entries beyond the recorded term proves that the term was reached; the vote in the older term is void.
     let term = Term(meta.term).max(recovered.last_term);

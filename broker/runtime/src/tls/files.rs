@@ -30,7 +30,7 @@ pub enum TlsError {
         why: String,
     },
     /// The environment variable holds no key.
-    #[error("{KEY_VARIABLE} must hold the text of the key file: {0}")]
+    #[error("{KEY_VARIABLE} must contain the text of the key file: {0}")]
     Variable(KeyError),
     /// A certificate cannot be made.
     #[error(transparent)]
@@ -111,7 +111,7 @@ impl Files {
 }
 
 fn replace<T>(old: &mut T, new: Result<T, TlsError>) -> bool {
-    let new = new.inspect_err(|error| tracing::warn!("{error}; what was read before stays in use"));
+    let new = new.inspect_err(|error| tracing::warn!("{error}; the previous contents stay in use"));
     new.map(|new| *old = new).is_ok()
 }
 
@@ -127,9 +127,9 @@ struct File {
 impl File {
     fn read(setting: &'static str, path: &Path) -> File {
         let text = read_text(path).map_err(|error| match error {
-            ConfigError::Read { source, .. } => format!("it cannot be read: {source}"),
+            ConfigError::Read { source, .. } => format!("cannot read the file: {source}"),
             ConfigError::Encoding { .. } => {
-                "it is no text: convert DER, PKCS #12 or a key store to PEM".to_owned()
+                "it is not a text file: convert DER, PKCS #12 or a key store to PEM".to_owned()
             }
             other => other.to_string(),
         });
@@ -152,7 +152,7 @@ impl File {
     /// The text of a private key. A wrong mode is no error: Kubernetes mounts secrets that way.
     fn secret_text(&self) -> Result<&str, TlsError> {
         if self.path.metadata().is_ok_and(|facts| facts.permissions().mode() & 0o004 != 0) {
-            tracing::warn!("{}", self.wrong("other users of this machine may read it: chmod 600"));
+            tracing::warn!("{}", self.wrong("other users of this machine can read it: run chmod 600 on it"));
         }
         self.text()
     }
@@ -164,10 +164,10 @@ impl File {
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         match CertificateDer::pem_slice_iter(self.text()?.as_bytes()).collect::<Result<Vec<_>, _>>() {
             Ok(none) if none.is_empty() => {
-                Err(self.wrong("it has no certificate in PEM (BEGIN CERTIFICATE)"))
+                Err(self.wrong("it contains no PEM certificate (BEGIN CERTIFICATE)"))
             }
             Ok(all) => Ok(all),
-            Err(_) => Err(self.wrong("its PEM is cut short or changed")),
+            Err(_) => Err(self.wrong("its PEM data is truncated or corrupt")),
         }
     }
 
@@ -179,9 +179,9 @@ impl File {
         };
         if let Some(host) = hosts.iter().find(|host| !is_named(host)) {
             return Err(self.wrong(format!(
-                "its first certificate does not name {host}, where clients are told to connect: issue it again with `openssl \
-                 req -x509 -addext subjectAltName={}`, or set node.host, grpc.advertise or kafka.advertise to a name in its \
-                 subjectAltName (the common name does not count)",
+                "its first certificate does not cover the advertised host {host}: issue it again with \
+                 `openssl req -x509 -addext subjectAltName={}`, or set node.host, grpc.advertise or \
+                 kafka.advertise to a name in its subjectAltName (the common name is ignored)",
                 subject_alt_name(host)
             )));
         }

@@ -33,7 +33,7 @@ impl Renewal {
         let mode = if config.security.require { Mode::Required } else { Mode::Optional };
         let tls = Arc::new(Tls { mode, ..Tls::default() });
         let renewal = Renewal { tls, files: Files::read(source, config)?, identity, hosts: config.hosts() };
-        tracing::info!(key = %source, require = config.security.require, "TLS is on");
+        tracing::info!(key = %source, require = config.security.require, "TLS is enabled");
         renewal.renew(since_1970(now_ms))?;
         Ok(Some(renewal))
     }
@@ -86,7 +86,7 @@ impl Renewal {
             Some(_) => {}
         }
         self.tls.current.send_replace(Some(Arc::new(next)));
-        tracing::info!(authorities = self.tls.authorities().join(","), "certificates are made");
+        tracing::info!(authorities = self.tls.authorities().join(","), "generated certificates");
         Ok(())
     }
 }

@@ -21,15 +21,16 @@ use crate::runtime::peers::{Directory, QuestionConnection};
 #[derive(Debug, thiserror::Error)]
 pub enum Unformed {
     /// The cluster refuses the broker.
-    #[error("the cluster does not take this broker in: {why}")]
+    #[error("the cluster rejected this broker: {why}")]
     Refused {
         /// The cluster's reason.
         why: String,
     },
     /// The folder belongs to one cluster, and a seed to another.
     #[error(
-        "the data folder belongs to cluster {mine}, and the seed {seed} to cluster {theirs}: two clusters cannot be made one; \
-         take the seed out of cluster.seeds, or start with an empty data.dir to join its cluster"
+        "the data directory belongs to cluster {mine}, but the seed {seed} belongs to cluster {theirs}, and \
+         clusters cannot be merged: remove the seed from cluster.seeds, or start with an empty data.dir to \
+         join its cluster"
     )]
     OtherCluster {
         /// HOST:PORT of the seed.
@@ -40,7 +41,7 @@ pub enum Unformed {
         mine: Uuid,
     },
     /// The listeners for waiting clients failed.
-    #[error("cannot answer clients: {0}")]
+    #[error("cannot serve clients: {0}")]
     Deaf(io::Error),
     /// Another process has the same identity: the two would vote twice.
     #[error("this broker cannot start: {why}")]
@@ -102,14 +103,18 @@ impl Seeker {
                         return Err(Unformed::OtherCluster { seed: seed.clone(), theirs, mine });
                     }
                     Ok(home) if home.node_id != mine.node_id => {
-                        let why =
-                            format!("node {} was taken out: start with an empty data folder", mine.node_id);
+                        let why = format!(
+                            "node {} was removed from the cluster: start with an empty data directory",
+                            mine.node_id
+                        );
                         return Err(Unformed::Refused { why });
                     }
                     // A leader that has been replaced may name an older replica than the one that this broker lost.
                     Ok(home) if home.control > mine.control => return Ok(home.control),
                     Ok(_) => {
-                        format!("{seed}: the leader is of an older release, which cannot do it: upgrade it")
+                        format!(
+                            "{seed}: the controller runs an older release that does not support this: upgrade it"
+                        )
                     }
                     Err(why) => why,
                 };
@@ -130,7 +135,8 @@ impl Seeker {
         for _ in 0..3 {
             match ask(&address, &self.directory, question::Kind::Join(self.join.clone())).await {
                 Ok(answer::Kind::Joined(joined)) => {
-                    return Ok(home_of(joined).ok_or(format!("{address} gives no place in its cluster")));
+                    return Ok(home_of(joined)
+                        .ok_or(format!("{address} sent an incomplete response to the join request")));
                 }
                 Ok(answer::Kind::Refused(refused)) if !refused.retry => {
                     return Err(Unformed::Refused { why: refused.why });
@@ -139,11 +145,11 @@ impl Seeker {
                     address = refused.ask;
                 }
                 Ok(answer::Kind::Refused(refused)) => return Ok(Err(format!("{address}: {}", refused.why))),
-                Ok(answer::Kind::Me(_)) => return Ok(Err(format!("{address} answers another question"))),
+                Ok(answer::Kind::Me(_)) => return Ok(Err(format!("{address} sent an unexpected response"))),
                 Err(why) => return Ok(Err(format!("{address}: {why}"))),
             }
         }
-        Ok(Err("the brokers send each other on: the cluster has no leader yet".to_owned()))
+        Ok(Err("the brokers redirect to each other: the cluster has no controller yet".to_owned()))
     }
 }
 
@@ -177,7 +183,7 @@ pub(super) async fn ask_all(directory: &Arc<Directory>, seeds: &[String]) -> BTr
             let heard = match ask(&seed, &directory, who).await {
                 Ok(answer::Kind::Me(me)) => SeedAnswer::Said(me),
                 Ok(answer::Kind::Refused(refused)) => SeedAnswer::Silence(refused.why),
-                Ok(answer::Kind::Joined(_)) => SeedAnswer::Silence("it answers another question".to_owned()),
+                Ok(answer::Kind::Joined(_)) => SeedAnswer::Silence("unexpected response".to_owned()),
                 Err(why) => SeedAnswer::Silence(why),
             };
             (seed, heard)
@@ -189,7 +195,7 @@ pub(super) async fn ask_all(directory: &Arc<Directory>, seeds: &[String]) -> BTr
     }
     // A seed whose task panicked is left out.
     for seed in seeds {
-        heard.entry(seed.clone()).or_insert(SeedAnswer::Silence("no answer".to_owned()));
+        heard.entry(seed.clone()).or_insert(SeedAnswer::Silence("no response".to_owned()));
     }
     heard
 }
@@ -199,7 +205,7 @@ async fn ask(seed: &str, directory: &Directory, kind: question::Kind) -> Result<
         QuestionConnection::begin(seed, directory).await.map_err(|error| error.to_string())?;
     let answer = connection.ask(&Question { kind: Some(kind) }).await;
     let Answer { kind } = answer.map_err(|error| error.to_string())?;
-    kind.ok_or("an answer that is not known here: install the same release on both brokers".to_owned())
+    kind.ok_or("unknown response: install the same release on both brokers".to_owned())
 }
 
 fn home_of(joined: Joined) -> Option<Home> {

@@ -23,7 +23,7 @@ pub(in crate::server) async fn find_moved(transport: &Transport, seeds: &[String
         for (seed, node) in members_at(directory, &unexplained(transport, seeds)).await {
             // It may have been reached, or have reported its new address, in the meantime.
             if transport.unreached().get(&node).is_some_and(|known| known.address != seed) {
-                tracing::info!(%node, address = seed, "the broker answers at a seed's address");
+                tracing::info!(%node, address = seed, "found the broker at the address of a seed");
                 transport.moved(node, &seed);
             }
         }

@@ -254,11 +254,11 @@ fn what_is_wrong_with_the_seeds_is_said() {
         }
     };
     let lists = wait(vec![("a:1", me(own, &both, None)), ("b:1", me(other, &seeds(&["b:1"]), None))]);
-    assert!(lists.contains("b:1 has other seeds (b:1)"), "{lists}");
+    assert!(lists.contains("b:1 has different seeds (b:1)"), "{lists}");
     let strangers = wait(vec![("a:1", me(other, &seeds(&["a:1"]), None))]);
-    assert!(strangers.contains("none of the seeds is this broker"), "{strangers}");
+    assert!(strangers.contains("this broker is not one of the seeds"), "{strangers}");
     let twice = wait(vec![("a:1", me(own, &both, None)), ("b:1", me(own, &both, None))]);
-    assert!(twice.contains("two of the seeds are one broker"), "{twice}");
+    assert!(twice.contains("two of the seeds are the same broker"), "{twice}");
     let (first, second) = (alone(other, "a:1".into()), alone(Uuid::from_u128(3), "b:1".into()));
     let two = wait(vec![
         ("a:1", me(other, &both, Some(&first))),
@@ -268,7 +268,7 @@ fn what_is_wrong_with_the_seeds_is_said() {
     let SeedAnswer::Said(half) = me(other, &both, None) else { unreachable!() };
     let half = SeedAnswer::Said(Me { cluster_id: vec![7; 15].into(), ..half });
     let nonsense = wait(vec![("a:1", me(own, &both, None)), ("b:1", half)]);
-    assert!(nonsense.contains("b:1 does not say which cluster"), "{nonsense}");
+    assert!(nonsense.contains("b:1 did not report which cluster"), "{nonsense}");
 }
 
 #[test]

@@ -64,17 +64,22 @@ impl Rule {
         let name = &*self.name;
         if self.resource == ResourceType::Cluster {
             let is_plain = name.is_empty() && !self.prefixed;
-            return if is_plain { Ok(()) } else { Err(invalid("name", "a rule about the cluster has none")) };
+            return if is_plain {
+                Ok(())
+            } else {
+                Err(invalid("name", "must be empty in an ACL on the cluster"))
+            };
         }
         check_text("name", name, ACCESS_NAME_BYTES_MAX)?;
         let is_foreign = |c: &char| !c.is_ascii_alphanumeric() && !"._-".contains(*c);
         match name.chars().find(is_foreign) {
-            _ if name == EVERY && self.prefixed => {
-                Err(invalid("name", "no name begins with \"*\": the literal name \"*\" stands for all names"))
-            }
+            _ if name == EVERY && self.prefixed => Err(invalid(
+                "name",
+                "\"*\" is not a valid prefix: use the literal name \"*\" to match all names",
+            )),
             Some(found) if name != EVERY && self.resource == ResourceType::Topic => {
                 let why = format!(
-                    "no topic's name has {found:?}: a rule names one topic, a prefix, or \"*\" for all"
+                    "a topic name cannot contain {found:?}: specify one topic, a prefix, or \"*\" for all topics"
                 );
                 Err(invalid("name", why))
             }

@@ -112,7 +112,7 @@ fn a_new_user_of_an_old_name_inherits_nothing() {
         UserChange { subjects: [(SubjectKind::Oidc, vec!["s".into()])].into(), ..UserChange::default() };
     apply(&mut catalog, AccessChange::AlterUser { name: "ann".into(), change: change.clone() }).unwrap();
     let taken = apply(&mut catalog, AccessChange::AlterUser { name: "bob".into(), change }).unwrap_err();
-    assert!(taken.to_string().contains("proves user \"ann\" already"), "{taken}");
+    assert!(taken.to_string().contains("already mapped to user \"ann\""), "{taken}");
     apply(&mut catalog, add(Rule::allowing("ann", right))).unwrap();
     assert!(may(&catalog, "ann", right));
     assert_eq!(catalog.access().of_subject(SubjectKind::Certificate, &"s".into()), None);
@@ -129,9 +129,9 @@ fn rules_that_could_never_apply_are_refused() {
     let read = |user, name| Rule::allowing(user, Right::topic(Operation::Read, name));
     for (rule, says) in [
         (Rule { prefixed: true, ..read("ann", "*") }, "the literal name"),
-        (read("ann", "orders-*"), "no topic's name has '*'"),
+        (read("ann", "orders-*"), "a topic name cannot contain '*'"),
         (read("ann", ""), "0 bytes"),
-        (read("eve", "t"), "no user is named"),
+        (read("eve", "t"), "user \"eve\" does not exist"),
     ] {
         let both = AccessChange::AlterRules { remove: Vec::new(), add: vec![read("bob", "t"), rule] };
         let refusal = apply(&mut catalog, both).unwrap_err();

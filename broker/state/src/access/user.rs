@@ -92,8 +92,8 @@ impl User {
         check_text("name", name, ACCESS_NAME_BYTES_MAX)?;
         // A colon ends the name in HTTP's Basic. Callers that are no users are shown in parentheses.
         if name == EVERY || name.contains(':') || name.starts_with('(') || name.trim() != name {
-            let why = "has no \":\", no \"(\" at its start, no space at its ends, and is not \"*\"";
-            return Err(invalid("name", format!("{name:?} cannot be a user's name, which {why}")));
+            let why = "it must not contain \":\", start with \"(\", start or end with a space, or be \"*\"";
+            return Err(invalid("name", format!("invalid user name {name:?}: {why}")));
         }
         let (credentials, subjects, quotas) = Default::default();
         Ok(User { id, name: name.into(), admin: false, credentials, subjects, quotas, generation: 0 })
@@ -129,7 +129,7 @@ impl User {
             if subjects.len() > SUBJECTS_PER_USER_MAX {
                 return Err(invalid(
                     "subjects",
-                    format!("a user has at most {SUBJECTS_PER_USER_MAX} of one kind"),
+                    format!("a user can have at most {SUBJECTS_PER_USER_MAX} subjects of each kind"),
                 ));
             }
             subjects.iter().try_for_each(|subject| check_text("subjects", subject, SUBJECT_BYTES_MAX))?;
@@ -151,7 +151,7 @@ impl User {
         if !(ITERATIONS..=ITERATIONS_MAX).contains(&iterations) {
             return Err(invalid(
                 "iterations",
-                format!("{iterations} is outside {ITERATIONS}..={ITERATIONS_MAX}"),
+                format!("{iterations} is out of range: expected {ITERATIONS} to {ITERATIONS_MAX}"),
             ));
         }
         let bytes = mechanism.key_bytes();
@@ -161,14 +161,13 @@ impl User {
         {
             return Err(invalid(
                 "credentials",
-                format!("a salt has 1 to {SALT_BYTES_MAX} bytes, and a key {bytes}"),
+                format!("the salt must be 1 to {SALT_BYTES_MAX} bytes long, and each key {bytes} bytes"),
             ));
         }
         let mut passwords = vec![Password { keys, generation: self.generation, until_ms: None }];
         if let Some((before, until_ms)) = kept {
             if (&before.salt, before.iterations) != (&salt, iterations) {
-                let why =
-                    "the old password has another salt, and so cannot stay: it may just have been changed";
+                let why = "cannot keep the old password because it has a different salt: it may just have been changed";
                 return Err(invalid("keep_old_password_ms", why));
             }
             // A request that is sent twice must not push the old password out.

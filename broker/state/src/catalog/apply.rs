@@ -87,7 +87,7 @@ impl Catalog {
             return existing(topic, if_not_exists);
         }
         if self.by_id.contains_key(&spec.id) || self.deleted.contains(&spec.id) {
-            let why = format!("{} is or was another topic's: draw a new one", spec.id);
+            let why = format!("{} is or was used by another topic: generate a new id", spec.id);
             return Err(Refusal::InvalidArgument { field: "topic id".to_owned(), why });
         }
         let internal = spec.id == TopicId::GROUPS;

@@ -95,7 +95,7 @@ pub(super) fn check_partitions(asked: i32) -> Result<i32, Refusal> {
     if (1..=PARTITIONS_PER_TOPIC_MAX).contains(&asked) {
         return Ok(asked);
     }
-    let why = format!("a topic has 1 to {PARTITIONS_PER_TOPIC_MAX}");
+    let why = format!("a topic must have 1 to {PARTITIONS_PER_TOPIC_MAX} partitions");
     Err(Refusal::InvalidPartitions { asked: i64::from(asked), why })
 }
 
@@ -104,7 +104,9 @@ pub(super) fn check_replicas(asked: Option<i32>, brokers: usize) -> Result<i32, 
     let brokers = i32::try_from(brokers).unwrap_or(i32::MAX);
     if brokers == 0 {
         let why =
-            "no broker takes any: all are being removed; add one, or wait until they are gone".to_owned();
+            "all brokers are being removed, so none accepts replicas: add a broker, or wait for the removal \
+             to finish"
+                .to_owned();
         return Err(Refusal::InvalidReplicas { asked: asked.unwrap_or(1), why });
     }
     let Some(asked) = asked else { return Ok(if brokers >= 3 { 3 } else { 1 }) };
@@ -115,9 +117,11 @@ pub(super) fn check_replicas(asked: Option<i32>, brokers: usize) -> Result<i32, 
         return Ok(asked);
     }
     let why = if REPLICA_COUNTS.contains(&asked) {
-        format!("there are {brokers} brokers, each takes one; the nearest that fits is {nearest}")
+        format!(
+            "it is larger than the number of available brokers ({brokers}); the nearest valid value is {nearest}"
+        )
     } else {
-        format!("a topic has 1, 3 or 5, so that a majority can be had; the nearest that fits is {nearest}")
+        format!("it must be 1, 3 or 5, because writes need a majority; the nearest valid value is {nearest}")
     };
     Err(Refusal::InvalidReplicas { asked, why })
 }
@@ -136,7 +140,8 @@ pub(super) fn check_room(
     }
     let because = &limit.because;
     let why = format!(
-        "{brokers} brokers hold at most {most} replicas and have {there}: {new} more do not fit{because}"
+        "the brokers ({brokers}) can hold at most {most} replicas and already have {there}, so {new} more do \
+         not fit{because}"
     );
     Err(Refusal::InvalidPartitions { asked: partitions, why })
 }
@@ -145,11 +150,13 @@ pub(super) fn check_room(
 /// that the client assumes, is wrong.
 pub(super) fn check_growth(there: i32, more: i64, known: Option<i32>) -> Result<(), Refusal> {
     let why = if more < 1 {
-        "at least one is added".to_owned()
+        "at least one partition must be added".to_owned()
     } else if known.is_some_and(|known| known != there) {
-        format!("the topic has {there} by now")
+        format!("the topic's partition count has changed to {there}")
     } else if i64::from(there).saturating_add(more) > i64::from(PARTITIONS_PER_TOPIC_MAX) {
-        format!("a topic has at most {PARTITIONS_PER_TOPIC_MAX} and this one has {there}")
+        format!(
+            "a topic can have at most {PARTITIONS_PER_TOPIC_MAX} partitions, and this one already has {there}"
+        )
     } else {
         return Ok(());
     };

@@ -170,12 +170,12 @@ impl Catalog {
     pub(super) fn check_removal(&self, node: NodeId) -> Result<(), Refusal> {
         let refuse = |why: String| Err(Refusal::CannotRemove { node, why });
         if let Some(other) = self.members.values().find(|member| member.removing && member.id != node) {
-            return refuse(format!("node {} is being removed: wait until that is done", other.id));
+            return refuse(format!("node {} is being removed: wait for the removal to finish", other.id));
         }
         let left =
             self.members.values().filter(|member| member.id != node && member.takes_replicas()).count();
         if left == 0 {
-            return refuse("no other broker takes its replicas".to_owned());
+            return refuse("no other broker can take its replicas".to_owned());
         }
         // Moves may have given the partitions of one topic different numbers of replicas, and cancelling a move brings the old
         // ones back. Internal topics adapt to the number of brokers.
@@ -184,8 +184,8 @@ impl Catalog {
         let topics = self.topics().filter(|topic| !topic.internal);
         match topics.map(|topic| (topic, widest(topic))).find(|(_, replicas)| *replicas > left) {
             Some((topic, replicas)) => refuse(format!(
-                "topic {:?} has {replicas} replicas and {left} brokers would be left to take them: add a broker \
-                 first, or delete the topic",
+                "topic {:?} has replication factor {replicas}, but the number of remaining brokers would be \
+                 {left}: add a broker first, or delete the topic",
                 topic.name,
             )),
             None => Ok(()),
@@ -197,7 +197,11 @@ impl Catalog {
         for to in chosen {
             self.check_targets(&[], to)?;
             if to.len() != replicas {
-                let why = format!("{} replicas of one partition, and {replicas} of others", to.len());
+                let why = format!(
+                    "all partitions must have the same number of replicas, but one has {} and others have \
+                     {replicas}",
+                    to.len()
+                );
                 return Err(Refusal::InvalidArgument { field: "to".into(), why });
             }
         }
@@ -209,16 +213,18 @@ impl Catalog {
     pub(super) fn check_targets(&self, there: &[(NodeId, ReplicaId)], to: &[NodeId]) -> Result<(), Refusal> {
         let refuse = |why: String| Err(Refusal::InvalidArgument { field: "to".into(), why });
         if !REPLICA_COUNTS.iter().any(|count| *count as usize == to.len()) {
-            return refuse(format!("{} replicas: 1, 3 or 5 can be", to.len()));
+            return refuse(format!("invalid replication factor {}: it must be 1, 3 or 5", to.len()));
         }
         for (at, node) in to.iter().enumerate() {
             if to[..at].contains(node) {
-                return refuse(format!("node {node} is named twice"));
+                return refuse(format!("node {node} is listed twice"));
             }
             let member = self.known_member(*node)?;
             let stays = there.iter().any(|(home, _)| home == node);
             if member.removing || (member.draining && !stays) {
-                return refuse(format!("node {node} is draining or being removed: it takes no replicas"));
+                return refuse(format!(
+                    "node {node} is draining or being removed, and accepts no new replicas"
+                ));
             }
         }
         Ok(())

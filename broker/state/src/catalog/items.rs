@@ -57,7 +57,7 @@ pub(super) fn gather<Answer, Part>(
 
 fn too_large(bytes: usize) -> Refusal {
     let why = format!(
-        "the change takes {bytes} bytes, {COMMAND_BYTES_MAX} fit at once: name fewer topics in a request"
+        "the change needs {bytes} bytes, but the limit is {COMMAND_BYTES_MAX}: send fewer topics per request"
     );
     Refusal::InvalidArgument { field: "topics".to_owned(), why }
 }
@@ -68,7 +68,7 @@ pub(super) fn twice<'a>(names: impl Iterator<Item = &'a str>) -> BTreeMap<String
     let mut twice = BTreeMap::new();
     for name in names {
         if !seen.insert(name) && !twice.contains_key(name) {
-            let why = format!("{:?} is named more than once", cut(name));
+            let why = format!("{:?} is listed more than once", cut(name));
             twice.insert(name.to_owned(), Refusal::InvalidArgument { field: "topics".to_owned(), why });
         }
     }
@@ -80,7 +80,7 @@ pub(super) fn too_many(topics: usize) -> Option<Refusal> {
     (topics > TOPICS_PER_REQUEST_MAX).then(|| Refusal::InvalidArgument {
         field: "topics".to_owned(),
         why: format!(
-            "{topics} topics are named, at most {TOPICS_PER_REQUEST_MAX} may be: send several requests"
+            "the request lists {topics} topics, but the limit is {TOPICS_PER_REQUEST_MAX}: send several requests"
         ),
     })
 }

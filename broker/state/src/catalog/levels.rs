@@ -34,7 +34,8 @@ impl Catalog {
             return Ok(());
         }
         let why = format!(
-            "this release knows {level} and the cluster uses {in_use}: install the release that the others run"
+            "this release supports format level {level}, but the cluster uses {in_use}: install the release \
+             that the other brokers run"
         );
         Err(Refusal::InvalidArgument { field: "level".to_owned(), why })
     }

@@ -213,7 +213,10 @@ impl Catalog {
         if !chosen.is_empty() {
             self.check_chosen(&chosen, replicas as usize)?;
             if chosen.len() != count as usize {
-                let why = format!("{count} partitions are added, and {} are placed", chosen.len());
+                let why = format!(
+                    "{count} partitions are to be added, but replicas are assigned for {}",
+                    chosen.len()
+                );
                 return Err(Refusal::InvalidArgument { field: "placements".to_owned(), why });
             }
         }
@@ -250,7 +253,7 @@ impl Catalog {
     fn plan_control_replacement(&self, said: NewMember, lost: ReplicaId) -> Plan {
         match self.member_by_uuid(said.uuid) {
             None => {
-                let why = "this node was taken out of the cluster: start it with an empty data folder";
+                let why = "this node was removed from the cluster: start it with an empty data directory";
                 refuse(Refusal::InvalidArgument { field: "node".to_owned(), why: why.to_owned() })
             }
             Some(member) if member.control != lost => done(),
@@ -274,7 +277,7 @@ impl Catalog {
         }
         self.check_targets(&placement.replicas, &to)?;
         if placement.replicas.iter().map(|(node, _)| *node).eq(to.iter().copied()) {
-            let why = format!("the replicas of {named} are on these brokers, in this order");
+            let why = format!("the replicas of {named} are already on these brokers, in this order");
             return Err(Refusal::InvalidArgument { field: "to".into(), why });
         }
         Ok(if validate_only { done() } else { propose(Command::StartMove { partition: id, to }) })

@@ -69,7 +69,7 @@ impl Catalog {
         refuse_intact(&placement, &evidence, best, &named)?;
         let to = self.recovered_on(&placement, &evidence, best);
         let Some(first) = to.first().copied() else {
-            let why = format!("no broker that answers takes the replicas of {named}");
+            let why = format!("no reachable broker can take the replicas of {named}");
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         };
         let lost_from = best.map_or(Offset(0), |best| best.next_offset);
@@ -156,7 +156,8 @@ impl Catalog {
     pub(super) fn recover(&mut self, spec: &RecoverySpec, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
         let placement = self.placement(spec.partition)?;
         if replica_ids(&placement) != spec.before {
-            let why = "its replicas have changed since this was planned: look again".to_owned();
+            let why = "its replicas have changed since the recovery was planned: check the partition again"
+                .to_owned();
             return Err(Refusal::InvalidArgument { field: "partition".into(), why });
         }
         spec.to.iter().try_for_each(|node| self.known_member(*node).map(drop))?;
@@ -187,7 +188,9 @@ fn refuse_intact(
 ) -> Result<(), Refusal> {
     let refuse = |why: String| Err(Refusal::MajorityIntact { partition: named.to_owned(), why });
     if let Some(leader) = evidence.leader {
-        return refuse(format!("node {leader} leads it; a replica that lost its end is replaced by itself"));
+        return refuse(format!(
+            "node {leader} is its leader; a replica that lost records is replaced automatically"
+        ));
     }
     let all = Voters {
         voters: replica_ids(placement).iter().map(|replica| replica.0).collect(),
@@ -196,7 +199,8 @@ fn refuse_intact(
     let known = best.map(|best| &best.voters).filter(|voters| !voters.voters.is_empty());
     if evidence.has_majority(known.unwrap_or(&all)) {
         return refuse(
-            "those replicas elect a leader by themselves; if they do not, look at their brokers' logs".into(),
+            "those replicas elect a leader automatically; if they do not, check the logs of their brokers"
+                .into(),
         );
     }
     Ok(())

@@ -19,16 +19,19 @@ use crate::topic_wire::{WireValue, read_id, read_uuid, read_values, write_id, wr
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
     /// The encoding is malformed.
-    #[error("the bytes are no snapshot of the catalog: {0}")]
+    #[error("cannot decode the metadata snapshot: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// A newer release wrote it.
-    #[error("the catalog's snapshot has version {found}, this broker knows {LEVEL}: install a newer release")]
+    #[error(
+        "the metadata snapshot has version {found}, but this broker supports up to {LEVEL}: install a newer \
+         release"
+    )]
     Version {
         /// The snapshot's version.
         found: u32,
     },
     /// A field is not valid, or contradicts another one.
-    #[error("the catalog's snapshot has a {field} that cannot be")]
+    #[error("the metadata snapshot has an invalid {field}")]
     Field { field: &'static str },
 }
 

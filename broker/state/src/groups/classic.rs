@@ -96,12 +96,12 @@ impl Group {
         }
         let Some(classic) = &self.classic else { return Err(of_another_kind(&joining.group)) };
         if classic.protocol_type != joining.protocol_type {
-            return Err(refuse(format!("its protocol type is {:?}", classic.protocol_type)));
+            return Err(refuse(format!("the group's protocol type is {:?}", classic.protocol_type)));
         }
         let others = others.filter_map(|id| classic.parts.get(id));
         let others: Vec<&Part> = others.filter(|part| !part.is_yet_to_join()).collect();
         if !joining.protocols.iter().any(|(name, _)| others.iter().all(|part| part.knows(name))) {
-            return Err(refuse("no protocol is known to all members".to_owned()));
+            return Err(refuse("no assignment protocol is supported by all members".to_owned()));
         }
         Ok(())
     }
@@ -260,8 +260,7 @@ impl Part {
 }
 
 fn of_another_kind(group: &GroupName) -> GroupRefusal {
-    let why =
-        "its members let the broker share out partitions, and this one does not, or the other way round";
+    let why = "members that use broker-side assignment cannot be mixed with members that use client-side assignment";
     GroupRefusal::Inconsistent { group: group.to_string(), why: why.to_owned() }
 }
 

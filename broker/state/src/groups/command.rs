@@ -128,7 +128,7 @@ pub struct MemberUpdate {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupsError {
     /// The encoding is malformed.
-    #[error("the bytes are no {what} of consumer groups: {why}")]
+    #[error("cannot decode a consumer group {what}: {why}")]
     Malformed {
         /// What the bytes should be.
         what: &'static str,
@@ -137,14 +137,15 @@ pub enum GroupsError {
     },
     /// A newer release wrote it.
     #[error(
-        "the {what} of consumer groups is of level {found}, this broker knows {LEVEL}: install a newer release"
+        "a consumer group {what} has format level {found}, but this broker supports up to {LEVEL}: install a \
+         newer release"
     )]
     Level { what: &'static str, found: u32 },
     /// The kind of a command is missing or unknown.
-    #[error("a command's kind is not known here: install a newer release")]
+    #[error("unknown consumer group command type: install a newer release")]
     UnknownKind,
     /// A field is not valid, or contradicts another one.
-    #[error("the {what} of consumer groups has a {field} that cannot be")]
+    #[error("a consumer group {what} has an invalid {field}")]
     Field { what: &'static str, field: &'static str },
 }
 

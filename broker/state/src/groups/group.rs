@@ -119,8 +119,9 @@ impl Group {
                 Err(GroupRefusal::FencedInstance { group, instance })
             }
             (None, Some(_)) => {
-                let why =
-                    format!("a member gets an instance id when it joins, and {member} has not {instance:?}");
+                let why = format!(
+                    "member {member} did not join with the instance id {instance:?}, and cannot change it"
+                );
                 Err(GroupRefusal::Inconsistent { group, why })
             }
             _ => Ok(()),

@@ -194,7 +194,7 @@ fn resolution(
 
 fn check_texts(beat: &Beat) -> Result<(), GroupRefusal> {
     if beat.member.is_empty() {
-        return Err(GroupRefusal::Invalid { field: "member", why: "a member has an id".to_owned() });
+        return Err(GroupRefusal::Invalid { field: "member", why: "a member id is required".to_owned() });
     }
     check_lengths(&[
         ("member", Some(&beat.member)),
@@ -205,7 +205,7 @@ fn check_texts(beat: &Beat) -> Result<(), GroupRefusal> {
     ])?;
     let owned = beat.owned.as_ref().map_or(0, Vec::len);
     if owned > GROUP_PARTITIONS_MAX {
-        let why = format!("{owned} partitions, and a group has at most {GROUP_PARTITIONS_MAX}");
+        let why = format!("{owned} partitions exceed the limit of {GROUP_PARTITIONS_MAX} per group");
         return Err(GroupRefusal::Invalid { field: "owned", why });
     }
     Ok(())
@@ -216,7 +216,7 @@ pub(super) fn check_lengths(texts: &[(&'static str, Option<&Arc<str>>)]) -> Resu
     for &(field, text) in texts {
         let bytes = text.map_or(0, |text| text.len());
         if bytes > GROUP_TEXT_BYTES_MAX {
-            let why = format!("it has {bytes} bytes of at most {GROUP_TEXT_BYTES_MAX}");
+            let why = format!("{bytes} bytes exceed the limit of {GROUP_TEXT_BYTES_MAX}");
             return Err(GroupRefusal::Invalid { field, why });
         }
     }
@@ -230,7 +230,7 @@ fn check_times(beat: &Beat) -> Result<(), GroupRefusal> {
     ];
     for (field, time, allowed) in times {
         if let Some(ms) = time.filter(|ms| !allowed.contains(ms)) {
-            let why = format!("{ms} ms, and it may be {} to {}", allowed.start(), allowed.end());
+            let why = format!("{ms} ms is out of range: expected {} to {}", allowed.start(), allowed.end());
             return Err(GroupRefusal::Invalid { field, why });
         }
     }
@@ -238,7 +238,7 @@ fn check_times(beat: &Beat) -> Result<(), GroupRefusal> {
 }
 
 fn negative(new: &NewOffset) -> GroupRefusal {
-    let why = format!("{} of partition {}: neither may be negative", new.offset, new.partition);
+    let why = format!("offset {} of partition {}: neither may be negative", new.offset, new.partition);
     GroupRefusal::Invalid { field: "offset", why }
 }
 
@@ -254,7 +254,8 @@ fn check_offsets(offsets: &[NewOffset]) -> Result<(), GroupRefusal> {
         }
         if new.metadata.len() > GROUP_METADATA_BYTES_MAX {
             let bytes = new.metadata.len();
-            let why = format!("{bytes} bytes for partition {at}, at most {GROUP_METADATA_BYTES_MAX}");
+            let why =
+                format!("{bytes} bytes for partition {at} exceed the limit of {GROUP_METADATA_BYTES_MAX}");
             return Err(GroupRefusal::Invalid { field: "metadata", why });
         }
     }

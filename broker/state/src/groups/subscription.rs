@@ -145,13 +145,14 @@ pub(super) fn check_partitions(partitions: u64) -> Result<(), GroupRefusal> {
 fn check_names(subscription: &Subscription) -> Result<(), GroupRefusal> {
     let bytes: usize = subscription.topics.iter().map(|topic| topic.len()).sum();
     if bytes > GROUP_SUBSCRIPTION_BYTES_MAX {
-        let why = format!("its names have {bytes} bytes of at most {GROUP_SUBSCRIPTION_BYTES_MAX}");
+        let why =
+            format!("the topic names total {bytes} bytes, but the limit is {GROUP_SUBSCRIPTION_BYTES_MAX}");
         return Err(GroupRefusal::Invalid { field: "subscription", why });
     }
     for name in &subscription.topics {
         TopicName::new(name).map_err(|error| GroupRefusal::Invalid {
             field: "subscription",
-            why: format!("{:?} is no topic: {error}", shown(name)),
+            why: format!("invalid topic name {:?}: {error}", shown(name)),
         })?;
     }
     Ok(())
@@ -166,7 +167,10 @@ fn shown(text: &str) -> String {
 fn compile(pattern: &str) -> Result<Regex, GroupRefusal> {
     let refused = |why: String| GroupRefusal::InvalidPattern { pattern: shown(pattern), why };
     if pattern.len() > GROUP_PATTERN_BYTES_MAX {
-        return Err(refused(format!("it has {} bytes of at most {GROUP_PATTERN_BYTES_MAX}", pattern.len())));
+        return Err(refused(format!(
+            "it is {} bytes long, but the limit is {GROUP_PATTERN_BYTES_MAX}",
+            pattern.len()
+        )));
     }
     let build = |text: &str| {
         let built = RegexBuilder::new(text)
@@ -184,7 +188,7 @@ fn compile(pattern: &str) -> Result<Regex, GroupRefusal> {
 /// What is wrong with a pattern, without the pattern itself.
 fn reason(error: &regex::Error) -> String {
     if let regex::Error::CompiledTooBig(limit) = error {
-        return format!("it takes more than {limit} bytes when it is compiled");
+        return format!("the compiled pattern exceeds the limit of {limit} bytes");
     }
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();

@@ -16,18 +16,19 @@ const VERSION: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProducersError {
     /// The encoding is malformed.
-    #[error("the bytes are no snapshot of producers: {0}")]
+    #[error("cannot decode the producer snapshot: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// A newer release wrote it.
     #[error(
-        "the snapshot of producers has version {found}, this broker knows {VERSION}: install a newer release"
+        "the producer snapshot has version {found}, but this broker supports up to {VERSION}: install a newer \
+         release"
     )]
     Version {
         /// The snapshot's version.
         found: u32,
     },
     /// A producer's batches are not consecutive, or it occurs twice.
-    #[error("the snapshot has batches of producer {producer_id} that cannot be")]
+    #[error("the producer snapshot has invalid batches for producer {producer_id}")]
     Producer { producer_id: i64 },
 }
 

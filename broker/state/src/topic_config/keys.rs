@@ -59,26 +59,26 @@ impl Accepts {
         match self {
             Accepts::Integer(min, max) => match value.parse::<i64>() {
                 Ok(number) if (*min..=*max).contains(&number) => Ok((number.to_string(), number)),
-                _ => Err(format!("a whole number from {min} to {max} is needed")),
+                _ => Err(format!("expected an integer from {min} to {max}")),
             },
             Accepts::Boolean => match value.to_ascii_lowercase().as_str() {
                 word @ ("false" | "true") => Ok((word.to_owned(), i64::from(word == "true"))),
-                _ => Err("true or false is needed".to_owned()),
+                _ => Err("expected true or false".to_owned()),
             },
             Accepts::OneOf(words) => match words.iter().position(|word| *word == value) {
                 Some(place) => Ok((value.to_owned(), place as i64)),
-                None => Err(format!("one of {} is needed", words.join(", "))),
+                None => Err(format!("expected one of {}", words.join(", "))),
             },
             Accepts::Several(words) => {
                 let parts: Vec<&str> = value.split(',').map(str::trim).take(words.len() + 1).collect();
                 if parts.len() > words.len() || !parts.iter().all(|part| words.contains(part)) {
-                    return Err(format!("some of {} are needed, with commas", words.join(", ")));
+                    return Err(format!("expected one or more of {}, separated by commas", words.join(", ")));
                 }
                 Ok((parts.join(","), 0))
             }
             Accepts::Ratio => match value.parse::<f64>() {
                 Ok(ratio) if (0.0..=1.0).contains(&ratio) => Ok((ratio.to_string(), 0)),
-                _ => Err("a number from 0 to 1 is needed".to_owned()),
+                _ => Err("expected a number from 0 to 1".to_owned()),
             },
             Accepts::Replicas => {
                 let number = |text: &str| text.parse::<i32>().is_ok_and(|number| number >= 0);
@@ -86,7 +86,8 @@ impl Accepts {
                 match value {
                     "" | "*" => Ok((value.to_owned(), 0)),
                     list if list.split(',').all(pair) => Ok((list.to_owned(), 0)),
-                    _ => Err("partition:broker with commas, *, or nothing is needed".to_owned()),
+                    _ => Err("expected partition:broker pairs separated by commas, *, or an empty value"
+                        .to_owned()),
                 }
             }
         }
@@ -111,8 +112,8 @@ const MESSAGE_BYTES_MIN: i64 = 61;
 
 const ANY_LENGTH: Accepts = Accepts::Integer(0, i64::MAX);
 const NONE_OR_LENGTH: Accepts = Accepts::Integer(-1, i64::MAX);
-const NO_TIERS: &str = "records stay on the brokers' own disks";
-const NO_THROTTLE: &str = "replication is not throttled by topic";
+const NO_TIERS: &str = "records are stored only on the brokers' local disks";
+const NO_THROTTLE: &str = "replication cannot be throttled per topic";
 
 /// The lowest level whose brokers support this value of a key. Values from later releases must be listed here: an older broker
 /// would refuse them, or act differently.
@@ -159,7 +160,7 @@ const fn stored(name: &'static str, default: &'static str, accepts: Accepts, doc
     TopicKey { name, default, doc, accepts, effect: Effect::Stored }
 }
 
-const FOR_COMPACTION: &str = "Stored. Compaction would read it.";
+const FOR_COMPACTION: &str = "Accepted, but has no effect: it applies only to compaction.";
 
 /// Every key that a topic may have. Those with an effect come first, in an order for readers.
 pub static KEYS: &[TopicKey] = &[
@@ -168,97 +169,102 @@ pub static KEYS: &[TopicKey] = &[
         "synced",
         Accepts::OneOf(&["synced", "memory"]),
         |config, place| config.durability = if place == 0 { Durability::Synced } else { Durability::Memory },
-        "When acks=all is answered: synced, when a majority of the replicas has the batch on disk; memory, when a \
-         majority has written it: it survives the death of processes, not of power.",
+        "When a write with acks=all is acknowledged. synced: when a majority of the replicas has synced the \
+         batch to disk. memory: when a majority has written it to the page cache, which survives process \
+         crashes but not a power failure.",
     ),
     acts_where_set(
         MEMORY_SYNC,
         IMMEDIATE,
         Accepts::OneOf(&[IMMEDIATE, PACED]),
         |config, place| config.paced = place == 1,
-        "With durability=memory: immediate, readers wait for the sync of each batch; paced, syncs come once a second and \
-         readers do not wait for them. A new memory topic gets paced.",
+        "Applies with durability=memory. immediate: each batch is synced before consumers see it. paced: the \
+         log is synced once per second, and consumers do not wait for that. New memory topics use paced.",
     ),
     acts(
         "retention.ms",
         "604800000",
         NONE_OR_LENGTH,
         |config, ms| config.retention_ms = (ms >= 0).then_some(ms),
-        "Age at which records may go, by the broker's time of append. -1 keeps them for ever.",
+        "How long records are retained, measured from the time when the broker appended them. -1 means no \
+         time limit.",
     ),
     acts(
         "retention.bytes",
         "-1",
         NONE_OR_LENGTH,
         |config, bytes| config.retention_bytes = u64::try_from(bytes).ok(),
-        "Bytes of a partition above which its oldest segments go. -1 is without limit.",
+        "The size of a partition above which its oldest segments are deleted. -1 means no size limit.",
     ),
     acts(
         "segment.bytes",
         "134217728",
         Accepts::Integer(SEGMENT_BYTES_MIN as i64, i32::MAX as i64),
         |config, bytes| config.segment_bytes = bytes.unsigned_abs(),
-        "Bytes at which a segment is sealed and the next begins; whole segments go by retention.",
+        "The size at which a segment is closed and a new one is started. Retention deletes whole segments.",
     ),
     acts(
         "segment.ms",
         "604800000",
         Accepts::Integer(1, i64::MAX),
         |config, ms| config.segment_ms = ms,
-        "Age at which a segment is sealed although it is not full.",
+        "The age at which a segment is closed even if it is not full.",
     ),
     acts(
         MAX_MESSAGE_BYTES,
         "1048588",
         Accepts::Integer(MESSAGE_BYTES_MIN, BATCH_BYTES_CEILING as i64),
         |config, bytes| config.max_message_bytes = bytes.unsigned_abs() as usize,
-        "The largest record batch taken, as it is sent. At most about an eighth of segment.bytes.",
+        "The maximum size of a record batch, as sent by the producer. At most about an eighth of segment.bytes.",
     ),
     acts_where_set(
         COMPRESSION_TYPE,
         "producer",
         Accepts::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]),
         |config, place| config.compression = usize::try_from(place - 1).ok().map(|codec| Codec::ALL[codec]),
-        "How batches are stored: as their producers compress them, or compressed anew.",
+        "The compression of stored batches: producer keeps the producer's codec; any other value recompresses \
+         them.",
     ),
     acts_where_set(
         TIMESTAMP_TYPE,
         "CreateTime",
         Accepts::OneOf(&["CreateTime", "LogAppendTime"]),
         |config, place| config.append_time = place == 1,
-        "The time of records: CreateTime, their producers' own; LogAppendTime, when the leader took them.",
+        "The source of record timestamps: CreateTime for the producer's, LogAppendTime for the time when the \
+         leader appended the record.",
     ),
     acts_where_set(
         TIMESTAMP_AFTER,
         "3600000",
         ANY_LENGTH,
         |config, ms| config.timestamp_after_ms = ms,
-        "How far ahead of the broker's time a producer's timestamp may lie.",
+        "How far a producer's timestamp may be ahead of the broker's time.",
     ),
     acts_where_set(
         TIMESTAMP_BEFORE,
         "9223372036854775807",
         ANY_LENGTH,
         |config, ms| config.timestamp_before_ms = ms,
-        "How far before the broker's time a producer's timestamp may lie.",
+        "How far a producer's timestamp may be behind the broker's time.",
     ),
     only(
         "cleanup.policy",
         "delete",
         Accepts::Several(&["delete", "compact"]),
-        "old records are deleted by retention; compaction is not built yet",
+        "old records are deleted by retention; compaction is not implemented yet",
     ),
     only(
         "unclean.leader.election.enable",
         "false",
         Accepts::Boolean,
-        "a replica without every committed record never leads; `caudal cluster recover --accept-loss` is explicit",
+        "a replica that lacks committed records is never elected automatically; use `caudal cluster recover \
+         --accept-loss`",
     ),
     stored(
         MIN_INSYNC_REPLICAS,
         "1",
         Accepts::Integer(1, i32::MAX as i64),
-        "Stored; at most a majority of the replicas, since acks=all always waits for a majority.",
+        "Accepted up to a majority of the replicas, but has no effect: acks=all always waits for a majority.",
     ),
     only("remote.storage.enable", "false", Accepts::Boolean, NO_TIERS),
     only("remote.log.copy.disable", "false", Accepts::Boolean, NO_TIERS),
@@ -275,20 +281,45 @@ pub static KEYS: &[TopicKey] = &[
         "flush.messages",
         "9223372036854775807",
         Accepts::Integer(1, i64::MAX),
-        "Stored. See durability and memory.sync.",
+        "Accepted, but has no effect. See durability and memory.sync.",
     ),
-    stored("flush.ms", "9223372036854775807", ANY_LENGTH, "Stored. See durability and memory.sync."),
+    stored(
+        "flush.ms",
+        "9223372036854775807",
+        ANY_LENGTH,
+        "Accepted, but has no effect. See durability and memory.sync.",
+    ),
     stored(
         "file.delete.delay.ms",
         "60000",
         ANY_LENGTH,
-        "Stored. A file goes when its last reader has ended.",
+        "Accepted, but has no effect: a file is deleted when its last reader has finished.",
     ),
     stored("index.interval.bytes", "4096", Accepts::Integer(0, i32::MAX as i64), "Stored."),
     stored("segment.index.bytes", "10485760", Accepts::Integer(4, i32::MAX as i64), "Stored."),
     stored("segment.jitter.ms", "0", ANY_LENGTH, "Stored."),
-    stored("preallocate", "false", Accepts::Boolean, "Stored. Segments are always allocated ahead."),
-    stored("compression.gzip.level", "-1", Accepts::Integer(-1, 9), "Stored. Codecs have one level."),
-    stored("compression.lz4.level", "9", Accepts::Integer(1, 17), "Stored. Codecs have one level."),
-    stored("compression.zstd.level", "3", Accepts::Integer(-131_072, 22), "Stored. Codecs have one level."),
+    stored(
+        "preallocate",
+        "false",
+        Accepts::Boolean,
+        "Accepted, but has no effect: segments are always preallocated.",
+    ),
+    stored(
+        "compression.gzip.level",
+        "-1",
+        Accepts::Integer(-1, 9),
+        "Accepted, but has no effect: each codec uses a fixed level.",
+    ),
+    stored(
+        "compression.lz4.level",
+        "9",
+        Accepts::Integer(1, 17),
+        "Accepted, but has no effect: each codec uses a fixed level.",
+    ),
+    stored(
+        "compression.zstd.level",
+        "3",
+        Accepts::Integer(-131_072, 22),
+        "Accepted, but has no effect: each codec uses a fixed level.",
+    ),
 ];

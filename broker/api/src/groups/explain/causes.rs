@@ -96,15 +96,15 @@ fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
     let oldest = behind.iter().filter_map(|one| one.lag_ms).max();
     let waits = match oldest {
         Some(ms) => format!(
-            "{} in {} {}, the oldest for {}. Start a consumer.",
+            "The lag is {} in {} {}; the oldest has waited {}. Start a consumer.",
             count(records, "record"),
             count(behind.len() as i64, "partition"),
             if records == 1 { "waits" } else { "wait" },
             time(ms)
         ),
-        None => "Nothing waits for one.".to_owned(),
+        None => "No records are waiting.".to_owned(),
     };
-    Some(format!("The group has no members, so nobody handles its records. {waits}"))
+    Some(format!("The group has no members, so no records are being consumed. {waits}"))
 }
 
 fn no_partitions(seen: &GroupHistory<'_>) -> Option<String> {
@@ -122,8 +122,8 @@ fn no_partitions(seen: &GroupHistory<'_>) -> Option<String> {
     wanted.dedup();
     let wanted = if wanted.is_empty() { "nothing".to_owned() } else { list(&wanted) };
     Some(format!(
-        "The group has {}, and there are no partitions for them: they subscribe to {wanted}, and no topic is named so. \
-         Compare with `caudal topic list`.",
+        "The group has {} but no partitions to assign: the subscription is {wanted}, and no such topic \
+         exists. Check the names with `caudal topic list`.",
         count(members.len() as i64, "member")
     ))
 }
@@ -133,17 +133,17 @@ fn partition_unavailable(seen: &GroupHistory<'_>) -> Option<String> {
         seen.now.partitions.iter().filter(|partition| partition.error.is_some()).collect();
     let error = silent.first()?.error.as_ref()?;
     let all: Vec<String> = silent.iter().map(|partition| name(partition)).collect();
-    Some(format!("Nothing can be read of {}: {}.", list(&all), error.message))
+    Some(format!("Cannot read {}: {}.", list(&all), error.message))
 }
 
 fn releasing(seen: &GroupHistory<'_>) -> Option<String> {
     let holding = seen.now.members.iter().filter(|member| !member.releasing.is_empty());
     let each = holding.map(|member| {
         let heard = time(i64::try_from(member.silent_ms).unwrap_or(i64::MAX));
-        format!("{} to let go of {} (last heard {heard} ago)", who(member), list(&names(&member.releasing)))
+        format!("{} to release {} (last heartbeat {heard} ago)", who(member), list(&names(&member.releasing)))
     });
     let each: Vec<String> = each.collect();
-    (!each.is_empty()).then(|| format!("The others wait for member {}.", list(&each)))
+    (!each.is_empty()).then(|| format!("The other members are waiting for member {}.", list(&each)))
 }
 
 fn not_polling(seen: &GroupHistory<'_>) -> Option<String> {
@@ -154,16 +154,16 @@ fn not_polling(seen: &GroupHistory<'_>) -> Option<String> {
             _ if waiting.is_empty() => None,
             _ if member.silent_ms >= SILENT_MS => {
                 let silent = since(member.silent_ms);
-                let then = "others get it when its session ends";
+                let then = "its partitions will be reassigned when its session expires";
                 Some(format!(
-                    "Member {} holds {} and was not heard for {silent}: {then}.",
+                    "Member {} holds {} and has sent no heartbeat for {silent}: {then}.",
                     who(member),
                     list(&waiting)
                 ))
             }
             Some(ms) if ms >= NOT_POLLING_MS => {
                 let polled = since(ms);
-                let then = "its application hangs, or is busy with what it has";
+                let then = "its application is hung, or is still processing earlier records";
                 Some(format!(
                     "Member {} holds {} and has not polled for {polled}: {then}.",
                     who(member),
@@ -188,12 +188,13 @@ fn stuck(seen: &GroupHistory<'_>) -> Option<String> {
     let (worst, at, for_ms) = stands.clone().max_by_key(|(_, _, for_ms)| *for_ms)?;
     let others = match stands.count() - 1 {
         0 => String::new(),
-        more => format!(", and {} too", count(more as i64, "other partition")),
+        more => format!(", as well as {}", count(more as i64, "other partition")),
     };
     let holder = seen.now.members.iter().find(|member| member.member_id == worst.member_id).map(who);
     Some(format!(
-        "{} is stuck at record {} for {}{others}: member {} has it and commits nothing. Look there for what fails; to pass it \
-         by, stop the members and seek the group one record on.",
+        "{} has been stuck at offset {} for {}{others}: member {} holds it but is not committing. Check that \
+         consumer for errors; to skip the record, stop the members and seek the group forward by one \
+         record.",
         name(worst),
         number(at),
         time(for_ms),
@@ -202,7 +203,7 @@ fn stuck(seen: &GroupHistory<'_>) -> Option<String> {
 }
 
 fn rebalancing(seen: &GroupHistory<'_>) -> Option<String> {
-    seen.is_rebalancing().then(|| "Its partitions are being shared out anew.".to_owned())
+    seen.is_rebalancing().then(|| "The group is rebalancing.".to_owned())
 }
 
 /// Skipped offsets right after the committed ones: no cause, but records may be lost. The lag counts from the next record.
@@ -214,7 +215,8 @@ fn gaps(seen: &GroupHistory<'_>) -> Option<String> {
     let each: Vec<String> = each.collect();
     (!each.is_empty()).then(|| {
         format!(
-            "There is a gap in the offsets of {}: records there were lost, or may have been. The group goes on behind it.",
+            "There is a gap in the offsets of {}: records may have been lost there. The group continues after \
+             the gap.",
             list(&each)
         )
     })
@@ -226,7 +228,7 @@ fn idle(seen: &GroupHistory<'_>) -> Option<String> {
     let without = members.iter().filter(|one| one.assigned.is_empty() && one.releasing.is_empty()).count();
     (without > 0 && without < members.len() && !seen.is_rebalancing()).then(|| {
         let all = count(members.len() as i64, "member");
-        format!("{without} of {all} have no partition: there are not enough for all.")
+        format!("{without} of {all} have no partition: there are more members than partitions to assign.")
     })
 }
 

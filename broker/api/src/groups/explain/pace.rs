@@ -26,33 +26,36 @@ pub(super) fn judge(seen: &GroupHistory<'_>) -> (&'static str, String) {
     let per_second = |records: i64| records * 1000 / seen.before.ago_ms.max(1);
     let waits = format!("{} not committed yet, the oldest for {}", count(waiting, "record"), time(oldest_ms));
     if waiting == 0 && unknown == 0 {
-        return ("caught_up", "Everything that there is, is handled.".to_owned());
+        return ("caught_up", "No lag.".to_owned());
     }
     if oldest_ms <= UNDER_WAY_MS && unknown == 0 {
-        return ("caught_up", format!("It keeps up: {waits}."));
+        return ("caught_up", format!("The group is keeping up: {waits}."));
     }
     if waiting == 0 || handled == 0 {
         let since = time(seen.before.ago_ms);
         return (
             "unknown",
-            format!("{waits}; nothing was committed in the last {since}. Ask again in a minute."),
+            format!("{waits}; nothing was committed in the last {since}. Check again in a minute."),
         );
     }
     let rates = format!(
-        "{} records a second are handled and {} come in",
+        "{} records per second are consumed and {} are produced",
         number(per_second(handled)),
         number(per_second(came))
     );
     if handled <= came {
         let text = format!(
-            "It falls behind: {waits}; {rates}. Add members, as long as there are more partitions than members, or make them \
-             quicker."
+            "The group is falling behind: {waits}; {rates}. Add members, up to the number of partitions, or \
+             make them faster."
         );
         return ("falling_behind", text);
     }
     let left_ms = i128::from(waiting) * i128::from(seen.before.ago_ms) / i128::from(handled - came);
     let left = time(i64::try_from(left_ms).unwrap_or(i64::MAX));
-    ("catching_up", format!("It is healthy and catching up: {waits}; {rates}: done in about {left}."))
+    (
+        "catching_up",
+        format!("The group is healthy and catching up: {waits}; {rates}; about {left} remaining."),
+    )
 }
 
 fn measure(seen: &GroupHistory<'_>) -> Pace {

@@ -32,7 +32,7 @@ pub(super) async fn hear(
         });
     }
     if epoch < 0 {
-        return Err(invalid("member_epoch", format!("{epoch} is below {LEAVES_AND_RETURNS}")));
+        return Err(invalid("member_epoch", format!("{epoch} must be at least {LEAVES_AND_RETURNS}")));
     }
     let member = member_id(&asked.member_id);
     let beat = beat(context, caller.beat(&group, &member, epoch), asked)?;

@@ -103,7 +103,7 @@ impl Session {
         outlet: Outlet<v1::ConsumerSessionResponse>,
     ) -> Result<Option<Session>, Status> {
         let Some(Asked::Join(join)) = first.and_then(|request| request.message) else {
-            return Err(status(&invalid("message", "the first one is `join`")));
+            return Err(status(&invalid("message", "the first message must be `join`")));
         };
         let beat = beat(&context, &caller, join).map_err(|refusal| status(&refusal))?;
         let (group, member) = (beat.group.clone(), Arc::clone(&beat.member));
@@ -149,7 +149,7 @@ impl Session {
                 self.say(Beat { epoch: ack.member_epoch, owned: Some(Vec::new()), ..empty }).await
             }
             Some(Asked::Ack(_)) => {
-                Err(status(&invalid("member_epoch", "an assignment has an epoch above 0")))
+                Err(status(&invalid("member_epoch", "the epoch of an assignment must be greater than 0")))
             }
             Some(Asked::Subscribe(v1::SessionSubscribe { subscription })) => {
                 let subscription = requests::subscription(subscription.unwrap_or_default());
@@ -172,8 +172,10 @@ impl Session {
                 self.ended = !self.commits();
                 Ok(())
             }
-            Some(Asked::Join(_)) => Err(status(&invalid("message", "`join` comes once, first"))),
-            None => Err(status(&invalid("message", "it is empty"))),
+            Some(Asked::Join(_)) => {
+                Err(status(&invalid("message", "`join` is allowed only as the first message")))
+            }
+            None => Err(status(&invalid("message", "the value must not be empty"))),
         }
     }
 
@@ -269,7 +271,7 @@ fn beat(context: &RequestContext, caller: &Caller, join: v1::SessionJoin) -> Res
     let group = group_name(&join.group_id)?;
     let member = member_id(&join.member_id);
     if join.member_epoch < 0 {
-        let why = format!("{} is below 0, which joins", join.member_epoch);
+        let why = format!("{} must not be negative; use 0 to join", join.member_epoch);
         return Err(invalid("member_epoch", why));
     }
     let subscription = join.subscription.map(requests::subscription).transpose()?;

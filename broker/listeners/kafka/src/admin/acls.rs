@@ -171,9 +171,12 @@ fn rule(acl: &create_acls::Acl) -> Result<Rule, Refusal> {
     if ![LITERAL, PREFIXED].contains(&acl.resource_pattern_type)
         || ![ALLOW, DENY].contains(&acl.permission_type)
     {
-        return Err(invalid("creations", "a rule is literal or prefixed, and allows or denies"));
+        return Err(invalid(
+            "creations",
+            "the pattern type must be LITERAL or PREFIXED, and the permission type ALLOW or DENY",
+        ));
     }
-    let user = acl.principal.strip_prefix(USER).ok_or_else(|| invalid("principal", "it is User:NAME"))?;
+    let user = acl.principal.strip_prefix(USER).ok_or_else(|| invalid("principal", "expected User:NAME"))?;
     let is_cluster = acl.resource_type == ResourceType::Cluster as i8 && acl.resource_name == CLUSTER_NAME;
     parse_rule(&v1::AccessRule {
         user: user.to_owned(),

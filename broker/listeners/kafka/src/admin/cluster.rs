@@ -18,7 +18,7 @@ const CONTROL: &str = "__cluster_metadata";
 /// Describes the brokers that can be reached.
 pub(crate) async fn describe(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     if header.version > 0 && request.endpoint_type != BROKERS {
-        let why = "the brokers decide among themselves: there are no controllers beside them";
+        let why = "there are no separate controller endpoints: one of the brokers acts as the controller";
         return Response {
             error_code: match request.endpoint_type {
                 CONTROLLERS => ErrorCode::MISMATCHED_ENDPOINT_TYPE,

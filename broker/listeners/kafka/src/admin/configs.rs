@@ -117,8 +117,8 @@ fn type_of(accepts: &Accepts) -> i8 {
 }
 
 fn only_topics() -> Refusal {
-    let why = "only topics have a configuration that requests change: a broker's is its file and its command line, \
-               and groups have none";
+    let why = "only topic settings can be altered: broker settings come from the configuration file and the command \
+         line, and groups have no settings";
     invalid("resource_type", why)
 }
 
@@ -131,7 +131,7 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
     let find = |of: &Resource| match (&too_many, of.resource_type) {
         (Some(refusal), _) => Err(refusal.clone()),
         (None, TOPIC) => topic_lookup::topic(&kafka.context, &of.resource_name, Uuid::nil()),
-        (None, kind) => Err(invalid("resource_type", format!("nothing of kind {kind} is configured here"))),
+        (None, kind) => Err(invalid("resource_type", format!("resource type {kind} has no settings"))),
     };
     let found: Vec<_> = asked.iter().map(find).collect();
     let named = |at: usize| topic_ref(&asked[at].resource_name);
@@ -206,7 +206,10 @@ fn of_broker(kafka: &Kafka, name: &str) -> Result<Vec<Entry>, Refusal> {
         "" => Ok(Vec::new()),
         name if name == kafka.context.node().to_string() => Ok(broker_configs::entries(kafka)),
         _ => {
-            let why = format!("this is broker {}: each tells its own configuration", kafka.context.node());
+            let why = format!(
+                "this is broker {}: each broker describes only its own settings",
+                kafka.context.node()
+            );
             Err(invalid("resource_name", why))
         }
     }
@@ -284,7 +287,7 @@ fn changeable<'a>(
     }
     let mut known = BTreeSet::new();
     if let Some(twice) = keys.find(|key| !known.insert(&***key)) {
-        return Err(invalid("configs", format!("{:?} is named twice", shown(twice))));
+        return Err(invalid("configs", format!("{:?} is listed twice", shown(twice))));
     }
     topic_lookup::topic(&kafka.context, name, Uuid::nil())
 }
@@ -389,7 +392,7 @@ impl Operation {
             1 => Ok(Operation::Delete),
             2 => Ok(Operation::Append),
             3 => Ok(Operation::Subtract),
-            _ => Err(invalid("config_operation", format!("there is no operation {number}"))),
+            _ => Err(invalid("config_operation", format!("unknown operation {number}"))),
         }
     }
 }

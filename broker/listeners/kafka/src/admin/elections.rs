@@ -81,9 +81,9 @@ async fn one(
     let leader = context.leader(id).0;
     if !is_preferred {
         return Err(match leader {
-            Some(_) => (ErrorCode::ELECTION_NOT_NEEDED, "the partition has a leader".to_owned()),
+            Some(_) => (ErrorCode::ELECTION_NOT_NEEDED, "the partition already has a leader".to_owned()),
             None => {
-                let why = "a replica without every committed record leads only by `caudal cluster recover`";
+                let why = "unclean leader election is not supported: use `caudal cluster recover`";
                 (ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why.to_owned())
             }
         });
@@ -91,10 +91,13 @@ async fn one(
     let first = known.partitions.get(id.partition as usize).and_then(|placement| placement.replicas.first());
     let Some((preferred, _)) = first else { return Ok(()) };
     if leader == Some(*preferred) {
-        return Err((ErrorCode::ELECTION_NOT_NEEDED, "its first replica leads the partition".to_owned()));
+        return Err((
+            ErrorCode::ELECTION_NOT_NEEDED,
+            "the preferred replica is already the leader".to_owned(),
+        ));
     }
     if !context.is_up(*preferred) {
-        let why = format!("broker {preferred}, which has the first replica, does not answer");
+        let why = format!("the preferred leader, broker {preferred}, does not respond");
         return Err((ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why));
     }
     let request = v1::TransferLeaderRequest { topic, partition, node_id: preferred.0 };
@@ -105,6 +108,8 @@ async fn one(
     let left = Duration::from_millis(until_ms.saturating_sub(context.clock().now().mono_ms));
     match timeout(left, context.wait_for_leader(id, *preferred)).await {
         Ok(()) => Ok(()),
-        Err(_) => Err((ErrorCode::REQUEST_TIMED_OUT, format!("broker {preferred} does not lead it yet"))),
+        Err(_) => {
+            Err((ErrorCode::REQUEST_TIMED_OUT, format!("broker {preferred} has not become the leader yet")))
+        }
     }
 }

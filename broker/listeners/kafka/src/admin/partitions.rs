@@ -65,8 +65,7 @@ async fn grown(
     };
     let there = add(1, None, true).await? - 1;
     if topic.count <= there {
-        let why =
-            format!("the topic has {there} partitions: name how many there are to be in all, more than that");
+        let why = format!("the topic already has {there} partitions: specify a larger total");
         return Err((ErrorCode::INVALID_PARTITIONS, why));
     }
     // `from` makes sure that a repeated or concurrent request adds the partitions only once.

@@ -43,7 +43,7 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
             .collect();
         let error_message = credential_infos
             .is_empty()
-            .then(|| ByteString::from_static("no user of this name has a password"));
+            .then(|| ByteString::from_static("this user does not exist or has no password"));
         let error_code =
             if credential_infos.is_empty() { ErrorCode::RESOURCE_NOT_FOUND } else { ErrorCode::NONE };
         UserResult { user, error_code, error_message, credential_infos }
@@ -111,7 +111,10 @@ fn credential((mechanism, new): Change) -> Result<v1::ScramCredential, Refusal> 
         return Ok(v1::ScramCredential { mechanism: mechanism.name().to_owned(), ..Default::default() });
     };
     if new.iterations <= 0 || new.salted_password.len() != mechanism.key_bytes() {
-        return Err(invalid("upsertions", format!("that is no password as {} derives it", mechanism.name())));
+        return Err(invalid(
+            "upsertions",
+            format!("invalid salted password or iteration count for {}", mechanism.name()),
+        ));
     }
     let keys = Keys::of_salted(mechanism, &new.salted_password);
     Ok(scram_credential(

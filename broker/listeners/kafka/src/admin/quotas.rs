@@ -70,7 +70,7 @@ async fn alter_one(
     let access = context.users_and_acls()?;
     let name = match &entry.entity[..] {
         [Entity { entity_type, entity_name: Some(name) }] if entity_type == USER => name.to_string(),
-        _ => return Err(invalid("entity", "only a user has quotas, by its name").into()),
+        _ => return Err(invalid("entity", "quotas can be set only for a named user").into()),
     };
     access.named(&name).map_err(Refusal::from)?;
     let mut change = v1::UserChange::default();
@@ -78,14 +78,14 @@ async fn alter_one(
         let limit = if op.remove { 0 } else { op.value as u64 };
         match &*op.key {
             _ if limit == 0 && !op.remove => {
-                return Err(invalid("value", "a rate is 1 or more").into());
+                return Err(invalid("value", "a rate must be at least 1").into());
             }
             PRODUCED => change.produce_bytes_per_second = Some(limit),
             FETCHED => change.fetch_bytes_per_second = Some(limit),
             _ => {
                 return Err(invalid(
                     "key",
-                    format!("it is {PRODUCED} or {FETCHED}; `caudal user alter` has more"),
+                    format!("expected {PRODUCED} or {FETCHED}; `caudal user alter` sets the other quotas"),
                 )
                 .into());
             }

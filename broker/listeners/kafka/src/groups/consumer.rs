@@ -70,7 +70,7 @@ async fn heard(kafka: &Kafka, header: &RequestHeader, request: Request) -> Resul
         return Ok(Response { member_id, member_epoch: epoch, ..Response::default() });
     }
     if epoch < 0 {
-        return Err(invalid("member_epoch", format!("{epoch} is below {LEAVES_AND_RETURNS}")));
+        return Err(invalid("member_epoch", format!("{epoch} must be at least {LEAVES_AND_RETURNS}")));
     }
     // A member that sends its full state wants its full assignment.
     let says_all = epoch == 0 || request.subscribed_topic_names.is_some();
@@ -204,7 +204,12 @@ async fn described(kafka: &Kafka, name: &str) -> Result<consumer_group_describe:
     let told = match kafka.context.group_description(&group).await.map_err(refused)? {
         told if told.summary.kind == GroupKind::Consumer => told,
         // With this code, tools ask again for a classic group.
-        _ => return Err((ErrorCode::GROUP_ID_NOT_FOUND, format!("{name:?} is no group of this protocol"))),
+        _ => {
+            return Err((
+                ErrorCode::GROUP_ID_NOT_FOUND,
+                format!("group {name:?} does not use this protocol"),
+            ));
+        }
     };
     let context = &kafka.context;
     Ok(consumer_group_describe::Group {

@@ -37,7 +37,8 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
         ..Coordinator::default()
     };
     if !is_group {
-        let why = "Caudal has no transactions yet: a producer without a transactional.id writes each record once all the same";
+        let why = "Caudal does not support transactions yet: remove transactional.id; an idempotent producer still \
+             writes each record once";
         // With this code both Java and librdkafka give up and show the sentence. With INVALID_REQUEST librdkafka asks again.
         return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, why);
     }
@@ -56,6 +57,6 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
             port: broker.port,
             ..Coordinator::default()
         },
-        None => refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "nobody coordinates the group at the moment"),
+        None => refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group currently has no coordinator"),
     }
 }

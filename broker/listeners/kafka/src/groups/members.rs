@@ -218,7 +218,7 @@ fn check_protocol(
     let differs =
         |named: Option<&str>, agreed: &str| !agreed.is_empty() && named.is_some_and(|named| named != agreed);
     if differs(protocol_type, &view.protocol_type) || differs(protocol, &view.protocol) {
-        let why = format!("its protocol is {:?} of type {:?}", view.protocol, view.protocol_type);
+        let why = format!("the group's protocol is {:?} of type {:?}", view.protocol, view.protocol_type);
         return Err(GroupRefusal::Inconsistent { group: group.to_string(), why });
     }
     Ok(())

@@ -27,13 +27,13 @@ async fn a_stranger_is_refused_and_told_why() {
     let good = hello(2, 1, Class::Control);
     let other = bytes::Bytes::from_static(&[9; 16]);
     let cases = [
-        (Hello { protocol: 0, ..good.clone() }, "peer protocol 0 is not 1"),
+        (Hello { protocol: 0, ..good.clone() }, "peer protocol version 0 differs from 1"),
         (Hello { cluster_id: other.clone(), ..good.clone() }, "check cluster.seeds"),
-        (Hello { cluster_id: bytes::Bytes::new(), ..good.clone() }, "belongs to no cluster"),
+        (Hello { cluster_id: bytes::Bytes::new(), ..good.clone() }, "has not joined a cluster"),
         (Hello { node_uuid: other.clone(), ..good.clone() }, "node 2 has the identity"),
         (Hello { node_uuid: bytes::Bytes::new(), ..good.clone() }, "no valid node uuid"),
         (Hello { node_id: 5, ..good.clone() }, "node 5 was removed"),
-        (Hello { node_id: 9, peer_address: String::new(), ..good.clone() }, "no node 9"),
+        (Hello { node_id: 9, peer_address: String::new(), ..good.clone() }, "node 9 is not a known member"),
         (Hello { boot_id: bytes::Bytes::from_static(b"short"), ..good.clone() }, "no valid boot id"),
         (Hello { purpose: 17, ..good.clone() }, "no valid purpose"),
         (Hello { class: 17, ..good.clone() }, "no valid class"),
@@ -69,7 +69,7 @@ async fn of_two_processes_with_one_identity_the_second_is_refused() {
             refused.contains("another process with the identity of node 2 is running at 127.0.0.1:2"),
             "{refused}"
         );
-        assert!(refused.contains("a data folder was copied"), "{refused}");
+        assert!(refused.contains("a data directory was copied"), "{refused}");
     }
     // The first process goes on, and may open more connections.
     let mut appends = Puppet::admitted(broker.address, &hello(2, 1, Class::Appends)).await;
@@ -134,7 +134,7 @@ async fn a_broker_that_joined_meanwhile_is_let_in_by_the_word_of_the_cluster() {
     // The address in its hello does not matter: it is called at the address that the others know.
     let elsewhere = Hello { peer_address: broker.address.to_string(), ..hello(7, 1, Class::Control) };
     let (_, refused) = Puppet::greet(broker.address, &elsewhere).await;
-    assert!(refused.is_some_and(|why| why.contains("no node 7")));
+    assert!(refused.is_some_and(|why| why.contains("node 7 is not a known member")));
     broker.until_event(0, &nodes(&[2, 3, 7])).await;
     let mut joined = Puppet::admitted(broker.address, &hello(7, 1, Class::Control)).await;
     joined.say(&envelope(5)).await;
@@ -155,7 +155,7 @@ async fn a_release_that_does_not_know_what_the_cluster_uses_is_refused() {
     let mut broker = Broker::start(1);
     broker.transport.set_membership(Membership { level: 2, ..membership(1) });
     let (_, refused) = Puppet::greet(broker.address, &hello(2, 1, Class::Control)).await;
-    assert!(refused.is_some_and(|why| why.contains("node 2 knows level 1")));
+    assert!(refused.is_some_and(|why| why.contains("node 2 supports format level 1")));
     let upgraded = Hello { level: 2, ..hello(2, 2, Class::Control) };
     let mut upgraded = Puppet::admitted(broker.address, &upgraded).await;
     upgraded.say(&envelope(1)).await;
@@ -170,7 +170,7 @@ async fn a_stranger_with_a_number_that_nobody_knows_is_never_called_back() {
     let stranger = Hello { peer_address: address, ..hello(9, 1, Class::Control) };
     for _ in 0..20 {
         let (_, refused) = Puppet::greet(broker.address, &stranger).await;
-        assert!(refused.is_some_and(|why| why.contains("no node 9")));
+        assert!(refused.is_some_and(|why| why.contains("node 9 is not a known member")));
     }
     let calls =
         |event: &PeerEvent| matches!(event, PeerEvent::Addresses(all) if all.contains_key(&NodeId(9)));
@@ -227,7 +227,7 @@ async fn one_who_asks_is_told_what_is_wrong() {
     assert!(matches!(error, GreetError::Refused { .. }) && text.contains("no\\nxxx"), "{text}");
     assert!(text.len() < 600, "{text}");
     let error = QuestionConnection::begin(&address, asker.transport.directory()).await.unwrap_err();
-    assert!(error.to_string().contains("these are not frames"), "{error}");
+    assert!(error.to_string().contains("uses another protocol"), "{error}");
     tokio::time::timeout(LONG, answering).await.unwrap().unwrap();
     let error = QuestionConnection::begin(&address, asker.transport.directory()).await.unwrap_err();
     assert!(matches!(error, GreetError::Connect { .. }), "{error}");

@@ -75,7 +75,7 @@ async fn those_who_ask_are_counted() {
         asking.push(Puppet::admitted(broker.address, &asks).await);
     }
     let (_, refused) = Puppet::greet(broker.address, &asks).await;
-    assert!(refused.is_some_and(|why| why.contains("connections already")));
+    assert!(refused.is_some_and(|why| why.contains("connections has been reached")));
     // Brokers of the cluster are counted separately.
     Puppet::admitted(broker.address, &hello(2, 1, Class::Control)).await;
     drop(asking);

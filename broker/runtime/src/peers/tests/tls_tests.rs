@@ -47,8 +47,7 @@ async fn plaintext_is_used_only_beside_a_broker_without_a_key() {
     assert_eq!(plaintext(), 0);
     let _plain = (greet(&optional, &open).await.unwrap(), greet(&open, &optional).await.unwrap());
     assert_eq!(plaintext(), 2);
-    for (from, to, says) in [(&required, &open, "instead of a TLS handshake"), (&open, &required, "has none")]
-    {
+    for (from, to, says) in [(&required, &open, "during the TLS handshake"), (&open, &required, "has none")] {
         let error = greet(from, to).await.unwrap_err();
         assert!(error.contains(says), "{error}");
     }

@@ -59,7 +59,7 @@ fn numbers_of_replicas_that_cannot_be_name_the_nearest() {
         let mut control = Control::with_brokers(brokers);
         let refusal = refused(&mut control, "t", |topic| topic.replicas = Some(asked));
         assert!(matches!(refusal, Refusal::InvalidReplicas { asked: named, .. } if named == asked));
-        assert!(refusal.to_string().ends_with(&format!("the nearest that fits is {nearest}")), "{refusal}");
+        assert!(refusal.to_string().ends_with(&format!("the nearest valid value is {nearest}")), "{refusal}");
     }
 }
 
@@ -124,7 +124,7 @@ fn a_change_too_large_for_one_entry() {
     let results = created(control.ask_in_vain(create(topics.clone())));
     assert_eq!(results.len(), TOPICS_PER_REQUEST_MAX);
     assert!(matches!(&results[3], Err(Refusal::InvalidTopicName { .. })));
-    assert!(results[0].as_ref().unwrap_err().to_string().contains("name fewer topics"), "{:?}", results[0]);
+    assert!(results[0].as_ref().unwrap_err().to_string().contains("send fewer topics"), "{:?}", results[0]);
     topics.truncate(50);
     let (reply, deltas) = control.ask(create(topics));
     assert_eq!((created(reply).len(), deltas.len()), (50, 49));

@@ -92,9 +92,9 @@ fn targets_that_cannot_be_are_refused() {
     for (to, word) in [
         (&[1, 2][..], "1, 3 or 5"),
         (&[2, 2, 3], "twice"),
-        (&[2, 3, 9], "no node 9; it has 1, 2, 3, 4"),
+        (&[2, 3, 9], "no node 9; its nodes are 1, 2, 3, 4"),
         (&[1, 2, 4], "draining"),
-        (&[2, 3, 4], "are on these brokers"),
+        (&[2, 3, 4], "are already on these brokers"),
     ] {
         let why = refused(control.ask_in_vain(move_to(to))).to_string();
         assert!(why.contains(word), "{to:?}: {why}");
@@ -128,7 +128,10 @@ fn a_broker_whose_replicas_have_nowhere_to_go_stays() {
     let (mut control, _) = with_topic(3);
     let remove = Request::RemoveNode { node: NodeId(2), validate_only: false };
     let why = refused(control.ask_in_vain(remove)).to_string();
-    assert!(why.contains("\"t\" has 3 replicas and 2 brokers would be left"), "{why}");
+    assert!(
+        why.contains("\"t\" has replication factor 3, but the number of remaining brokers would be 2"),
+        "{why}"
+    );
     let mut alone = Control::with_brokers(1);
     let remove = Request::RemoveNode { node: NodeId(1), validate_only: false };
     assert!(matches!(refused(alone.ask_in_vain(remove)), Refusal::CannotRemove { .. }));
@@ -188,13 +191,16 @@ fn the_partition_with_the_most_replicas_decides_whether_a_broker_can_go() {
     }
     let remove = || Request::RemoveNode { node: NodeId(2), validate_only: false };
     let why = refused(control.ask_in_vain(remove())).to_string();
-    assert!(why.contains("has 3 replicas"), "a cancelled move would bring them back: {why}");
+    assert!(why.contains("has replication factor 3"), "a cancelled move would bring them back: {why}");
     let partition = PartitionId { topic: id, partition: 0 };
     control.ask(Request::CancelMove { topic: "t".into(), partition: 1 });
     let replicas = control.catalog.placement(partition).unwrap().wanted().iter().map(|(_, r)| *r).collect();
     control.catalog.apply(Command::FinishMove { partition, replicas });
     let why = refused(control.ask_in_vain(remove())).to_string();
-    assert!(why.contains("has 3 replicas and 2 brokers would be left"), "{why}");
+    assert!(
+        why.contains("has replication factor 3, but the number of remaining brokers would be 2"),
+        "{why}"
+    );
 }
 
 #[test]

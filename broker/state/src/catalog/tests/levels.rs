@@ -59,7 +59,7 @@ fn a_level_is_used_when_all_know_it_and_who_does_not_is_kept_out_from_then_on() 
         let applied = control.catalog.apply(Command::RegisterNode(known(uuid, LEVEL))).0;
         assert_eq!(planned, Plan::Answer(applied.clone()));
         let Reply::Done(Err(refusal)) = applied else { panic!("{applied:?}") };
-        assert!(refusal.to_string().contains("install the release that the others run"), "{refusal}");
+        assert!(refusal.to_string().contains("install the release that the other brokers run"), "{refusal}");
     }
     assert_eq!(control.catalog, before);
     assert_eq!(control.catalog.snapshot()[..2], [8, NEXT as u8]);

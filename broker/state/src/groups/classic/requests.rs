@@ -223,7 +223,7 @@ fn check_joining(joining: &Joining) -> Result<(), GroupRefusal> {
     ])?;
     let invalid = |field, why: &str| Err(GroupRefusal::Invalid { field, why: why.to_owned() });
     if joining.protocol_type.is_empty() || joining.protocols.is_empty() {
-        return invalid("protocols", "a member names what they are for, and one at least");
+        return invalid("protocols", "a protocol type and at least one protocol are required");
     }
     if joining.protocols.len() > GROUP_PROTOCOLS_MAX {
         let (what, limit) = ("the number of a member's protocols", GROUP_PROTOCOLS_MAX as u64);

@@ -70,7 +70,7 @@ fn patterns_that_do_not_compile_or_explode() {
             "{refusal}"
         );
     }
-    says(&all.ask_in_vain(pattern(&"(".repeat(3_000))), "cannot be used");
+    says(&all.ask_in_vain(pattern(&"(".repeat(3_000))), "invalid pattern");
     says(&all.ask_in_vain(pattern(&"a".repeat(1_000_000))), "1000000 bytes");
     for at in 0..GROUP_PATTERNS_MAX {
         let GroupRequest::Beat(beat) = pattern(&format!("{at}")) else { panic!() };
@@ -99,12 +99,12 @@ fn names_that_cannot_be_topics() {
     let mut all = one_member();
     let long = "x".repeat(10_000);
     for bad in ["", "a b", "__groups", "..", "a\n", &long] {
-        says(&all.ask_in_vain(GroupRequest::Beat(join("b", &[bad]))), "is no topic");
+        says(&all.ask_in_vain(GroupRequest::Beat(join("b", &[bad]))), "invalid topic name");
     }
     let names: Vec<String> = (0..2_000).map(|at| format!("{at:0>200}")).collect();
     assert!(names.len() * 200 > GROUP_SUBSCRIPTION_BYTES_MAX);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    says(&all.ask_in_vain(GroupRequest::Beat(join("b", &names))), "400000 bytes of at most");
+    says(&all.ask_in_vain(GroupRequest::Beat(join("b", &names))), "400000 bytes, but the limit is");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn texts_and_times_beyond_their_limits() {
         says(&all.ask_in_vain(GroupRequest::Beat(beat)), words);
     }
     let other = Beat { instance: Some("i".into()), ..beat("a", 1) };
-    says(&all.ask_in_vain(GroupRequest::Beat(other)), "gets an instance id when it joins");
+    says(&all.ask_in_vain(GroupRequest::Beat(other)), "did not join with the instance id");
 }
 
 #[test]

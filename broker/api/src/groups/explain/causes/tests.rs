@@ -83,7 +83,7 @@ fn check(now: &DescribeGroupResponse, marks: &[(i64, i64)], cause: &str, words: 
 #[test]
 fn nobody_is_there() {
     let idle = group(vec![], vec![partition(0, "", 50, 50)]);
-    check(&idle, &[(50, 50)], "no_members", &["no members", "Nothing waits"]);
+    check(&idle, &[(50, 50)], "no_members", &["no members", "No records are waiting"]);
     let waiting = group(vec![], vec![partition(0, "", 0, 40_000), partition(1, "", 0, 1_204)]);
     check(
         &waiting,
@@ -97,7 +97,7 @@ fn nobody_is_there() {
 fn who_only_commits_needs_no_members() {
     let mut now = group(vec![], vec![partition(0, "", 50_000, 90_000)]);
     now.group.as_mut().unwrap().kind = v1::GroupKind::Offsets.into();
-    check(&now, &[(10_000, 80_000)], "catching_up", &["4,000 records a second are handled"]);
+    check(&now, &[(10_000, 80_000)], "catching_up", &["4,000 records per second are consumed"]);
     check(&now, &[(50_000, 80_000)], "no_members", &["40,000 records"]);
 }
 
@@ -127,7 +127,7 @@ fn others_wait_for_a_member_to_let_go() {
     let mut now =
         group(vec![holds, member("b", &[])], vec![partition(0, "a", 5, 5), partition(1, "a", 5, 5)]);
     now.group.as_mut().unwrap().state = GroupState::Rebalancing.into();
-    check(&now, &[], "releasing", &["\"a\" (billing at 10.0.0.7)", "let go of orders:1", "12 s ago"]);
+    check(&now, &[], "releasing", &["\"a\" (billing at 10.0.0.7)", "to release orders:1", "12 s ago"]);
 }
 
 #[test]
@@ -141,13 +141,18 @@ fn a_member_does_not_take_records() {
     check(&group(vec![idle], vec![partition(0, "a", 5, 5)]), &[], "caught_up", &[]);
     let gone = MemberDescription { silent_ms: 8_000, ..member("a", &[0]) };
     let now = group(vec![gone], vec![partition(0, "a", 0, 9_000)]);
-    check(&now, &[], "not_polling", &["was not heard for 8.0 s"]);
+    check(&now, &[], "not_polling", &["has sent no heartbeat for 8.0 s"]);
 }
 
 #[test]
 fn a_record_fails_again_and_again() {
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_204, 90_000)]);
-    check(&now, &[(1_204, 80_000)], "stuck", &["orders:0 is stuck at record 1,204 for 45 s", "member \"a\""]);
+    check(
+        &now,
+        &[(1_204, 80_000)],
+        "stuck",
+        &["orders:0 has been stuck at offset 1,204 for 45 s", "member \"a\""],
+    );
     // The offset is old, but the record is new: nothing is late.
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_204, 3_000)]);
     check(&now, &[(1_204, 1_204)], "caught_up", &[]);
@@ -157,21 +162,21 @@ fn a_record_fails_again_and_again() {
 fn partitions_change_hands() {
     let mut now = group(vec![member("a", &[])], vec![partition(0, "", 5, 5)]);
     now.group.as_mut().unwrap().state = GroupState::Rebalancing.into();
-    check(&now, &[(5, 5)], "rebalancing", &["shared out anew"]);
+    check(&now, &[(5, 5)], "rebalancing", &["is rebalancing"]);
 }
 
 #[test]
 fn it_is_behind_and_gets_on() {
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 20_000, 200_000)]);
-    // 2,000 records a second are handled, 1,000 come in, 180,000 are uncommitted.
+    // 2,000 records per second are consumed, 1,000 come in, 180,000 are uncommitted.
     let words =
-        ["healthy and catching up", "180,000 records", "2,000 records a second", "done in about 3 min"];
+        ["healthy and catching up", "180,000 records", "2,000 records per second", "about 3 min remaining"];
     check(&now, &[(0, 190_000)], "catching_up", &words);
     check(
         &now,
         &[(15_000, 150_000)],
         "falling_behind",
-        &["500 records a second are handled and 5,000 come in"],
+        &["500 records per second are consumed and 5,000 are produced"],
     );
     check(&now, &[(19_999, 200_000)], "catching_up", &[]);
 }
@@ -179,7 +184,7 @@ fn it_is_behind_and_gets_on() {
 #[test]
 fn it_keeps_up() {
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_000, 1_000)]);
-    check(&now, &[(0, 500)], "caught_up", &["Everything that there is, is handled"]);
+    check(&now, &[(0, 500)], "caught_up", &["No lag"]);
     let now = group(vec![member("a", &[0])], vec![partition(0, "a", 1_000, 1_800)]);
     check(&now, &[(0, 500)], "caught_up", &["800 records not committed yet, the oldest for 0.8 s"]);
 }
