@@ -15,9 +15,9 @@ const EXAMPLES: &str = "Examples:
   caudal topic create flights -p 12
   cat flights.csv | caudal produce flights
   caudal consume flights -o start -n 10
-Each command has its own help: caudal topic create --help";
+For help on a command, add --help: caudal topic create --help";
 
-/// Caudal, a log-structured message broker: the broker and every tool for it.
+/// Caudal, a log-structured message broker, and its command-line tools
 #[derive(Debug, Parser)]
 #[command(name = "caudal", version, about, after_help = EXAMPLES)]
 #[command(max_term_width = 110)]
@@ -28,35 +28,53 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
+/// The last line of every help page except the top-level one.
+const GLOBAL_OPTIONS: &str =
+    "Global options such as --brokers, --profile and --json are listed by `caudal --help`.";
+
+/// Lists the global options only in the top-level help. Every command still accepts them.
+pub(crate) fn with_short_help(program: clap::Command) -> clap::Command {
+    let global = program.get_arguments().filter(|arg| arg.is_global_set());
+    let hidden: Vec<clap::Arg> = global.map(|arg| arg.clone().hide(true)).collect();
+    // A command that has its own copy of a global option passes that copy on to its subcommands.
+    program.mut_subcommands(|command| with_footer(command.args(&hidden)))
+}
+
+fn with_footer(command: clap::Command) -> clap::Command {
+    let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    command.after_help(format!("{examples}\n\n{GLOBAL_OPTIONS}")).mut_subcommands(with_footer)
+}
+
 /// Flags that stand before or after the verb.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Brokers to begin with; any one that answers is enough [env: CAUDAL_BROKERS] [default: 127.0.0.1:7171]
+    /// Bootstrap brokers; one reachable broker is enough [env: CAUDAL_BROKERS] [default: 127.0.0.1:7171]
     #[arg(short, long, global = true, value_name = "HOST[:PORT][,…]")]
     pub(crate) brokers: Option<String>,
-    /// Brokers and login from [profile.NAME] of ~/.config/caudal/config.toml [env: CAUDAL_PROFILE]
+    /// Use the brokers and credentials of [profile.NAME] in ~/.config/caudal/config.toml [env: CAUDAL_PROFILE]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) profile: Option<String>,
-    /// Be the operator, by this key [default: cluster.key here or in /etc/caudal, unless there is another login]
+    /// Authenticate as the operator with this key [default: cluster.key in the working directory or /etc/caudal,
+    /// unless other credentials are configured]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key: Option<PathBuf>,
     /// Do not look for cluster.key
     #[arg(long, global = true, conflicts_with = "cluster_key")]
     pub(crate) no_cluster_key: bool,
-    /// How long one request may take, with its retries [default: 10s]
+    /// Timeout for each request, including retries [default: 10s]
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
-    /// Tables for people, or one JSON document for scripts
-    #[arg(long, global = true, value_enum, default_value_t = Form::Table, value_name = "FORM")]
+    /// Output format
+    #[arg(long, global = true, value_enum, default_value_t = Form::Table, value_name = "FORMAT")]
     pub(crate) output: Form,
-    /// The same as --output json
+    /// Same as --output json
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// More on stderr: the causes of an error, too
+    /// Print more details on stderr, including the causes of an error
     #[arg(short, long, global = true, action = ArgAction::Count)]
     pub(crate) verbose: u8,
-    /// Only errors on stderr
+    /// Print only errors on stderr
     #[arg(short, long, global = true, conflicts_with = "verbose")]
     pub(crate) quiet: bool,
 }
@@ -64,9 +82,9 @@ pub(crate) struct Global {
 /// The form of a command's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Form {
-    /// Aligned columns.
+    /// Human-readable tables
     Table,
-    /// One document a command.
+    /// One JSON document per command
     Json,
 }
 

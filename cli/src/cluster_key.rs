@@ -72,7 +72,7 @@ pub(crate) fn hashes(key: &ClusterKey) -> String {
 /// The failure of a command that needs the key.
 pub(crate) fn missing() -> Failure {
     Failure::refused(format!(
-        "there is no {KEY_FILE} here, and none that you may read in {PACKAGE_FOLDER}: name it by --cluster-key FILE, or make \
-         one with `caudal security init`"
+        "no readable {KEY_FILE} in the working directory or in {PACKAGE_FOLDER}: pass --cluster-key FILE, or create \
+         a key with `caudal security init`"
     ))
 }

@@ -12,7 +12,7 @@ const EXAMPLES: &str = "Examples:
   caudal completions zsh > \"${fpath[1]}/_caudal\"
   caudal completions fish > ~/.config/fish/completions/caudal.fish";
 
-/// Print a completion script for a shell
+/// Print a shell completion script
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

@@ -13,14 +13,19 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
         return Ok(());
     }
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(Failure::usage(format!("{question}: without a terminal to ask at this needs --yes")));
+        return Err(Failure::usage(format!(
+            "{question}: cannot ask for confirmation without a terminal; pass --yes"
+        )));
     }
     eprint!("{}? [y/N] ", escaped(question));
     let flushed = io::stderr().flush();
-    flushed.map_err(|error| Failure::io("writing to stderr", error))?;
+    flushed.map_err(|error| Failure::io("cannot write to stderr", error))?;
     let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).map_err(|error| Failure::io("reading the answer", error))?;
-    if is_yes(&answer) { Ok(()) } else { Err(Failure::refused("not done: the answer was no")) }
+    io::stdin()
+        .lock()
+        .read_line(&mut answer)
+        .map_err(|error| Failure::io("cannot read the confirmation", error))?;
+    if is_yes(&answer) { Ok(()) } else { Err(Failure::refused("cancelled: nothing was changed")) }
 }
 
 fn is_yes(answer: &str) -> bool {

@@ -51,11 +51,11 @@ impl Context {
         let environment = std::env::var("CAUDAL_BROKERS").ok().filter(|brokers| !brokers.is_empty());
         let brokers = global.brokers.as_deref().or(profile.brokers()).or(environment.as_deref());
         let in_profile = profile.timeout().map(parse_duration).transpose();
-        let in_profile =
-            in_profile.map_err(|error| Failure::refused(format!("timeout of the profile: {error}")))?;
+        let in_profile = in_profile
+            .map_err(|error| Failure::refused(format!("invalid timeout in the profile: {error}")))?;
         let timeout = global.timeout.or(in_profile).unwrap_or(TIMEOUT_DEFAULT);
         if timeout.is_zero() {
-            return Err(Failure::usage("--timeout 0 leaves no time for an answer: write 10s"));
+            return Err(Failure::usage("--timeout must be greater than 0, such as 10s"));
         }
         let mut config = ClientConfig::new(brokers.unwrap_or(BROKERS_DEFAULT));
         config.brokers = config.brokers.iter().map(|address| with_port(address)).collect();
@@ -96,7 +96,7 @@ impl Context {
         let client = self.client.clone().connect().await.map_err(|error| {
             if error.kind() == ErrorKind::Unreachable && self.config.brokers == [BROKERS_DEFAULT] {
                 return Failure::from(error)
-                    .about("the default broker (-b HOST or --profile NAME names another)");
+                    .about("using the default broker (pass -b HOST or --profile NAME for another)");
             }
             let is_refused = error.kind() == ErrorKind::Denied;
             match self
@@ -104,13 +104,12 @@ impl Context {
                 .as_ref()
                 .filter(|_| is_refused && self.key_flag.is_none() && !self.profile.has_login())
             {
-                Some(key) => {
-                    Failure::from(error).about(format_args!("with {key} (--no-cluster-key leaves it out)"))
-                }
+                Some(key) => Failure::from(error)
+                    .about(format_args!("using {key} (pass --no-cluster-key to ignore it)")),
                 None => error.into(),
             }
         })?;
-        self.detail(&format!("connected, beginning with {}", self.config.brokers.join(", ")));
+        self.detail(&format!("connected using bootstrap brokers {}", self.config.brokers.join(", ")));
         Ok(client)
     }
 
@@ -131,7 +130,7 @@ impl Context {
     /// Prints the one JSON document of a command.
     pub(crate) fn print_json(&self, document: &impl Serialize) -> Result<(), Failure> {
         let mut text = serde_json::to_vec_pretty(document)
-            .map_err(|error| Failure::refused(format!("the answer does not fit JSON: {error}")))?;
+            .map_err(|error| Failure::refused(format!("cannot encode the output as JSON: {error}")))?;
         text.push(b'\n');
         print(&text)
     }
@@ -148,7 +147,7 @@ pub(crate) fn print(bytes: &[u8]) -> Result<(), Failure> {
     stdout
         .write_all(bytes)
         .and_then(|()| stdout.flush())
-        .map_err(|error| Failure::io("writing to stdout", error))
+        .map_err(|error| Failure::io("cannot write to stdout", error))
 }
 
 /// Prints a line on stderr. If nothing reads stderr any more (`2>&1 | head`), the command continues all the same.

@@ -9,6 +9,7 @@ use caudal_client::{ErrorKind, Reason};
 
 use crate::context::tell;
 use crate::escape::is_plain;
+use crate::tally;
 
 /// The exit codes other than 0, as `docs/reference/cli.md` lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +79,7 @@ impl Failure {
             return failure;
         }
         Failure {
-            message: format!("{}: create it by `caudal topic create {topic}`", failure.message),
+            message: format!("{}: create it with `caudal topic create {topic}`", failure.message),
             ..failure
         }
     }
@@ -154,9 +155,9 @@ struct Causes(caudal_client::Error);
 
 impl fmt::Display for Causes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.reason() {
-            Some(reason) => write!(f, "{:?}, {}", self.0.kind(), reason.as_str_name())?,
-            None => write!(f, "{:?}", self.0.kind())?,
+        write!(f, "kind={}", tally::kind(self.0.kind()))?;
+        if let Some(reason) = self.0.reason() {
+            write!(f, " reason={}", reason.as_str_name())?;
         }
         for (key, value) in self.0.metadata() {
             write!(f, " {key}={value}")?;
@@ -182,9 +183,9 @@ mod tests {
 
     #[test]
     fn a_broken_pipe_is_no_error() {
-        let failure = Failure::io("writing to stdout", io::Error::from(io::ErrorKind::BrokenPipe));
+        let failure = Failure::io("cannot write to stdout", io::Error::from(io::ErrorKind::BrokenPipe));
         assert_eq!(failure.code(), Code::NobodyReads);
-        let failure = Failure::io("writing to stdout", io::Error::from(io::ErrorKind::StorageFull));
+        let failure = Failure::io("cannot write to stdout", io::Error::from(io::ErrorKind::StorageFull));
         assert_eq!(failure.code(), Code::Refused);
     }
 

@@ -1,77 +1,108 @@
-//! Flags and commands of other tools. A user who types one is told what to write instead.
+//! Flags and commands of other tools. A user who types one is told what to use instead.
 
 use clap::error::{ContextKind, ContextValue};
 
-/// Flags, and what to write instead.
-const FLAGS: &[(&str, &str)] = &[
-    ("--bootstrap-server", "write --brokers HOST:PORT"),
-    ("--broker-list", "write --brokers HOST:PORT"),
-    ("--config-file", "write --config FILE"),
-    ("--from-beginning", "`caudal consume` begins there unless -o says otherwise"),
-    ("--follow", "`caudal consume` waits for further records; -e ends it at the end"),
-    ("--latest", "write -o latest"),
-    ("--limit", "write -n N"),
-    ("--max-messages", "write -n N"),
-    ("--message", INPUT),
-    ("--name", "names stand without a flag"),
-    ("--partitions", "write caudal topic add-partitions NAME -n N, where N is how many more"),
+/// Flags, the commands for which the hint is right (a prefix; empty for all), and the hint. The first match applies. In a hint,
+/// `{command}` stands for the command that was typed.
+const FLAGS: &[(&[&str], &[&str], &str)] = &[
+    (&["--bootstrap-server", "--broker-list", "--zookeeper"], ALL, BROKERS),
+    (&["--command-config", "--consumer.config", "--producer.config"], ALL, CREDENTIALS),
+    (&["--user"], ALL, CREDENTIALS),
+    (&["--password"], ALL, PASSWORD),
+    (&["--topic", "-t"], &["access "], "pass the topic without a flag: {command} USER OPERATION TOPIC"),
+    (&["--topic", "-t"], &["topic ", "produce", "consume", "cluster partitions"], TOPIC),
+    (&["--topic", "-t"], &["topic"], "put the subcommand first, as in caudal topic describe TOPIC"),
+    (&["--group"], &["group "], "pass the group without a flag: {command} GROUP"),
+    (&["--name"], ALL, "pass the name without a flag: {command} NAME"),
+    (&["--create"], &["topic"], "use caudal topic create TOPIC"),
+    (&["--alter"], &["topic"], "use caudal topic alter TOPIC"),
+    (&["--list"], &["topic", "group", "access"], "use the subcommand list, without dashes"),
+    (&["--describe"], &["topic", "group"], "use the subcommand describe, without dashes"),
+    (&["--delete"], &["topic", "group"], "use the subcommand delete, without dashes"),
+    (&["--reset-offsets"], ALL, "use caudal group seek GROUP --to POSITION"),
+    (&["--to-earliest"], ALL, "use --to start"),
+    (&["--to-latest"], ALL, "use --to end"),
+    (&["--to-offset", "--to-datetime", "--shift-by"], ALL, "use --to OFFSET, --to @TIME, --to +N or --to -N"),
+    (&["--partitions"], &["consume", "produce", "topic trim"], "use --partition P"),
     (
-        "--password",
-        "a password is never an argument: set one by --password-stdin; log in by --profile or CAUDAL_PASSWORD",
+        &["--partitions"],
+        &["topic"],
+        "use caudal topic add-partitions TOPIC -n N, where N is the number to add",
     ),
-    ("--port", "write --set grpc.listen=127.0.0.1:PORT"),
-    ("--replication-factor", "write --replicas N"),
-    ("--retention", "write -c retention.ms=7d"),
-    ("--topic", TOPIC),
-    ("--user", "log in by --profile NAME, or by CAUDAL_USER and CAUDAL_PASSWORD"),
-    ("-K", r"a format says where the key is: -f '%k:%v\n'"),
-    ("-m", INPUT),
-    ("-t", TOPIC),
+    (&["--replication-factor"], &["topic create", "bench produce"], "use --replicas N"),
+    (&["--replication-factor"], &["topic"], "to change a partition's replicas, use caudal cluster move"),
+    (&["--retention"], &["topic alter"], "use --set retention.ms=7d"),
+    (&["--retention"], &["topic create"], "use -c retention.ms=7d"),
+    (&["--set", "--add-config"], &["topic create"], "use -c KEY=VALUE"),
+    (&["--add-config"], &["topic alter"], "use --set KEY=VALUE"),
+    (&["--delete-config"], &["topic alter"], "use --unset KEY"),
+    (
+        &["--from-beginning"],
+        ALL,
+        "`caudal consume` starts at the beginning by default; use -o to start elsewhere",
+    ),
+    (&["--follow"], ALL, "`caudal consume` waits for new records by default; use -e to exit at the end"),
+    (&["--latest"], ALL, "use -o latest"),
+    (&["--limit", "--max-messages", "-c"], &["consume", "log dump"], "use -n N"),
+    (&["--message", "-m"], &["produce"], INPUT),
+    (&["--property", "-K"], &["produce", "consume"], r"use a format string for keys: -f '%k:%v\n'"),
+    (&["--config-file"], &["serve"], "use --config FILE"),
+    (&["--override"], &["serve"], "use --set KEY=VALUE"),
+    (&["--port"], &["serve"], "use --set grpc.listen=127.0.0.1:PORT"),
+    (&["--port"], ALL, BROKERS),
+    (&["-o"], ALL, "for JSON, use --output json"),
 ];
 
-const INPUT: &str = "records are read from the standard input: echo hello | caudal produce TOPIC";
+const ALL: &[&str] = &[""];
+const BROKERS: &str = "use --brokers HOST:PORT, with the gRPC port (7171 by default)";
+const CREDENTIALS: &str = "authenticate with --profile NAME, or with CAUDAL_USER and CAUDAL_PASSWORD";
+const INPUT: &str = "records are read from standard input: echo hello | caudal produce TOPIC";
+const PASSWORD: &str = "passwords are not accepted as arguments: set one with --password-stdin, and authenticate with \
+                        --profile or CAUDAL_PASSWORD";
+const TOPIC: &str = "pass the topic without a flag: {command} TOPIC";
 
-const TOPIC: &str = "topics stand without a flag: caudal consume TOPIC";
-
-/// Commands that other tools have at the top level, and what to write instead.
+/// Commands that other tools have at the top level, and what to use instead.
 const VERBS: &[(&str, &str)] = &[
-    ("broker", "write caudal serve"),
-    ("create", "write caudal topic create NAME"),
-    ("delete", "write caudal topic delete NAME"),
-    ("describe", "write caudal topic describe NAME"),
-    ("health", "write caudal cluster health"),
-    ("info", "write caudal cluster info"),
-    ("list", "write caudal topic list"),
-    ("run", "write caudal serve"),
-    ("server", "write caudal serve"),
-    ("start", "write caudal serve"),
-    ("status", "write caudal cluster health"),
-    ("stop", "a broker stops with Ctrl-C, or when its process gets SIGTERM"),
-    ("version", "write caudal --version"),
+    ("broker", "use caudal serve"),
+    ("create", "use caudal topic create NAME"),
+    ("delete", "use caudal topic delete NAME"),
+    ("describe", "use caudal topic describe NAME"),
+    ("health", "use caudal cluster health"),
+    ("info", "use caudal cluster info"),
+    ("list", "use caudal topic list"),
+    ("run", "use caudal serve"),
+    ("server", "use caudal serve"),
+    ("start", "use caudal serve"),
+    ("status", "use caudal cluster health"),
+    ("stop", "to stop a broker, press Ctrl-C or send SIGTERM to its process"),
+    ("version", "use caudal --version"),
 ];
 
-/// What to write instead of the word that clap does not know, if this list has it.
-pub(crate) fn instead(error: &clap::Error) -> Option<&'static str> {
+/// What to use instead of the word that clap does not know, if these lists have it.
+pub(crate) fn instead(error: &clap::Error) -> Option<String> {
     let word = |kind| match error.get(kind) {
         Some(ContextValue::String(word)) => Some(word.as_str()),
         _ => None,
     };
-    let known = |words: &[(&str, &'static str)], word: &str| {
-        words.iter().find(|(known, _)| *known == word).map(|(_, instead)| *instead)
+    let command = command_of(error);
+    let hint = match (word(ContextKind::InvalidArg), word(ContextKind::InvalidSubcommand)) {
+        (Some(word), _) if word.ends_with(".toml") => "pass a configuration file with -c",
+        (Some(word), _) if word.parse::<u32>().is_ok() => "a number must follow its flag, as in -n N or -p N",
+        (Some(word), _) if !word.starts_with('-') && command == "produce" => INPUT,
+        (Some(word), _) => {
+            let applies = |commands: &[&str]| commands.iter().any(|prefix| command.starts_with(prefix));
+            FLAGS.iter().find(|(flags, commands, _)| flags.contains(&word) && applies(commands))?.2
+        }
+        (_, Some(word)) => VERBS.iter().find(|(verb, _)| *verb == word)?.1,
+        _ => return None,
     };
-    match (word(ContextKind::InvalidArg), word(ContextKind::InvalidSubcommand)) {
-        (Some(word), _) if word.ends_with(".toml") => Some("a configuration file is named by -c"),
-        (Some(word), _) if word.parse::<u32>().is_ok() => Some("a number stands behind its flag: -n N, -p N"),
-        (Some(word), _) if !word.starts_with('-') && is_of(error, "caudal produce") => Some(INPUT),
-        (Some("-c"), _) if is_of(error, "caudal consume") => Some("write -n N"),
-        (Some("-o"), _) => Some("for JSON write --output json"),
-        (Some(word), _) => known(FLAGS, word),
-        (_, Some(word)) => known(VERBS, word),
-        _ => None,
-    }
+    Some(hint.replace("{command}", format!("caudal {command}").trim_end()))
 }
 
-/// Whether the usage text in an error belongs to this command.
-fn is_of(error: &clap::Error, command: &str) -> bool {
-    matches!(error.get(ContextKind::Usage), Some(ContextValue::StyledStr(usage)) if usage.to_string().contains(command))
+/// The command in the usage text of an error, without the program's name: `topic create`.
+fn command_of(error: &clap::Error) -> String {
+    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
+    // The text begins with "Usage:" and the program's name.
+    let words = usage.split_whitespace().skip(2);
+    words.take_while(|word| word.starts_with(char::is_lowercase)).collect::<Vec<_>>().join(" ")
 }

@@ -67,7 +67,7 @@ pub fn main(stamp: (i64, &str)) -> ExitCode {
 
 /// Parses the command line. Help and version are returned as errors, because they also end the program.
 fn parse(command: clap::Command, words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
-    command.try_get_matches_from(words).and_then(|found| Cli::from_arg_matches(&found))
+    args::with_short_help(command).try_get_matches_from(words).and_then(|found| Cli::from_arg_matches(&found))
 }
 
 /// Prints help, the version, or what is wrong with the command line.
@@ -101,7 +101,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
     match command {
         // A broker that ignored these flags would not be secured as its user believes.
         Command::Serve(_) if global.cluster_key.is_some() || global.no_cluster_key => Err(Failure::usage(
-            "--cluster-key and --no-cluster-key are for clients: a broker takes --set security.key=FILE",
+            "--cluster-key and --no-cluster-key are client options: for a broker, use --set security.key=FILE",
         )),
         Command::Serve(args) => serve::run(&context, args, build),
         Command::Completions(args) => completions::run(&args),

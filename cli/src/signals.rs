@@ -23,7 +23,7 @@ pub(crate) struct EndSignals {
 impl EndSignals {
     /// Receives signals from now on. Must be called within a runtime.
     pub(crate) fn listen() -> Result<EndSignals, Failure> {
-        let hear = |kind| signal(kind).map_err(|error| Failure::io("hearing signals", error));
+        let hear = |kind| signal(kind).map_err(|error| Failure::io("cannot install a signal handler", error));
         let hangup = SignalKind::hangup();
         Ok(EndSignals {
             hangup: if is_ignored(hangup) { None } else { Some(hear(hangup)?) },

@@ -37,9 +37,9 @@ impl ErrorDocument {
     /// The result for the thing, in a word for a table.
     pub(crate) fn status(&self) -> &'static str {
         match self.kind {
-            "unknown_outcome" | "timed_out" | "unreachable" => "not known",
-            "busy" => "not done",
-            _ => "refused",
+            "unknown_outcome" | "timed_out" | "unreachable" => "unknown",
+            "busy" => "unavailable",
+            _ => "rejected",
         }
     }
 }
@@ -75,12 +75,12 @@ impl Tally {
         }
         let code = if self.done > 0 { Code::Partly } else { self.failures[0].code() };
         let all = self.done + failed;
-        Err(Failure::new(code, format!("{failed} of {all} {things} not {done}: see the lines above")))
+        Err(Failure::new(code, format!("{failed} of {all} {things} not {done}; see the errors above")))
     }
 }
 
 /// The word for scripts.
-fn kind(kind: ErrorKind) -> &'static str {
+pub(crate) fn kind(kind: ErrorKind) -> &'static str {
     match kind {
         ErrorKind::Invalid => "invalid",
         ErrorKind::Unsupported => "unsupported",

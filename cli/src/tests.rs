@@ -18,6 +18,7 @@ fn try_parse(line: &str) -> Result<Cli, clap::Error> {
 #[test]
 fn the_grammar_is_sound() {
     command().debug_assert();
+    args::with_short_help(command()).debug_assert();
 }
 
 #[test]
@@ -152,9 +153,9 @@ fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
         assert!(try_parse(line).is_ok(), "{line}");
     }
     for (line, ours) in [
-        ("caudal consume t --from-beginning", "begins there"),
-        ("caudal consume -t t", "topics stand without a flag"),
-        ("caudal consume --topic t", "topics stand without a flag"),
+        ("caudal consume t --from-beginning", "starts at the beginning by default"),
+        ("caudal consume -t t", "without a flag: caudal consume TOPIC"),
+        ("caudal consume --topic t", "without a flag: caudal consume TOPIC"),
         ("caudal topic create t --replication-factor 3", "--replicas N"),
         ("caudal topic list --bootstrap-server h:1", "--brokers HOST:PORT"),
         ("caudal produce t hello", "echo hello | caudal produce"),
@@ -170,7 +171,22 @@ fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
         ("caudal status", "caudal cluster health"),
         ("caudal start", "caudal serve"),
         ("caudal serve --port 7171", "grpc.listen"),
-        ("caudal serve broker.toml", "by -c"),
+        ("caudal serve broker.toml", "with -c"),
+        ("caudal topic create --topic y", "without a flag: caudal topic create TOPIC"),
+        ("caudal topic create -p 3 --topic y", "without a flag: caudal topic create TOPIC"),
+        ("caudal topics describe --topic y", "without a flag: caudal topic describe TOPIC"),
+        ("caudal produce --topic y", "without a flag: caudal produce TOPIC"),
+        ("caudal access allow a read --topic y", "caudal access allow USER OPERATION TOPIC"),
+        ("caudal topic --create --topic y", "use caudal topic create TOPIC"),
+        ("caudal topic create t --set a=b", "use -c KEY=VALUE"),
+        ("caudal topic alter t --retention 7d", "--set retention.ms=7d"),
+        ("caudal topic alter t --replication-factor 3", "caudal cluster move"),
+        ("caudal consume t --partitions 3", "use --partition P"),
+        ("caudal consume t --property print.key=true", "%k:%v"),
+        ("caudal group --list", "the subcommand list"),
+        ("caudal group describe --group g", "without a flag: caudal group describe GROUP"),
+        ("caudal group seek g --to-earliest", "use --to start"),
+        ("caudal topic list --command-config f", "--profile NAME"),
     ] {
         let said = usage_line(&try_parse(line).expect_err("no such word"));
         assert!(
@@ -188,4 +204,27 @@ fn help_is_help_however_it_is_asked_for() {
     }
     let alone = try_parse("caudal").expect_err("a verb is needed");
     assert_eq!(alone.kind(), ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand);
+}
+
+fn help_page(path: &str) -> String {
+    try_parse(&format!("{path} --help")).expect_err("help ends the program").render().to_string()
+}
+
+#[test]
+fn global_options_are_listed_once_and_accepted_everywhere() {
+    each(&command(), "caudal", &mut |path, _| {
+        let (page, is_top) = (help_page(path), path == "caudal");
+        assert_eq!(page.contains("--no-cluster-key"), is_top, "{page}");
+        assert_eq!(page.contains("are listed by `caudal --help`"), !is_top, "{page}");
+        let error = try_parse(&format!("{path} --no-cluster-key -b h --json --help")).expect_err("help");
+        assert_eq!(error.kind(), ErrorKind::DisplayHelp, "{path}");
+    });
+    assert!(help_page("caudal topic create").lines().count() < 30);
+}
+
+#[test]
+fn the_help_of_topic_create_describes_what_it_accepts() {
+    let page = help_page("caudal topic create");
+    assert!(caudal_proto::name::TopicName::new("__mine").is_ok());
+    assert!(!page.contains("__") && !page.contains("--set"), "{page}");
 }

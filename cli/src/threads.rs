@@ -13,7 +13,7 @@ pub(crate) fn runtime() -> Result<Runtime, Failure> {
     Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::io("starting the runtime", error))
+        .map_err(|error| Failure::io("cannot start the async runtime", error))
 }
 
 /// The result of a thread. It can be awaited.
@@ -27,7 +27,7 @@ impl<T> Running<T> {
 }
 
 fn panicked() -> Failure {
-    Failure::refused("a thread of the command panicked")
+    Failure::refused("internal error: a worker thread panicked")
 }
 
 /// Runs a future on a new thread.
@@ -48,6 +48,9 @@ where
         // If the command was interrupted, nothing waits for the result.
         let _ = tell.send(outcome);
     };
-    thread::Builder::new().name(name).spawn(run).map_err(|error| Failure::io("starting a thread", error))?;
+    thread::Builder::new()
+        .name(name)
+        .spawn(run)
+        .map_err(|error| Failure::io("cannot start a thread", error))?;
     Ok(Running(result))
 }

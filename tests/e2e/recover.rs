@@ -151,7 +151,7 @@ fn a_recovery_says_which_records_are_damaged_of_those_that_stay() {
     }
     let planned = document(&cluster, &dry);
     assert!(planned.contains("\"damaged\":[{\"first_offset\":0,\"last_offset\":29}]"), "{planned}");
-    assert!(done(&cluster, &dry, "").contains("of these, offsets 0 to 29: lost too"));
+    assert!(done(&cluster, &dry, "").contains("offsets 0 to 29 (also lost)"));
     cluster.stop().expect("all stop in order");
 }
 

@@ -20,7 +20,7 @@ const EXAMPLES: &str = "Examples:
   caudal access allow shop produce orders-eu
   caudal access allow prometheus describe --cluster";
 
-/// Say what users may do; what no rule allows is denied
+/// Manage ACL rules; anything that no rule allows is denied
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -30,30 +30,30 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Add rules that allow something
+    /// Add ACL rules that allow operations
     #[command(after_help = EXAMPLES, alias = "grant")]
     Allow(Rights),
-    /// Add rules that deny something, whatever other rules allow
+    /// Add ACL rules that deny operations; they take precedence over allow rules
     #[command(after_help = "Examples:\n  caudal access deny alice all orders-secret")]
     Deny(Rights),
-    /// Remove the rules that the same words have added
+    /// Remove ACL rules; pass the same arguments that added them
     #[command(
         after_help = "Examples:\n  caudal access revoke shop produce orders-eu\n  caudal access revoke alice all orders-secret --deny"
     )]
     Revoke {
         #[command(flatten)]
         rights: Rights,
-        /// Rules that deny, instead of rules that allow
+        /// Remove deny rules instead of allow rules
         #[arg(long)]
         deny: bool,
     },
-    /// See the rules
+    /// List ACL rules
     #[command(after_help = "Examples:\n  caudal access list\n  caudal access list alice", alias = "ls")]
     List {
-        /// Only the rules that apply to this user
+        /// List only the rules that apply to this user
         user: Option<String>,
     },
-    /// See whether a user may do something, and which rule decides
+    /// Show whether a user is allowed an operation, and which rule applies
     #[command(after_help = "Examples:\n  caudal access explain alice consume orders-eu --group billing")]
     Explain(Rights),
 }
@@ -92,7 +92,8 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Allow(rights) => {
             add(context, rights.rules(false)?).await?;
             if rights.consumes_without_group() {
-                context.note("a consumer in a group also needs a rule for that group: add --group NAME");
+                context
+                    .note("a consumer that joins a group also needs a rule for the group: add --group NAME");
             }
             Ok(())
         }
@@ -125,7 +126,7 @@ async fn revoke(context: &Context, rules: Vec<Rule>) -> Result<(), Failure> {
     if let Some(rule) = rules.iter().find(|rule| !there.contains(rule)) {
         let rule = command(rule);
         return Err(Failure::refused(format!(
-            "nothing is revoked, because there is no rule `{rule}`: see `caudal access list`, and --deny"
+            "nothing was revoked: there is no rule `{rule}`; check `caudal access list`, and pass --deny for a deny rule"
         )));
     }
     let removed = admin.alter_rules(&rules, &[]).await?.removed;
@@ -164,12 +165,12 @@ fn name(rule: &Rule) -> String {
 async fn explain(context: &Context, wanted: Vec<Rule>) -> Result<(), Failure> {
     if let Some(rule) = wanted.iter().find(|rule| rule.prefixed || rule.name == "*") {
         return Err(Failure::usage(format!(
-            "{:?} is a pattern, and its names may have different answers: give one name",
+            "{:?} is a pattern, and the result may differ between matching names: specify one name",
             name(rule)
         )));
     }
     let admin = context.connect().await?.admin();
-    let mut table = Table::new(&["operation", "resource", "name", "answer", "why"]);
+    let mut table = Table::new(&["operation", "resource", "name", "result", "reason"]);
     let (mut checks, mut allowed) = (Vec::new(), true);
     for wanted in &wanted {
         let found = admin.explain_access(wanted).await?;

@@ -10,25 +10,25 @@ use crate::failure::Failure;
 /// Which user does what with which things.
 #[derive(Debug, clap::Args)]
 pub(super) struct Rights {
-    /// A user, or '*' for every user
+    /// The user name, or '*' for all users
     user: String,
-    /// produce, consume, or an operation: read, write, create, delete, alter, describe, describe-configs, alter-configs, all;
-    /// commas separate several
-    #[arg(value_name = "RIGHT")]
+    /// Comma-separated list of produce, consume, read, write, create, delete, alter, describe,
+    /// describe-configs, alter-configs or all
+    #[arg(value_name = "OPERATION")]
     rights: String,
-    /// A name, 'PREFIX*' or '*'
+    /// A topic name, 'PREFIX*' or '*'
     #[arg(value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
-    /// A consumer group: a name, 'PREFIX*' or '*'
+    /// A consumer group name, 'PREFIX*' or '*'
     #[arg(short, long, value_name = "GROUP")]
     group: Vec<String>,
-    /// A transactional id of Kafka's producers, in the same forms
+    /// A Kafka transactional ID, 'PREFIX*' or '*'
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
-    /// The cluster: describe reads metrics, users and rules; alter changes brokers, users and rules
+    /// The cluster: describe covers metrics, users and ACLs; alter covers brokers, users and ACLs
     #[arg(long)]
     cluster: bool,
-    /// Only from this IP address
+    /// Apply only to clients that connect from this IP address
     #[arg(long, value_name = "IP")]
     host: Option<IpAddr>,
 }
@@ -58,7 +58,7 @@ impl Rights {
             }
             if rules.len() == before {
                 return Err(Failure::usage(format!(
-                    "{right} what? Name a topic, 'PREFIX*' or '*'; for other things see --help"
+                    "{right} requires a resource: specify a topic, 'PREFIX*' or '*'; see --help for other resources"
                 )));
             }
         }
@@ -67,7 +67,7 @@ impl Rights {
         });
         if let Some((resource, _)) = unused {
             return Err(Failure::usage(format!(
-                "{} does not apply to a {}: leave that out",
+                "{} does not apply to a {}: remove that argument",
                 self.rights,
                 resource.name()
             )));
@@ -96,7 +96,7 @@ fn meaning(right: &str) -> Result<(Operation, Option<[Resource; 2]>), Failure> {
             .ok_or_else(|| {
                 let known: Vec<&str> = Operation::every().map(Operation::name).collect();
                 Failure::usage(format!(
-                    "{right:?} is no right: after the user write produce, consume, {}",
+                    "unknown operation {right:?}: after the user name, specify one of produce, consume, {}",
                     known.join(", ")
                 ))
             }),
@@ -116,7 +116,7 @@ fn pattern(mut rule: Rule) -> Result<Rule, Failure> {
             '*' if letters.peek().is_none() => rule.prefixed = true,
             '*' => {
                 return Err(Failure::usage(format!(
-                    "{written:?} is no name and no prefix: a * may stand only at the end"
+                    "invalid pattern {written:?}: * is allowed only at the end"
                 )));
             }
             _ => rule.name.push(letter),
@@ -192,9 +192,9 @@ mod tests {
     #[test]
     fn words_that_would_have_no_effect_are_refused() {
         for (line, says) in [
-            ("a consume", "consume what?"),
+            ("a consume", "consume requires a resource"),
             ("a produce t -g g", "does not apply to a group"),
-            ("a orders read", "is no right"),
+            ("a orders read", "unknown operation"),
             ("a read *-eu", "only at the end"),
         ] {
             assert!(rules(line).unwrap_err().to_string().contains(says), "{line}");

@@ -27,32 +27,32 @@ const EXAMPLES: &str = "Examples:
 /// How many records are written and then read, if neither a topic nor a number is given.
 const RECORDS_DEFAULT: u64 = 1_000_000;
 
-/// How fast records are read
+/// Measure consumer throughput
 ///
-/// With --topic: what is in it. Without: records that are written first, and checked when they are read. The latency
-/// is how long a reader waited for a batch.
+/// With --topic, reads the existing records of that topic. Otherwise produces records first and verifies them as they
+/// are consumed. The reported latency is the time that a consumer waited for a batch.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Read this topic [default: one is made, filled, and removed]
+    /// Consume from this topic [default: a temporary topic]
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Partitions of the topic that is made [default: as many as consumers]
+    /// Number of partitions of the temporary topic [default: one per consumer]
     #[arg(short, long, value_name = "N", conflicts_with = "topic")]
     partitions: Option<i32>,
-    /// A configuration value of the topic that is made
+    /// Set a configuration value on the temporary topic
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = config_pair, conflicts_with = "topic")]
     configs: Vec<Pair>,
-    /// Bytes of each value that is written
+    /// Size of each produced value
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = parse_size, conflicts_with = "topic")]
     size: u64,
-    /// Consumers, each with a connection and a thread of its own; they share the partitions
+    /// Number of consumers; each has its own connection and thread, and a share of the partitions
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     consumers: u32,
-    /// How many records are written and read, or read at most [default: 1000000, or all of --topic]
+    /// Number of records to consume [default: 1000000, or all records of --topic]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: Option<u64>,
-    /// Do not check the values that are read
+    /// Do not verify the consumed values
     #[arg(long)]
     no_verify: bool,
 }
@@ -86,7 +86,7 @@ async fn measure(
         check: !args.no_verify,
         read: Arc::default(),
     });
-    let progress = Progress::start(context, "reading", shared.read.clone());
+    let progress = Progress::start(context, "consuming", shared.read.clone());
     let (took, read) = read(&shared, args.consumers, &ranges).await?;
     drop(progress);
 
@@ -103,7 +103,7 @@ async fn measure(
         && written != intact
     {
         return Err(Failure::refused(format!(
-            "{intact} of {written} records were read as they were written"
+            "verification failed: {intact} of {written} records were read back intact"
         )));
     }
     Ok(Report::new("consume", &topic.name, total.records, total.bytes, took, &total.latencies)
@@ -123,7 +123,7 @@ async fn fill(context: &Context, args: &Args, topic: &BenchTopic, pool: &Arc<Poo
         in_flight: u64::MAX,
         acknowledged: acknowledged.clone(),
     };
-    let _progress = Progress::start(context, "writing what will be read", acknowledged);
+    let _progress = Progress::start(context, "producing test records", acknowledged);
     let sender = threads::spawn("producer-0".to_owned(), move || async move {
         Sender::connect(load, 0).await?.run(clock::now()).await
     })?;

@@ -29,39 +29,41 @@ const EXAMPLES: &str = "Examples:
 /// How long the reader waits for the last records after the sender has finished.
 const LAST_RECORDS: Duration = Duration::from_secs(30);
 
-/// How long a record takes from the time it should have been sent to the reader's hands
+/// Measure end-to-end latency, from the scheduled send time until the record is consumed
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Use this topic [default: one is made, and removed]
+    /// Use this topic [default: a temporary topic]
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// A configuration value of the topic that is made
+    /// Set a configuration value on the temporary topic
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = config_pair, conflicts_with = "topic")]
     configs: Vec<Pair>,
-    /// Bytes of each value, 24 at least; half of them random
+    /// Size of each value, at least 24 bytes; half of the bytes are random
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = parse_size)]
     size: u64,
-    /// Records a second: 1000/s, 50k/s
+    /// Records per second, such as 1000/s or 50k/s
     #[arg(long, value_name = "RATE", default_value = "1000/s")]
     rate: Rate,
-    /// How long records are sent
+    /// Duration of the run
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     duration: Duration,
     /// How long a batch waits for more records
     #[arg(long, value_name = "DURATION", default_value = "0", value_parser = parse_duration)]
     linger: Duration,
-    /// When a record counts as written: all, leader, none
+    /// Required acknowledgements: all, leader or none
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_acks, allow_hyphen_values = true)]
     acks: Acks,
-    /// Do not check the values that are read
+    /// Do not verify the consumed values
     #[arg(long)]
     no_verify: bool,
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if args.rate == Rate::Max {
-        return Err(Failure::usage("--rate max has no intended send times to count from: write 1000/s"));
+        return Err(Failure::usage(
+            "--rate max cannot be used to measure latency: specify a fixed rate, such as 1000/s",
+        ));
     }
     let run = draw_run()?;
     let pool = Arc::new(Pool::new(run, args.size)?);
@@ -95,7 +97,7 @@ async fn measure(
         let _ = connected.send(());
         match begin.await {
             Ok(began) => sender.run(began).await,
-            Err(_) => Err(Failure::refused("the reader did not connect")),
+            Err(_) => Err(Failure::refused("the consumer did not connect")),
         }
     })?;
     let (assigned, reader_ready) = oneshot::channel();
@@ -119,7 +121,7 @@ async fn measure(
     if reader_ready.await.is_err() {
         return Err(failure_of(reader.result().await));
     }
-    let progress = Progress::start(context, "records from end to end", received);
+    let progress = Progress::start(context, "measuring latency", received);
     let began = clock::now();
     let _ = start_reader.send(began);
     let _ = start_sender.send(began);
@@ -128,7 +130,10 @@ async fn measure(
     let read = reader.result().await?;
     drop(progress);
     if args.acks != Acks::None && read.seen.records != records {
-        return Err(Failure::refused(format!("{} of {records} records were read", read.seen.records)));
+        return Err(Failure::refused(format!(
+            "only {} of {records} records were consumed",
+            read.seen.records
+        )));
     }
     let took = read.ended.saturating_duration_since(began);
     let bytes = read.seen.records.saturating_mul(args.size);
@@ -140,7 +145,7 @@ async fn measure(
 fn failure_of<T>(outcome: Result<T, Failure>) -> Failure {
     match outcome {
         Err(failure) => failure,
-        Ok(_) => Failure::refused("a thread of the benchmark ended before it began"),
+        Ok(_) => Failure::refused("a benchmark thread exited before the run started"),
     }
 }
 
@@ -178,7 +183,7 @@ impl Reader {
         }
         let _ = assigned.send(());
         let Ok(began) = begin.await else {
-            return Err(Failure::refused("the sender did not connect"));
+            return Err(Failure::refused("the producer did not connect"));
         };
         let mut ended = began;
         let mut expected = None;
@@ -211,7 +216,7 @@ impl Reader {
         let stamp = if self.verify { self.pool.check(value) } else { self.pool.stamp(value) };
         let Some(stamp) = stamp else {
             if self.pool.stamp(value).is_some() {
-                return Err(Failure::refused("a value changed on its way"));
+                return Err(Failure::refused("a consumed value differs from the produced value"));
             }
             return Ok(false);
         };

@@ -25,7 +25,7 @@ const EXAMPLES: &str = "Examples:
   caudal bench consume --records 1000000
   caudal bench latency --rate 1000/s --output json";
 
-/// Measure a cluster: throughput of writing and reading, latency from end to end
+/// Benchmark producer throughput, consumer throughput and end-to-end latency
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

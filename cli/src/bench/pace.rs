@@ -75,7 +75,7 @@ impl Pacer {
         thread::Builder::new()
             .name("pacer".to_owned())
             .spawn(tick)
-            .map_err(|error| Failure::io("starting a thread", error))?;
+            .map_err(|error| Failure::io("cannot start a thread", error))?;
         Ok(Pacer(shared))
     }
 

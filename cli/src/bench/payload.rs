@@ -44,7 +44,7 @@ impl Pool {
     pub(crate) fn new(run: u32, size: u64) -> Result<Pool, Failure> {
         if !(STAMP_BYTES as u64..=VALUE_BYTES_MAX).contains(&size) {
             return Err(Failure::usage(format!(
-                "--size {size} is outside {STAMP_BYTES} to {VALUE_BYTES_MAX} bytes"
+                "--size {size} is out of range: it must be between {STAMP_BYTES} and {VALUE_BYTES_MAX} bytes"
             )));
         }
         let size = usize::try_from(size).map_err(|_| Failure::usage("--size is too large"))?;
@@ -113,7 +113,7 @@ fn stamp(value: &[u8]) -> Option<Stamp> {
 
 /// A random number for a run.
 pub(crate) fn draw_run() -> Result<u32, Failure> {
-    getrandom::u32().map_err(|error| Failure::refused(format!("the system gives no random numbers: {error}")))
+    getrandom::u32().map_err(|error| Failure::refused(format!("cannot generate random numbers: {error}")))
 }
 
 /// SplitMix64: random enough for this, and the same on every system.

@@ -33,53 +33,53 @@ const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 /// The default time that a batch waits for more records.
 const LINGER_DEFAULT: Duration = Duration::from_millis(1);
 
-/// How fast records are written and acknowledged
+/// Measure producer throughput and acknowledgement latency
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Write to this topic [default: one is made, and removed]
+    /// Produce to this topic [default: a temporary topic]
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Partitions of the topic that is made
+    /// Number of partitions of the temporary topic
     #[arg(short, long, value_name = "N", conflicts_with = "topic")]
     partitions: Option<i32>,
-    /// Replicas of the topic that is made
+    /// Replication factor of the temporary topic
     #[arg(short, long, value_name = "N", conflicts_with = "topic")]
     replicas: Option<i32>,
-    /// A configuration value of the topic that is made
+    /// Set a configuration value on the temporary topic
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = config_pair, conflicts_with = "topic")]
     configs: Vec<Pair>,
-    /// Bytes of each value, 24 at least; half of them random
+    /// Size of each value, at least 24 bytes; half of the bytes are random
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = parse_size)]
     size: u64,
-    /// Records a second, over all producers: max, 1000/s, 50k/s
+    /// Total records per second for all producers, such as max, 1000/s or 50k/s
     #[arg(long, value_name = "RATE", default_value = "max")]
     rate: Rate,
-    /// How long records are sent [default: 10s]
+    /// Duration of the run [default: 10s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "records")]
     duration: Option<Duration>,
-    /// How many records are sent, over all producers
+    /// Total number of records for all producers
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: Option<u64>,
-    /// Records of one producer that are not acknowledged at once [default: as many as its buffer holds]
+    /// Maximum number of unacknowledged records per producer [default: limited by its buffer]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     in_flight: Option<u64>,
-    /// The largest batch
+    /// Maximum batch size
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = parse_size)]
     batch: u64,
     /// How long a batch waits for more records [default: 1ms; 0 with --in-flight 1]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     linger: Option<Duration>,
-    /// Producers, each with a connection and a thread of its own
+    /// Number of producers; each has its own connection and thread
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     producers: u32,
-    /// When a record counts as written: all, leader, none
+    /// Required acknowledgements: all, leader or none
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_acks, allow_hyphen_values = true)]
     acks: Acks,
-    /// How batches are compressed
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Codec,
-    /// Do not read the records back
+    /// Do not read the records back to verify them
     #[arg(long)]
     no_verify: bool,
 }
@@ -103,7 +103,7 @@ async fn measure(
     let before = topic.ends().await?;
     let acknowledged = Arc::new(AtomicU64::new(0));
     let load = load(context, args, topic, &pool, &acknowledged);
-    let progress = Progress::start(context, "writing", acknowledged);
+    let progress = Progress::start(context, "producing", acknowledged);
     let (took, sent) = send(load, args).await?;
     drop(progress);
 

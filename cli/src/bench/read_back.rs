@@ -25,7 +25,7 @@ impl SeenRecords {
         let Stamp { sender, sequence, .. } = stamp;
         let sender_at = sender as usize;
         if sent.get(sender_at).is_none_or(|sent| sequence >= *sent) {
-            return Err(format!("record {sequence} of sender {sender} was never sent"));
+            return Err(format!("record {sequence} of producer {sender} was never sent"));
         }
         let bits = &mut self.bits[sender_at];
         let at = usize::try_from(sequence / 64).map_err(|_| "too many records to check".to_owned())?;
@@ -34,7 +34,7 @@ impl SeenRecords {
         }
         let bit = 1 << (sequence % 64);
         if bits[at] & bit != 0 {
-            return Err(format!("record {sequence} of sender {sender} is there twice"));
+            return Err(format!("record {sequence} of producer {sender} was read twice"));
         }
         bits[at] |= bit;
         self.records += 1;
@@ -70,11 +70,14 @@ impl ReadBack {
                 let value = record.value.as_deref().unwrap_or_default();
                 let place = || format!("{}:{} offset {}", record.topic, record.partition, record.offset);
                 match self.pool.check(value) {
-                    Some(stamp) => seen
-                        .mark(stamp, &self.sent)
-                        .map_err(|what| Failure::refused(format!("read back at {}: {what}", place())))?,
+                    Some(stamp) => seen.mark(stamp, &self.sent).map_err(|what| {
+                        Failure::refused(format!("verification failed at {}: {what}", place()))
+                    })?,
                     None if self.pool.stamp(value).is_some() => {
-                        return Err(Failure::refused(format!("read back at {}: the value changed", place())));
+                        return Err(Failure::refused(format!(
+                            "verification failed at {}: the value changed",
+                            place()
+                        )));
                     }
                     // A record of another run, or of another program that writes to the topic.
                     None => {}
@@ -84,7 +87,7 @@ impl ReadBack {
         let sent: u64 = self.sent.iter().sum();
         if self.complete && seen.records != sent {
             return Err(Failure::refused(format!(
-                "read back {} of {sent} acknowledged records",
+                "verification failed: read back {} of {sent} acknowledged records",
                 seen.records
             )));
         }

@@ -22,7 +22,7 @@ impl Latencies {
     pub(crate) fn new() -> Result<Latencies, Failure> {
         Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)
             .map(Latencies)
-            .map_err(|error| Failure::refused(format!("no histogram can be made: {error}")))
+            .map_err(|error| Failure::refused(format!("cannot create the latency histogram: {error}")))
     }
 
     /// Counts `count` records with this latency.

@@ -16,20 +16,20 @@ const MOVE_EXAMPLES: &str = "Examples:
   caudal cluster move flights:3 --to 1,2,4 --dry-run
   caudal cluster move-status";
 
-/// Move a partition's replicas to other brokers, under load
+/// Reassign a partition's replicas to other brokers while it stays online
 #[derive(Debug, clap::Args)]
 #[command(after_help = MOVE_EXAMPLES)]
 pub(crate) struct MoveArgs {
     /// The partition
     #[arg(value_name = "TOPIC:P")]
     place: TopicPartition,
-    /// The brokers that shall have it, the preferred leader first: 1, 3 or 5
+    /// Node IDs of the new replicas (1, 3 or 5), with the preferred leader first
     #[arg(long, required = true, value_delimiter = ',', value_name = "NODE[,…]")]
     to: Vec<i32>,
-    /// Check it, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -37,7 +37,7 @@ pub(crate) struct MoveArgs {
 const CANCEL_EXAMPLES: &str = "Examples:
   caudal cluster move-cancel flights:3";
 
-/// Undo a move that is under way: the replicas go back to where they were
+/// Cancel a move that is in progress and restore the previous replicas
 #[derive(Debug, clap::Args)]
 #[command(after_help = CANCEL_EXAMPLES)]
 pub(crate) struct CancelArgs {
@@ -49,14 +49,14 @@ pub(crate) struct CancelArgs {
 const TRANSFER_EXAMPLES: &str = "Examples:
   caudal cluster transfer-leader flights:3 --to 2";
 
-/// Hand a partition's leadership to another of its replicas
+/// Transfer a partition's leadership to another replica
 #[derive(Debug, clap::Args)]
 #[command(after_help = TRANSFER_EXAMPLES)]
 pub(crate) struct TransferArgs {
     /// The partition
     #[arg(value_name = "TOPIC:P")]
     place: TopicPartition,
-    /// The broker that shall lead
+    /// Node ID of the new leader
     #[arg(long, value_name = "NODE")]
     to: i32,
 }
@@ -65,11 +65,11 @@ const BALANCE_EXAMPLES: &str = "Examples:
   caudal cluster balance --dry-run
   caudal cluster balance";
 
-/// Hand leaderships to the replicas that are meant to lead
+/// Transfer the leadership of each partition to its preferred leader
 #[derive(Debug, clap::Args)]
 #[command(after_help = BALANCE_EXAMPLES)]
 pub(crate) struct BalanceArgs {
-    /// Show what would be handed over
+    /// Show the transfers without performing them
     #[arg(long)]
     dry_run: bool,
 }
@@ -78,20 +78,20 @@ const DRAIN_EXAMPLES: &str = "Examples:
   caudal cluster drain 2
   caudal cluster undrain 2";
 
-/// Move leaderships off a broker; its replicas stay
+/// Move all partition leadership off a broker; its replicas stay in place
 #[derive(Debug, clap::Args)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct DrainArgs {
-    /// The broker
+    /// Node ID of the broker
     #[arg(value_name = "NODE")]
     pub(super) node: i32,
 }
 
-/// Let a broker that was drained lead again
+/// Allow a drained broker to lead partitions again
 #[derive(Debug, clap::Args)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub(crate) struct UndrainArgs {
-    /// The broker
+    /// Node ID of the broker
     #[arg(value_name = "NODE")]
     pub(super) node: i32,
 }
@@ -100,17 +100,17 @@ const REMOVE_EXAMPLES: &str = "Examples:
   caudal cluster remove 4 --dry-run
   caudal cluster remove 4 --yes";
 
-/// Move a broker's replicas to the others, then take it out for ever
+/// Decommission a broker: move its replicas to other brokers, then remove it permanently
 #[derive(Debug, clap::Args)]
 #[command(after_help = REMOVE_EXAMPLES)]
 pub(crate) struct RemoveArgs {
-    /// The broker
+    /// Node ID of the broker
     #[arg(value_name = "NODE")]
     node: i32,
-    /// Check it, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -142,19 +142,23 @@ pub(super) async fn run_move(context: &Context, args: MoveArgs) -> Result<(), Fa
     }
     confirm(&format!("move the replicas of {topic}:{partition} to nodes {to}"), args.yes)?;
     admin.move_partition(topic, *partition, &args.to, false).await?;
-    say(context, false, format!("{topic}:{partition} moves to nodes {to}; see caudal cluster move-status"))
+    say(
+        context,
+        false,
+        format!("{topic}:{partition} is moving to nodes {to}; see caudal cluster move-status"),
+    )
 }
 
 pub(super) async fn run_cancel(context: &Context, args: CancelArgs) -> Result<(), Failure> {
     let TopicPartition { topic, partition } = &args.place;
     context.connect().await?.admin().cancel_move(topic, *partition).await?;
-    say(context, false, format!("{topic}:{partition} goes back to where it was"))
+    say(context, false, format!("{topic}:{partition} is moving back to its previous replicas"))
 }
 
 pub(super) async fn run_transfer(context: &Context, args: TransferArgs) -> Result<(), Failure> {
     let TopicPartition { topic, partition } = &args.place;
     context.connect().await?.admin().transfer_leader(topic, *partition, args.to).await?;
-    say(context, false, format!("{topic}:{partition} is handed to node {}", args.to))
+    say(context, false, format!("transferring the leadership of {topic}:{partition} to node {}", args.to))
 }
 
 #[derive(Serialize)]
@@ -205,7 +209,7 @@ pub(super) async fn run_balance(context: &Context, args: BalanceArgs) -> Result<
     if context.json {
         context.print_json(&Transfers { dry_run: args.dry_run, transfers: wanted })?;
     } else if count == 0 {
-        context.note("every partition is led by the replica that is meant to");
+        context.note("no leadership transfers are needed");
     } else {
         let mut table = Table::new(&["topic", "partition", "from", "to"]).right(&[1, 2, 3]);
         for transfer in wanted {
@@ -214,14 +218,14 @@ pub(super) async fn run_balance(context: &Context, args: BalanceArgs) -> Result<
         }
         context.print_table(&table)?;
     }
-    if args.dry_run { Ok(()) } else { tally.finish("partitions", "handed over") }
+    if args.dry_run { Ok(()) } else { tally.finish("partitions", "transferred") }
 }
 
 pub(super) async fn run_drain(context: &Context, node: i32, drain: bool) -> Result<(), Failure> {
     context.connect().await?.admin().drain_node(node, drain).await?;
     let done = match drain {
-        true => format!("node {node} gives its leaderships away"),
-        false => format!("node {node} leads again"),
+        true => format!("node {node} is draining: leadership is moving to other nodes"),
+        false => format!("node {node} can lead partitions again"),
     };
     say(context, false, done)
 }
@@ -235,9 +239,13 @@ pub(super) async fn run_remove(context: &Context, args: RemoveArgs) -> Result<()
     if args.dry_run {
         return say(context, true, format!("node {node} can be removed; it has {replicas}"));
     }
-    confirm(&format!("move {replicas} off node {node} and take it out for ever"), args.yes)?;
+    confirm(&format!("move {replicas} off node {node} and remove it permanently"), args.yes)?;
     admin.remove_node(node, false).await?;
-    say(context, false, format!("node {node} is emptied and then taken out; see caudal cluster nodes"))
+    say(
+        context,
+        false,
+        format!("node {node} will be removed after its replicas have moved; see caudal cluster nodes"),
+    )
 }
 
 #[cfg(test)]

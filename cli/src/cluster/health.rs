@@ -18,9 +18,9 @@ const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 const EXAMPLES: &str = "Examples:
   caudal cluster health
   caudal cluster health --output json
-  caudal cluster health -q || echo 'look at it'";
+  caudal cluster health -q || echo 'the cluster is unhealthy'";
 
-/// See what is not well; exit code 0 only where everything is
+/// Check the cluster's health; the exit code is 0 only if there are no problems
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {}
@@ -69,7 +69,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         table.row([format!("healthy: {}, {}", counted(nodes, "node"), counted(all, "partition"))]);
         context.print_table(&table)?;
     } else {
-        let mut table = Table::new(&["what", "which", "why"]);
+        let mut table = Table::new(&["problem", "resource", "details"]);
         for problem in problems {
             table.row([problem.kind, problem.subject, problem.text]);
         }
@@ -77,7 +77,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     }
     match count {
         0 => Ok(()),
-        _ => Err(Failure::refused(format!("the cluster is not well: {}", counted(count, "problem")))),
+        _ => Err(Failure::refused(format!("the cluster is unhealthy: {}", counted(count, "problem")))),
     }
 }
 
@@ -138,7 +138,7 @@ fn add(problems: &mut Vec<Problem>, told: Vec<caudal_client::Problem>) {
 fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Problem> {
     let mut problems = Vec::new();
     if cluster.control_leader.is_none() {
-        let text = "no broker decides: topics cannot be made or changed until most of its voters are up";
+        let text = "there is no controller: topics cannot be created or changed until a majority of the voters is up";
         problems.push(problem("no-leader", "the control partition".to_owned(), text));
     }
     for node in &cluster.nodes {
@@ -147,7 +147,7 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
             problems.push(problem(
                 "node-down",
                 subject.clone(),
-                format!("{} does not answer", node.peer_address),
+                format!("{} is not responding", node.peer_address),
             ));
         }
         let mut up = cluster.nodes.iter().filter(|other| other.up && other.node_id != node.node_id);
@@ -156,22 +156,26 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
             && let Some(other) = up.find(|other| other.address == node.address)
         {
             let text = format!(
-                "it gives clients {}, as node {} does: each needs its own grpc.advertise",
+                "advertises {}, the same address as node {}: set a unique grpc.advertise on each broker",
                 node.address, other.node_id
             );
             problems.push(problem("same-address", subject.clone(), text));
         }
         if node.removing {
-            problems.push(problem("node-removing", subject, "its replicas move to other nodes"));
+            problems.push(problem("node-removing", subject, "its replicas are moving to other nodes"));
         } else if node.draining {
             let leads = match node.leaders {
-                0 => "it leads nothing".to_owned(),
+                0 => "it leads no partitions".to_owned(),
                 some => format!(
-                    "it still leads {}, until another of their replicas can",
+                    "it still leads {} until another replica can take over",
                     counted(u64::from(some), "partition")
                 ),
             };
-            problems.push(problem("node-draining", subject, format!("{leads}, and takes no new replicas")));
+            problems.push(problem(
+                "node-draining",
+                subject,
+                format!("{leads}; no new replicas are assigned to it"),
+            ));
         }
     }
     for state in partitions {
@@ -183,18 +187,18 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
             problems.push(problem(
                 "no-leader",
                 subject.clone(),
-                "most of its replicas must be up to elect one",
+                "a majority of its replicas must be up to elect a leader",
             ));
             continue;
         }
         let behind = state.replicas.iter().filter(|replica| !replica.in_step);
         for replica in behind {
-            let text = format!("the replica on node {} is behind or silent", replica.node_id);
+            let text = format!("the replica on node {} is out of sync or not responding", replica.node_id);
             problems.push(problem("behind", subject.clone(), text));
         }
         if !state.moving_to.is_empty() {
             let to = super::topic_partition::numbers(&state.moving_to);
-            problems.push(problem("moving", subject, format!("its replicas move to nodes {to}")));
+            problems.push(problem("moving", subject, format!("its replicas are moving to nodes {to}")));
         }
     }
     problems
@@ -285,7 +289,7 @@ mod tests {
             problems(&cluster(vec![node]), &[]).remove(0).text
         };
         assert!(text(35).starts_with("it still leads 35 partitions"));
-        assert!(text(0).starts_with("it leads nothing"));
+        assert!(text(0).starts_with("it leads no partitions"));
     }
 
     #[test]

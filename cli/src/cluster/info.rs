@@ -10,7 +10,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster info
   caudal cluster info --output json";
 
-/// See which cluster it is, and who decides in it
+/// Show the cluster ID, the controller, and the number of brokers and partitions
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {}
@@ -43,9 +43,9 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let mut table = Table::facts();
     let leader = document.control_leader.map_or("none".to_owned(), |node| node.to_string());
     table.row(["cluster".to_owned(), document.cluster_id]);
-    table.row(["decided by node".to_owned(), leader]);
+    table.row(["controller".to_owned(), leader]);
     table.row(["nodes".to_owned(), format!("{} ({} up)", document.nodes, document.nodes_up)]);
     table.row(["partitions".to_owned(), document.partitions.to_string()]);
-    table.row(["answered by node".to_owned(), document.answered_by.to_string()]);
+    table.row(["reported by node".to_owned(), document.answered_by.to_string()]);
     context.print_table(&table)
 }

@@ -20,7 +20,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster move flights:3 --to 1,2,4
   caudal cluster drain 2";
 
-/// See the brokers of a cluster, and change what they do
+/// Inspect and manage brokers, replicas and partition leadership
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

@@ -11,7 +11,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster nodes
   caudal cluster nodes --output json";
 
-/// See the brokers
+/// List the brokers
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {}
@@ -60,7 +60,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     if context.json {
         return context.print_json(&document);
     }
-    let columns = ["node", "state", "grpc", "peers", "rack", "leaders", "replicas", "decides"];
+    let columns = ["node", "state", "grpc", "peers", "rack", "leaders", "replicas", "controller"];
     let mut table = Table::new(&columns).right(&[0, 5, 6]);
     for node in document.nodes {
         table.row([

@@ -16,19 +16,19 @@ const STATUS_EXAMPLES: &str = "Examples:
   caudal cluster move-status
   caudal cluster move-status --output json";
 
-/// See where partitions are, and how their replicas stand
+/// List partitions with their leaders, replicas and out-of-sync replicas
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Only this topic
+    /// List only the partitions of this topic
     #[arg(value_name = "TOPIC")]
     topic: Option<String>,
-    /// Also the brokers' own topics
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
 }
 
-/// See which partitions move, and how far they are
+/// Show the partition moves that are in progress
 #[derive(Debug, clap::Args)]
 #[command(after_help = STATUS_EXAMPLES)]
 pub(crate) struct MoveStatusArgs {}
@@ -69,7 +69,7 @@ pub(super) async fn run_move_status(context: &Context, _: MoveStatusArgs) -> Res
     let mut states = admin.partition_states(None, false).await?;
     states.retain(|state| !state.moving_to.is_empty());
     if states.is_empty() {
-        context.note("no partition moves");
+        context.note("no partition moves are in progress");
     }
     show(context, states)
 }
@@ -99,7 +99,7 @@ fn show(context: &Context, states: Vec<PartitionState>) -> Result<(), Failure> {
         return context.print_json(&document);
     }
     let columns =
-        ["topic", "partition", "leader", "epoch", "replicas", "behind", "high-watermark", "moving-to"];
+        ["topic", "partition", "leader", "epoch", "replicas", "out-of-sync", "high-watermark", "moving-to"];
     let mut table = Table::new(&columns).right(&[1, 2, 3, 6]);
     for state in document.partitions {
         let all: Vec<i32> = state.replicas.iter().map(|replica| replica.node_id).collect();

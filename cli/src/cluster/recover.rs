@@ -14,20 +14,20 @@ const EXAMPLES: &str = "Examples:
   caudal cluster recover flights:3 --accept-loss --dry-run
   caudal cluster recover flights:3 --accept-loss --yes";
 
-/// Let a partition go on that lost most of its replicas, without what only those had
+/// Force a partition back online after it has lost a majority of its replicas; this can lose data
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The partition
     #[arg(value_name = "TOPIC:P")]
     place: TopicPartition,
-    /// Acknowledged records may be lost: without this word it is wrong usage
+    /// Confirm that acknowledged records may be lost (required)
     #[arg(long, required = true)]
     accept_loss: bool,
-    /// Name what is lost, change nothing
+    /// Show what would be lost without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -74,49 +74,49 @@ fn facts(recovery: &Recovery, damaged: &Damaged) -> Vec<(&'static str, String)> 
         Some(_) if lost_from > log_start => {
             format!("offsets {log_start} to {}, from node {node_id}", lost_from - 1)
         }
-        Some(_) => format!("no record; the log of node {node_id} is empty"),
-        None => "nothing: no log is left".to_owned(),
+        Some(_) => format!("no records; the log of node {node_id} is empty"),
+        None => "no records; no replica has a log".to_owned(),
     };
     let lost = match known_end > lost_from {
-        _ if recovery.replica_id.is_none() => "every record that it had".to_owned(),
-        true => format!("offsets {lost_from} to {}, and what nobody knows of any more", known_end - 1),
-        false => format!("no record that is known; perhaps some from offset {lost_from} on"),
+        _ if recovery.replica_id.is_none() => "all records".to_owned(),
+        true => format!("offsets {lost_from} to {}, and possibly later ones", known_end - 1),
+        false => format!("no known records; possibly some from offset {lost_from} onwards"),
     };
     let goes_on = format!("at offset {resume_at}, with replicas on nodes {}", numbers(to));
     let damage = damage(*node_id, damaged).map(|text| ("damaged", text));
-    let facts = [Some(("stays", stays)), damage, Some(("lost", lost)), Some(("goes on", goes_on))];
+    let facts = [Some(("kept", stays)), damage, Some(("lost", lost)), Some(("resumes", goes_on))];
     facts.into_iter().flatten().collect()
 }
 
 /// Which of the kept records are damaged; `None` if none is known to be.
 fn damage(node: i32, damaged: &Damaged) -> Option<String> {
-    let Some(damaged) = damaged else { return Some(format!("node {node} does not say")) };
+    let Some(damaged) = damaged else { return Some(format!("unknown: not reported by node {node}")) };
     let named = |(first, last): &(i64, i64)| match first == last {
         true => format!("offset {first}"),
         false => format!("offsets {first} to {last}"),
     };
     let named: Vec<String> = damaged.iter().map(named).collect();
-    (!named.is_empty()).then(|| format!("of these, {}: lost too", named.join(", ")))
+    (!named.is_empty()).then(|| format!("{} (also lost)", named.join(", ")))
 }
 
 /// The state of a replica, for people.
 fn remains(remains: &ReplicaRemains) -> String {
     match (remains.condition.as_str(), remains.next_offset) {
         ("silent", _) => {
-            "its broker does not answer: if it can come back, start it instead of this".to_owned()
+            "not responding: if this broker can be restarted, restart it instead of recovering".to_owned()
         }
         ("lost-end", Some(end)) if remains.missing_entries == 0 => {
-            format!("ends before offset {end}; nobody knows what its disk had behind that")
+            format!("ends before offset {end}; it is unknown whether later records were on its disk")
         }
         ("lost-end", Some(end)) => format!(
-            "ends before offset {end}; {} that were on its disk are missing",
+            "ends before offset {end}; missing from its disk: {}",
             counted(remains.missing_entries, "entry")
         ),
-        ("lost-log", _) => "its log is gone".to_owned(),
+        ("lost-log", _) => "its log is missing".to_owned(),
         ("closed", _) => {
-            "it does not start; its broker's log says why, and its files are set aside".to_owned()
+            "the replica cannot start (see the broker's log); recovery sets its files aside".to_owned()
         }
-        (_, Some(end)) => format!("whole, up to offset {end}"),
+        (_, Some(end)) => format!("intact, up to offset {end}"),
         (other, None) => other.to_owned(),
     }
 }
@@ -130,7 +130,10 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         if !args.yes {
             show(context, &recovery, &damaged);
         }
-        confirm(&format!("give up what is lost of {topic}:{partition}"), args.yes && args.accept_loss)?;
+        confirm(
+            &format!("recover {topic}:{partition} and accept the data loss"),
+            args.yes && args.accept_loss,
+        )?;
         recovery = admin.recover_partition(topic, *partition, false).await?;
     }
     if context.json {
@@ -145,7 +148,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
     context.print_table(&table)?;
     if !args.dry_run {
-        context.note("done; see caudal cluster move-status for the replicas that join");
+        context.note("recovered; see caudal cluster move-status for the progress of the new replicas");
     }
     Ok(())
 }
@@ -202,17 +205,14 @@ mod tests {
         };
         let some = said(recovery(Some(7), (10, 20, 25)));
         assert_eq!(some[0], "offsets 10 to 19, from node 2");
-        assert_eq!(some[1], "offsets 20 to 24, and what nobody knows of any more");
+        assert_eq!(some[1], "offsets 20 to 24, and possibly later ones");
         assert_eq!(some[2], "at offset 1000, with replicas on nodes 2,1,3");
         assert_eq!(
             said(recovery(Some(7), (10, 20, 20)))[1],
-            "no record that is known; perhaps some from offset 20 on"
+            "no known records; possibly some from offset 20 onwards"
         );
-        assert_eq!(said(recovery(Some(7), (0, 0, 3)))[0], "no record; the log of node 2 is empty");
-        assert_eq!(
-            said(recovery(None, (9, 0, 0)))[..2],
-            ["nothing: no log is left", "every record that it had"]
-        );
+        assert_eq!(said(recovery(Some(7), (0, 0, 3)))[0], "no records; the log of node 2 is empty");
+        assert_eq!(said(recovery(None, (9, 0, 0)))[..2], ["no records; no replica has a log", "all records"]);
     }
 
     #[test]
@@ -220,8 +220,8 @@ mod tests {
         assert_eq!(damage(2, &Some(Vec::new())), None);
         assert_eq!(
             damage(2, &Some(vec![(7, 7), (10, 12)])).as_deref(),
-            Some("of these, offset 7, offsets 10 to 12: lost too")
+            Some("offset 7, offsets 10 to 12 (also lost)")
         );
-        assert_eq!(damage(2, &None).as_deref(), Some("node 2 does not say"));
+        assert_eq!(damage(2, &None).as_deref(), Some("unknown: not reported by node 2"));
     }
 }

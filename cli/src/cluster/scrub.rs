@@ -23,11 +23,11 @@ const EVERY: Duration = Duration::from_millis(500);
 /// How often they are asked, after everything was read, whether everything is repaired.
 const REPAIR_LOOKS: u32 = 20;
 
-/// Let brokers read all that is on their disks, and repair what is damaged
+/// Verify all data on the brokers' disks and repair any damage
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Only show how far they are: they do it unasked too
+    /// Show progress without starting a scrub; brokers also scrub in the background
     #[arg(long)]
     status: bool,
 }
@@ -66,7 +66,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
     match silent {
         0 => Ok(()),
-        _ => Err(Failure::new(Code::Partly, format!("{} not asked", counted(silent, "node")))),
+        _ => Err(Failure::new(Code::Partly, format!("{} could not be queried", counted(silent, "node")))),
     }
 }
 
@@ -126,12 +126,12 @@ fn show(context: &Context, nodes: Vec<NodeScrub>, not_repaired: u64) -> Result<(
         });
         return context.print_json(&Document { nodes: nodes.collect(), not_repaired });
     }
-    let mut table = Table::new(&["node", "state", "read", "of", "damaged"]).right(&[0, 2, 3, 4]);
+    let mut table = Table::new(&["node", "state", "read", "total", "damaged"]).right(&[0, 2, 3, 4]);
     for node in nodes {
         let state = match (node.runs, node.error) {
             (_, error) if !error.is_empty() => error,
-            (true, _) => "reads".to_owned(),
-            (false, _) => "rests".to_owned(),
+            (true, _) => "running".to_owned(),
+            (false, _) => "idle".to_owned(),
         };
         let [read, total] = [node.bytes_read, node.bytes_total].map(show_size);
         table.row([node.node_id.to_string(), state, read, total, node.damaged.to_string()]);

@@ -18,7 +18,7 @@ impl FromStr for TopicPartition {
             Some((topic, partition)) if !topic.is_empty() && partition >= 0 => {
                 Ok(TopicPartition { topic: topic.to_owned(), partition })
             }
-            _ => Err("TOPIC:P is needed, as in flights:3".to_owned()),
+            _ => Err("expected TOPIC:P, such as flights:3".to_owned()),
         }
     }
 }

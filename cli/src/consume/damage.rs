@@ -56,7 +56,7 @@ impl Damage {
             0 => Ok(()),
             n => {
                 let left_out = counted(n, "unreadable range");
-                Err(Failure::new(Code::Partly, format!("{left_out} left out: see the lines above")))
+                Err(Failure::new(Code::Partly, format!("{left_out} skipped; see the errors above")))
             }
         }
     }

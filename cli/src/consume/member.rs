@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Out
         // This includes the records that were taken last. Leaving the group waits for the commit.
         drop(reading.consumer.commit());
     }
-    let again = "the last records may be printed again by others of the group";
+    let again = "the last records may be delivered again to other members of the group";
     let left = unless_signal(&mut signals, async { Ok(reading.consumer.close().await?) }).await;
     let left = left.map_err(|failure| failure.about(again));
     if let (Err(_), Err(failure)) = (&outcome, &left) {
@@ -74,8 +74,7 @@ pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Out
 /// Where to start in a partition without a committed offset.
 fn begin(range: OffsetRange, now_ms: i64) -> Result<Start, Failure> {
     if range.to.is_some() {
-        let message =
-            "with --group a partition has no offset to stop at: write -o start, end, N, -N, +N or @TIME";
+        let message = "an end offset cannot be used with --group: use -o start, end, N, -N, +N or @TIME";
         return Err(Failure::usage(message));
     }
     Ok(match range.from {
@@ -190,7 +189,7 @@ impl Reading {
                     }
                 }
                 Ok(Some(ConsumerEvent::Assigned(places))) => say(context, "assigned", &places),
-                Ok(Some(ConsumerEvent::Revoked(places))) => say(context, "given back", &places),
+                Ok(Some(ConsumerEvent::Revoked(places))) => say(context, "revoked", &places),
                 Ok(Some(ConsumerEvent::Lost(places))) => say(context, "lost", &places),
                 Ok(None) => return Ok(()),
                 Err(error) => self.go_on(context, &error).await?,
@@ -231,7 +230,7 @@ impl Reading {
             return self.pass(context, error).await;
         };
         context.note(&format!(
-            "{topic}:{partition}: offsets {offset} to {} are gone by retention: going on at {first}",
+            "{topic}:{partition}: offsets {offset} to {} were deleted by retention; continuing at offset {first}",
             first - 1
         ));
         self.consumer.seek(&topic, partition, Start::Start).await?;
@@ -255,7 +254,7 @@ impl Reading {
                 let nodes = away.join(" and node ");
                 let (topic, partition) = &place;
                 context.note(&format!(
-                    "{topic}:{partition}: {error}: waiting for node {nodes}, which may have them"
+                    "{topic}:{partition}: {error}: waiting for node {nodes}, which may have an intact copy"
                 ));
             }
             let asked = if away.is_empty() { known.map_or(0, |waiting| waiting.asked) + 1 } else { 0 };

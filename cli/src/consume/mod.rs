@@ -34,41 +34,41 @@ Offsets:
   @TIME    @A:@B (B excluded)    TIME: 2026-11-25T08:00:00Z, 2026-11-25, seconds or milliseconds, or -1h
 
 Formats:
-  %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and their number
+  %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and header count
   %p partition    %o offset    %e leader epoch    %d timestamp in ms    %i count of printed records
-  %% %{ %} \n \t \r \\ \xNN stand for themselves
-  numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}; texts: {hex} {base64} {base64raw}
-  json: one object a record; bytes that are not UTF-8 are base64, marked by key_encoding or value_encoding";
+  %% %{ %} \n \t \r \\ \xNN literal characters
+  numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}; strings: {hex} {base64} {base64raw}
+  json: one object per record; data that is not UTF-8 is base64-encoded and marked by key_encoding or value_encoding";
 
-/// Read records of topics
+/// Consume records from topics and print them
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The topics
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Only this partition; may be given several times [default: all]
+    /// Consume only this partition; can be repeated [default: all]
     #[arg(short, long = "partition", value_name = "P", value_delimiter = ',', conflicts_with = "group")]
     partitions: Vec<i32>,
-    /// Take part in this group: its members share the partitions, and it remembers what was printed
+    /// Join this consumer group and commit the offsets of printed records
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
-    /// The topics are patterns of whole names, in RE2 syntax; those that are made later are read, too
+    /// Treat each TOPIC as a regular expression (RE2) for the whole name; includes topics created later
     #[arg(short, long, requires = "group")]
     regex: bool,
-    /// Where to begin and, perhaps, stop; with a group only where it has committed nothing
+    /// Start offset, or range of offsets; with --group, applies only to partitions without a committed offset
     #[arg(short, long, value_name = "OFFSET", default_value = "start", allow_hyphen_values = true)]
     offset: OffsetRange,
-    /// Stop after so many records in all
+    /// Exit after this many records in total
     #[arg(short = 'n', long = "count", value_name = "N")]
     count: Option<u64>,
-    /// Stop at the ends as they are when the command begins
+    /// Exit on reaching the end offsets that the partitions had when the command started
     #[arg(short = 'e', long = "exit-at-end")]
     exit_at_end: bool,
-    /// How records are printed, or json
+    /// Output format string, or json
     #[arg(short, long, value_name = "FORMAT", value_parser = RecordForm::from_str, allow_hyphen_values = true)]
     format: Option<RecordForm>,
-    /// Which transactions are seen; nothing is transactional yet, so both see all
+    /// Isolation level; transactions are not supported, so both levels return all records
     #[arg(long, value_enum, value_name = "LEVEL", default_value_t = Isolation::Committed)]
     isolation: Isolation,
 }
@@ -116,7 +116,7 @@ impl FromStr for RecordForm {
             return Ok(RecordForm::Json);
         }
         if text.is_empty() {
-            return Err("an empty format prints nothing: write '%v\\n' or json".to_owned());
+            return Err("the format is empty: use '%v\\n' or json".to_owned());
         }
         Printer::new(text).map(RecordForm::Letters)
     }
@@ -125,7 +125,7 @@ impl FromStr for RecordForm {
 /// Which transactions are seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Isolation {
-    /// Records of committed transactions, and of none.
+    /// Non-transactional records and records of committed transactions
     Committed,
     /// All records.
     Uncommitted,

@@ -31,7 +31,7 @@ impl Output {
         }
         match &mut self.form {
             RecordForm::Json => document::write(record, &mut self.bytes)
-                .map_err(|error| Failure::refused(format!("a record does not fit JSON: {error}"))),
+                .map_err(|error| Failure::refused(format!("cannot encode a record as JSON: {error}"))),
             RecordForm::Letters(printer) => {
                 let view = View {
                     topic: &record.topic,

@@ -57,7 +57,7 @@ async fn assign(
                 Some(stop) => consumer.assign_until(topic, partition, course.start, stop).await?,
                 None => consumer.assign(topic, partition, course.start).await?,
             };
-            let stop = course.stop.map_or("on".to_owned(), |stop| format!("to {stop} excluded"));
+            let stop = course.stop.map_or("onwards".to_owned(), |stop| format!("to {stop} (exclusive)"));
             context.detail(&format!("{topic}:{partition} from offset {first} {stop}"));
             *assigned.entry(topic.clone()).or_default() += 1;
         }

@@ -49,8 +49,14 @@ pub(super) async fn courses(
         if let Some((offset, end)) = marks.beyond(course) {
             let first = offsets(topic, admin.list_offsets(topic, &[partition], OffsetSpec::Start).await?)?;
             let first = first.get(&partition).copied().flatten().unwrap_or(0);
-            let what = format!("{topic}:{partition}: offset {offset} is outside {first}..={end}");
-            return Err(Failure::refused(format!("{what}: begin at one that is there, or at start or end")));
+            // The same words as in the broker's error for a fetch at this offset.
+            let valid = match first == end {
+                true => format!("the partition is empty, and its next offset is {end}"),
+                false => format!("the partition's first offset is {first}, and its next offset is {end}"),
+            };
+            return Err(Failure::refused(format!(
+                "{topic}:{partition}: offset {offset} is out of range: {valid}; try -o start or -o end"
+            )));
         }
         courses.push(course);
     }

@@ -28,8 +28,10 @@ pub(super) fn lex(layout: &str) -> Result<Vec<Token>, String> {
                 rest = &rest[used..];
             }
             '%' => {
-                let letter =
-                    rest.chars().next().ok_or("a format does not end in a lone %: write %% for the sign")?;
+                let letter = rest
+                    .chars()
+                    .next()
+                    .ok_or("the format ends with a single %: use %% for a percent sign")?;
                 rest = &rest[letter.len_utf8()..];
                 if matches!(letter, '%' | '{' | '}') {
                     literal.push(letter as u8);
@@ -71,12 +73,12 @@ fn escape(rest: &str) -> Result<(u8, usize), String> {
             let byte = digits
                 .and_then(|two| std::str::from_utf8(two).ok())
                 .and_then(|two| u8::from_str_radix(two, 16).ok())
-                .ok_or("\\x takes two hex digits")?;
+                .ok_or("\\x requires two hex digits")?;
             (byte, 3)
         }
         _ => {
             return Err(format!(
-                "unknown escape \\{}: there are \\t \\n \\r \\\\ \\xNN",
+                "unknown escape \\{}: use \\t, \\n, \\r, \\\\ or \\xNN",
                 rest.chars().next().unwrap_or(' ')
             ));
         }

@@ -47,10 +47,12 @@ pub(crate) enum InputError {
         what: String,
     },
     /// The input is UTF-16, so its lines do not end with the byte that the format contains.
-    #[error("the input is UTF-16, which has no lines of bytes: convert it with `iconv -f UTF-16 -t UTF-8`")]
+    #[error(
+        "the input is UTF-16, which cannot be split into lines: convert it with `iconv -f UTF-16 -t UTF-8`"
+    )]
     Utf16,
     /// Reading failed.
-    #[error("reading the input: {0}")]
+    #[error("cannot read the input: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -111,9 +113,10 @@ impl<R: BufRead> Parser<R> {
             Ok(()) if self.ended && self.consumed == began => Ok(None),
             Ok(()) => Ok(Some(record)),
             Err(StepError::End) if self.consumed == began => Ok(None),
-            Err(StepError::End) => {
-                Err(InputError::Mismatch { line, what: "the input ends inside a record".to_owned() })
-            }
+            Err(StepError::End) => Err(InputError::Mismatch {
+                line,
+                what: "the input ends in the middle of a record".to_owned(),
+            }),
             Err(StepError::What(what)) => Err(InputError::Mismatch { line, what }),
             Err(StepError::Io(error)) => Err(InputError::Io(error)),
         }
@@ -147,13 +150,13 @@ impl<R: BufRead> Parser<R> {
 
     fn headers(&mut self, inner: &[Step], count: u64, record: &mut Input) -> Result<(), StepError> {
         if count > HEADERS_MAX {
-            return Err(StepError::What(format!("{count} headers, {HEADERS_MAX} at most")));
+            return Err(StepError::What(format!("too many headers: {count} (the limit is {HEADERS_MAX})")));
         }
         for _ in 0..count {
             let mut header = Input::default();
             self.take_steps(inner, &mut header)?;
             let key = String::from_utf8(header.key.unwrap_or_default())
-                .map_err(|_| StepError::What("a header's key is not UTF-8".to_owned()))?;
+                .map_err(|_| StepError::What("a header key is not valid UTF-8".to_owned()))?;
             record.headers.push((key, header.value.unwrap_or_default()));
         }
         Ok(())
@@ -165,7 +168,7 @@ impl<R: BufRead> Parser<R> {
             return Ok(());
         }
         let (expected, found) = (expected.escape_ascii(), bytes.escape_ascii());
-        Err(StepError::What(format!("the format wants \"{expected}\" where there is \"{found}\"")))
+        Err(StepError::What(format!("expected \"{expected}\" but found \"{found}\"")))
     }
 
     fn number(&mut self, form: Form) -> Result<u64, StepError> {
@@ -175,7 +178,7 @@ impl<R: BufRead> Parser<R> {
             None => self.digits()?,
         };
         form.read(&bytes).ok_or_else(|| {
-            StepError::What(format!("\"{}\" is not the number asked for", bytes.escape_ascii()))
+            StepError::What(format!("\"{}\" is not a number in the expected format", bytes.escape_ascii()))
         })
     }
 
@@ -265,7 +268,7 @@ impl<R: Read> Parser<io::BufReader<R>> {
 }
 
 fn too_long() -> StepError {
-    StepError::What(format!("a text is longer than {TEXT_BYTES_MAX} bytes"))
+    StepError::What(format!("a field is longer than {TEXT_BYTES_MAX} bytes"))
 }
 
 fn set(target: Target, number: u64, lengths: &mut Lengths, record: &mut Input) -> Result<(), StepError> {
@@ -277,12 +280,12 @@ fn set(target: Target, number: u64, lengths: &mut Lengths, record: &mut Input) -
         Target::Partition => {
             let partition = i32::try_from(number);
             record.partition =
-                Some(partition.map_err(|_| StepError::What(format!("{number} is no partition")))?);
+                Some(partition.map_err(|_| StepError::What(format!("{number} is not a valid partition")))?);
         }
         Target::Timestamp => {
             let timestamp = i64::try_from(number);
             record.timestamp =
-                Some(timestamp.map_err(|_| StepError::What(format!("{number} is no timestamp")))?);
+                Some(timestamp.map_err(|_| StepError::What(format!("{number} is not a valid timestamp")))?);
         }
     }
     Ok(())
@@ -292,12 +295,13 @@ fn put(field: Field, coding: Coding, bytes: Vec<u8>, record: &mut Input) -> Resu
     let windows = bytes.ends_with(b"\r");
     let Some(bytes) = coding.read(bytes) else {
         let advice = if windows { "; it ends with a \\r: end the format with \\r\\n" } else { "" };
-        return Err(StepError::What(format!("a {field:?} is not {coding:?}{advice}").to_lowercase()));
+        return Err(StepError::What(format!("the {field:?} is not valid {coding:?}{advice}").to_lowercase()));
     };
     match field {
         Field::Topic => {
             let name = String::from_utf8(bytes);
-            record.topic = Some(name.map_err(|_| StepError::What("a topic's name is not UTF-8".to_owned()))?);
+            record.topic =
+                Some(name.map_err(|_| StepError::What("the topic name is not valid UTF-8".to_owned()))?);
         }
         Field::Key => record.key = Some(bytes),
         Field::Value => record.value = Some(bytes),

@@ -86,21 +86,21 @@ fn pieces(layout: &str, in_headers: bool) -> Result<Vec<Piece>, String> {
 
 fn piece(letter: char, modifier: Option<&str>, in_headers: bool) -> Result<Piece, String> {
     if in_headers && !matches!(letter, 'k' | 'K' | 'v' | 'V') {
-        return Err(format!("%{letter} cannot stand inside %h{{…}}: there are %k %K %v %V"));
+        return Err(format!("%{letter} is not allowed inside %h{{…}}: use %k, %K, %v or %V"));
     }
     if letter == 'h' {
-        let inner = modifier.ok_or("%h needs braces that say how a header looks: %h{%k=%v }")?;
+        let inner = modifier.ok_or("%h requires a header format in braces, such as %h{%k=%v }")?;
         return Ok(Piece::Headers(pieces(inner, true)?));
     }
     if let Some(text) = text_of(letter) {
         let coding = Coding::parse(modifier).ok_or_else(|| {
-            format!("%{letter}{{{}}}: a text is written as {CODINGS}", modifier.unwrap_or_default())
+            format!("%{letter}{{{}}}: unknown encoding; use one of {CODINGS}", modifier.unwrap_or_default())
         })?;
         return Ok(Piece::Text(text, coding));
     }
     let Some(number) = number_of(letter) else {
         return Err(format!(
-            "%{letter} is no letter of a format: there are %t %T %k %K %v %V %h %H %p %o %e %d %i %%"
+            "unknown format specifier %{letter}: use one of %t %T %k %K %v %V %h %H %p %o %e %d %i %%"
         ));
     };
     let Some(modifier) = modifier else {
@@ -113,7 +113,7 @@ fn piece(letter: char, modifier: Option<&str>, in_headers: bool) -> Result<Piece
     }
     match Form::parse(modifier) {
         Some(form) => Ok(Piece::Number(number, form)),
-        None => Err(format!("%{letter}{{{modifier}}}: a number is written as {FORMS}")),
+        None => Err(format!("%{letter}{{{modifier}}}: unknown number format; use one of {FORMS}")),
     }
 }
 
@@ -122,7 +122,7 @@ fn strftime(bracketed: &str) -> Result<String, String> {
     let layout = bracketed
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))
-        .ok_or("%d{strftime[…]} takes its layout in brackets")?;
+        .ok_or("%d{strftime[…]} requires a time format in square brackets")?;
     jiff::fmt::strtime::format(layout, &jiff::Timestamp::UNIX_EPOCH.to_zoned(jiff::tz::TimeZone::UTC))
         .map_err(|e| format!("%d{{strftime[{layout}]}}: {e}"))?;
     Ok(layout.to_owned())

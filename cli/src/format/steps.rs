@@ -81,17 +81,17 @@ impl Steps {
     /// Parses a format. The error is one line.
     pub(crate) fn new(layout: &str) -> Result<Steps, String> {
         if layout == "json" {
-            return Err("records are not read as JSON: name their parts, as in '%k\\t%v\\n'".to_owned());
+            return Err("json is not an input format: specify the fields, such as '%k\\t%v\\n'".to_owned());
         }
         let steps = steps(layout, false)?;
         if steps.is_empty() {
-            return Err("an empty format reads nothing: write '%v\\n' for one value a line".to_owned());
+            return Err("the format is empty: use '%v\\n' for one value per line".to_owned());
         }
         let has = |field| steps.iter().any(|step| matches!(step, Step::Text(found, ..) if *found == field));
         let (has_key, has_topic) = (has(Field::Key), has(Field::Topic));
         let reads_bytes = steps.iter().any(|step| !matches!(step, Step::Fixed(..)));
         if !reads_bytes {
-            return Err(format!("{layout:?} reads no bytes of the input"));
+            return Err(format!("{layout:?} does not read any input"));
         }
         Ok(Steps { steps, has_key, has_topic })
     }
@@ -123,11 +123,11 @@ fn steps(layout: &str, in_headers: bool) -> Result<Vec<Step>, String> {
             Token::Field { letter, modifier } => (letter, modifier),
         };
         if in_headers && !matches!(letter, 'k' | 'K' | 'v' | 'V') {
-            return Err(format!("%{letter} cannot stand inside %h{{…}}: there are %k %K %v %V"));
+            return Err(format!("%{letter} is not allowed inside %h{{…}}: use %k, %K, %v or %V"));
         }
         if let Some(field) = field_of(letter) {
             if texts.contains(&field) {
-                return Err(format!("%{letter} stands twice in {layout:?}"));
+                return Err(format!("%{letter} appears twice in {layout:?}"));
             }
             texts.push(field);
             let sized = seen.contains(&Target::Length(field));
@@ -142,7 +142,9 @@ fn steps(layout: &str, in_headers: bool) -> Result<Vec<Step>, String> {
             let (Step::Number(target, _) | Step::Fixed(target, _)) = step else { continue };
             let late = matches!(target, Target::Length(field) if texts.contains(&field));
             if late || seen.contains(&target) {
-                return Err(format!("%{letter} stands twice, or behind what it measures, in {layout:?}"));
+                return Err(format!(
+                    "%{letter} appears twice, or after the field whose length it gives, in {layout:?}"
+                ));
             }
             seen.push(target);
             steps.push(step);
@@ -171,7 +173,7 @@ fn text(
     let coding = Coding::parse(modifier).ok_or_else(|| {
         let modifier = modifier.unwrap_or_default();
         let size = letter.to_ascii_uppercase();
-        format!("%{letter}{{{modifier}}}: a text is read as {CODINGS}; its length is %{size}, before it")
+        format!("%{letter}{{{modifier}}}: unknown encoding; use one of {CODINGS}; for a length, put %{size} before the field")
     })?;
     let extent = match delimiter {
         Some(Token::Literal(bytes)) => Extent::Before(bytes),
@@ -180,7 +182,7 @@ fn text(
         _ => {
             let size = letter.to_ascii_uppercase();
             return Err(format!(
-                "nothing says where %{letter} ends: put a text behind it, or its length %{size} before it"
+                "the end of %{letter} is ambiguous: put a delimiter after it, or its length %{size} before it"
             ));
         }
     };
@@ -189,12 +191,12 @@ fn text(
 
 fn headers(modifier: Option<&str>, seen: &[Target]) -> Result<Step, String> {
     if !seen.contains(&Target::Headers) {
-        return Err("%h needs the number of headers before it: %H{2} or %H".to_owned());
+        return Err("%h must be preceded by the header count: %H{2} or %H".to_owned());
     }
-    let inner = modifier.ok_or("%h needs braces that say how a header looks: %h{%k=%v }")?;
+    let inner = modifier.ok_or("%h requires a header format in braces, such as %h{%k=%v }")?;
     let inner = steps(inner, true)?;
     if !inner.iter().any(|step| matches!(step, Step::Text(Field::Key, ..))) {
-        return Err("%h{…} needs the header's key, %k".to_owned());
+        return Err("%h{…} must contain the header key, %k".to_owned());
     }
     Ok(Step::Headers(inner))
 }
@@ -207,10 +209,12 @@ fn number(letter: char, modifier: Option<&str>) -> Result<Step, String> {
         'H' => Target::Headers,
         'p' => Target::Partition,
         'd' => Target::Timestamp,
-        'o' | 'e' => return Err(format!("%{letter} is given by the broker: it cannot be produced")),
+        'o' | 'e' => {
+            return Err(format!("%{letter} is assigned by the broker and cannot be used in an input format"));
+        }
         _ => {
             return Err(format!(
-                "%{letter} is no letter of an input format: there are %t %T %k %K %v %V %h %H %p %d %%"
+                "unknown input format specifier %{letter}: use one of %t %T %k %K %v %V %h %H %p %d %%"
             ));
         }
     };
@@ -225,7 +229,7 @@ fn number(letter: char, modifier: Option<&str>) -> Result<Step, String> {
             Ok(Step::Fixed(target, number))
         }
         _ => Err(format!(
-            "%{letter}{{{modifier}}}: a number is read as {FORMS}; a length may also be given, as in %{letter}{{4}}"
+            "%{letter}{{{modifier}}}: unknown number format; use one of {FORMS}, or a fixed length such as %{letter}{{4}}"
         )),
     }
 }

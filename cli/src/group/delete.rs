@@ -15,17 +15,17 @@ const EXAMPLES: &str = "Examples:
   caudal group delete billing billing-2 --yes
   caudal group delete billing --dry-run";
 
-/// Remove consumer groups with all that they committed; nobody may be in them
+/// Delete consumer groups and their committed offsets; the groups must have no members
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The groups
     #[arg(required = true, value_name = "GROUP")]
     names: Vec<String>,
-    /// Show what would go, remove nothing
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

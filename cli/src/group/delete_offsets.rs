@@ -14,20 +14,20 @@ const EXAMPLES: &str = "Examples:
   caudal group delete-offsets billing --topic orders --dry-run
   caudal group delete-offsets billing --topic orders:3 --topic returns --yes";
 
-/// Forget what a consumer group committed for topics that it does not read any more
+/// Delete a group's committed offsets for topics that it no longer consumes
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The group
     #[arg(value_name = "GROUP")]
     name: String,
-    /// The topic, or one partition of it; may be given several times
+    /// A topic, or one of its partitions; can be repeated
     #[arg(long = "topic", required = true, value_name = "TOPIC[:P]", value_delimiter = ',')]
     topics: Vec<Scope>,
-    /// Show what would go, remove nothing
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -54,7 +54,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         let plan = admin.delete_offsets(&args.name, topics.clone(), true).await?;
         if !plan.is_empty() {
             let offsets = counted(plan.len() as u64, "committed offset");
-            confirm(&format!("forget {offsets} of group {}", args.name), false)?;
+            confirm(&format!("delete {offsets} of group {}", args.name), false)?;
         }
     }
     let gone = admin.delete_offsets(&args.name, topics, args.dry_run).await?;
@@ -66,12 +66,12 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     });
     let document = Document { dry_run: args.dry_run, name: args.name, offsets: offsets.collect() };
     if document.offsets.is_empty() {
-        context.note("nothing is committed there");
+        context.note("no matching committed offsets");
     }
     if context.json {
         return context.print_json(&document);
     }
-    let offset = if document.dry_run { "would go" } else { "deleted" };
+    let offset = if document.dry_run { "to-delete" } else { "deleted" };
     let mut table = Table::new(&["topic", "partition", offset, "committed-at"]).right(&[1, 2]);
     for place in document.offsets {
         let (partition, offset) = (place.partition.to_string(), place.offset.to_string());

@@ -17,7 +17,7 @@ const EXAMPLES: &str = "Examples:
   caudal group describe billing shipping
   caudal group describe billing --output json | jq '.groups[0].lag_ms'";
 
-/// See who is in consumer groups, and how far behind each partition is, in records and in time
+/// Show the members of consumer groups and the consumer lag of each partition, in records and in time
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -78,7 +78,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             let partitions = counted(n, "partition");
             Err(Failure::new(
                 Code::Partly,
-                format!("the lag of {partitions} is not known: see the lines above"),
+                format!("the lag of {partitions} is unknown; see the errors above"),
             ))
         }
     }

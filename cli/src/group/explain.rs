@@ -9,7 +9,7 @@ const EXAMPLES: &str = "Examples:
   caudal group explain billing
   caudal group explain billing --output json";
 
-/// See in one paragraph why a consumer group is where it is
+/// Explain a consumer group's state and the cause of its lag
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

@@ -14,11 +14,11 @@ const EXAMPLES: &str = "Examples:
   caudal group list 'bill*'
   caudal group list --output json";
 
-/// See which consumer groups there are
+/// List consumer groups
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Only names that match: * is any text, ? any character
+    /// List only matching names (* matches any text, ? matches one character)
     #[arg(value_name = "PATTERN")]
     pattern: Option<String>,
 }
@@ -67,5 +67,5 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         tell(&format!("error: {}", one_line(&error.to_string())));
     }
     let code = if some { Code::Partly } else { code_of(first) };
-    Err(Failure::new(code, "groups of the coordinators above may be missing: try again"))
+    Err(Failure::new(code, "the list may be incomplete because of the coordinator errors above; try again"))
 }

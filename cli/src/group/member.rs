@@ -55,7 +55,8 @@ fn number(places: &[PlacesDocument]) -> String {
 }
 
 pub(super) fn table(members: &[MemberDocument]) -> Table {
-    let columns = ["member", "instance", "client", "host", "partitions", "releasing", "silent", "polled"];
+    let columns =
+        ["member", "instance", "client", "host", "partitions", "releasing", "last-heartbeat", "last-poll"];
     let mut table = Table::new(&columns).right(&[4, 5, 6, 7]);
     let ago = |ms: u64| show_duration(i64::try_from(ms).unwrap_or(i64::MAX));
     for member in members {

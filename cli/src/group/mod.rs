@@ -23,7 +23,7 @@ const EXAMPLES: &str = "Examples:
   caudal group explain billing
   caudal group seek billing --to @-1h --topic orders";
 
-/// See how far consumer groups are, and why; move or remove what they committed
+/// Inspect consumer groups and their lag; reset or delete committed offsets
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

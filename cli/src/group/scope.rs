@@ -24,7 +24,7 @@ impl FromStr for Scope {
             Some(Some(number)) if !topic.is_empty() => {
                 Ok(Scope { topic: topic.to_owned(), partition: Some(number) })
             }
-            _ => Err("TOPIC or TOPIC:P is needed, as in flights or flights:3".to_owned()),
+            _ => Err("expected TOPIC or TOPIC:P, such as flights or flights:3".to_owned()),
         }
     }
 }

@@ -16,24 +16,24 @@ const EXAMPLES: &str = "Examples:
   caudal group seek billing --to -100 --topic orders:3
   caudal group seek billing-2 --to-group billing --execute";
 
-/// Move what a consumer group committed; shows the plan, and only --execute carries it out
+/// Reset a group's committed offsets; without --execute, only shows the plan
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 #[command(group = clap::ArgGroup::new("target").required(true).args(["to", "to_group"]))]
 pub(crate) struct Args {
-    /// The group; nobody may be in it
+    /// The group; it must have no members
     #[arg(value_name = "GROUP")]
     name: String,
-    /// Where to: start, end, OFFSET, @TIME, or N records on (+N) or back (-N)
-    #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
+    /// New position: start, end, OFFSET, @TIME, or a shift forwards (+N) or backwards (-N)
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Option<Target>,
-    /// To what this other group committed
+    /// Copy the committed offsets of another group
     #[arg(long, value_name = "GROUP")]
     to_group: Option<String>,
-    /// Only this topic, or this partition of it; may be given several times [default: all that are committed]
+    /// Reset only this topic or partition; can be repeated [default: all with committed offsets]
     #[arg(long = "topic", value_name = "TOPIC[:P]", value_delimiter = ',')]
     topics: Vec<Scope>,
-    /// Do it, without a question
+    /// Apply the plan, without asking for confirmation
     #[arg(long)]
     execute: bool,
 }
@@ -57,7 +57,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let to = match (args.to, args.to_group) {
         (Some(target), _) => target.seek(clock::wall_ms()),
         (None, Some(group)) => SeekTo::Group(group),
-        (None, None) => return Err(Failure::usage("--to or --to-group is needed")),
+        (None, None) => return Err(Failure::usage("--to or --to-group is required")),
     };
     let admin = context.connect().await?.admin();
     let moved = admin.seek_group(&args.name, to.clone(), together(&args.topics), !args.execute).await?;
@@ -80,13 +80,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         }
     }
     if document.dry_run {
-        context.note("nothing is moved yet: --execute does it");
+        context.note("no offsets were changed: pass --execute to apply this plan");
     }
     Ok(())
 }
 
 fn table(document: &Document) -> Table {
-    let after = if document.dry_run { "would be" } else { "after" };
+    let after = if document.dry_run { "planned" } else { "after" };
     let mut table = Table::new(&["topic", "partition", "before", after, "records"]).right(&[1, 2, 3, 4]);
     for place in &document.partitions {
         table.row([
@@ -116,7 +116,7 @@ mod tests {
             vec![place(0, Some(40), 10), place(1, Some(5), 25), place(2, None, 7), place(3, Some(7), 7)];
         let text = table(&Document { dry_run: true, name: "g".into(), partitions }).render();
         let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
-        assert_eq!(rows[0], ["TOPIC", "PARTITION", "BEFORE", "WOULD", "BE", "RECORDS"]);
+        assert_eq!(rows[0], ["TOPIC", "PARTITION", "BEFORE", "PLANNED", "RECORDS"]);
         let records: Vec<&str> = rows[1..].iter().map(|row| row[4]).collect();
         assert_eq!((&rows[1], records), (&vec!["t", "0", "40", "10", "-30"], vec!["-30", "+20", "-", "0"]));
     }

@@ -39,8 +39,8 @@ impl FromStr for Target {
 
     fn from_str(text: &str) -> Result<Target, String> {
         let fail = || match text.parse::<Time>() {
-            Ok(_) => format!("{text:?} is a time: write @{text}"),
-            Err(_) => format!("{text:?} is no place to go to: write start, end, OFFSET, @TIME, +N or -N"),
+            Ok(_) => format!("{text:?} is a time: use @{text}"),
+            Err(_) => format!("{text:?} is not a valid position: use start, end, OFFSET, @TIME, +N or -N"),
         };
         let number = |digits: &str| match digits.bytes().all(|byte| byte.is_ascii_digit()) {
             true => digits.parse::<i64>().map_err(|_| fail()),

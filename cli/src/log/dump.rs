@@ -15,20 +15,20 @@ const EXAMPLES: &str = "Examples:
   caudal log dump 0000000001.log --from 1000 -n 5 --records
   caudal log dump ./caudal-data --output json";
 
-/// Print the entries of logs
+/// Print log entries
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A segment, a partition's folder, or a data folder
+    /// A segment file, a partition directory or a data directory
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// Begin at the entry that holds this offset
+    /// Start at the entry that contains this offset
     #[arg(long, value_name = "OFFSET")]
     from: Option<i64>,
-    /// Stop after so many entries
+    /// Stop after this many entries
     #[arg(short = 'n', long = "count", value_name = "N")]
     count: Option<u64>,
-    /// Print the records of each batch, too
+    /// Also print the records in each batch
     #[arg(long)]
     records: bool,
 }
@@ -42,9 +42,9 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
     match dump.bad {
         0 => Ok(()),
         n => Err(Failure::refused(format!(
-            "{}: {} left out",
+            "{}: {} skipped",
             args.path.display(),
-            counted(n as u64, "bad range")
+            counted(n as u64, "damaged range")
         ))),
     }
 }
@@ -97,12 +97,13 @@ impl Dump {
             }
             Step::Bad(BadRange { from, to, why, .. }) => {
                 self.bad += 1;
-                tell(&format!("error: {path}: bytes {from} to {to} excluded: {why}"));
+                tell(&format!("error: {path}: bytes {from} to {to} (exclusive): {why}"));
                 Ok(())
             }
             Step::Torn { position, bytes } => {
                 tell(&format!(
-                    "{path}: a torn tail of {bytes} bytes at {position}: the broker cuts it when it opens the log"
+                    "{path}: incomplete write (torn tail) of {bytes} bytes at position {position}: the broker \
+                     truncates it when it opens the log"
                 ));
                 Ok(())
             }
@@ -130,7 +131,7 @@ impl Dump {
         let text = if self.json {
             let comma = if self.printed == 0 { "\n" } else { ",\n" };
             let json = serde_json::to_string(entry)
-                .map_err(|error| Failure::refused(format!("an entry does not fit JSON: {error}")))?;
+                .map_err(|error| Failure::refused(format!("cannot encode an entry as JSON: {error}")))?;
             format!("{comma}{json}")
         } else {
             entry.lines()

@@ -43,7 +43,7 @@ pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
     }
     if logs.is_empty() {
         return Err(Failure::refused(format!(
-            "{} holds no segments: name a segment file, a partition's folder, or a data folder",
+            "{} contains no segments: specify a segment file, a partition directory or a data directory",
             path.display()
         )));
     }

@@ -18,7 +18,7 @@ const EXAMPLES: &str = "Examples:
   caudal log dump ./caudal-data -n 20
   caudal log verify ./caudal-data";
 
-/// Look into a broker's files, offline
+/// Inspect a broker's log files offline
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

@@ -18,11 +18,11 @@ const EXAMPLES: &str = "Examples:
   caudal log verify ./caudal-data/topics/01890a5d-ac96-774b-bcce-b302099a8057/0
   caudal log verify 0000000001.log --output json";
 
-/// Check every checksum and the chain from frame to frame
+/// Verify all checksums and the continuity of the log
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A segment, a partition's folder, or a data folder
+    /// A segment file, a partition directory or a data directory
     #[arg(value_name = "PATH")]
     path: PathBuf,
 }
@@ -66,7 +66,9 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
     }
     match document.bad_ranges {
         0 => Ok(()),
-        n => Err(Failure::refused(format!("{}: {}", args.path.display(), counted(n as u64, "bad range")))),
+        n => {
+            Err(Failure::refused(format!("{}: {}", args.path.display(), counted(n as u64, "damaged range"))))
+        }
     }
 }
 
@@ -130,25 +132,24 @@ impl SegmentDocument {
     /// The lines for people: the segment, then its bad ranges.
     fn line(&self) -> String {
         let offsets = match (self.first_offset, self.next_offset) {
-            (Some(first), Some(next)) => format!("offsets {first} to {next} excluded"),
+            (Some(first), Some(next)) => format!("offsets {first} to {next} (exclusive)"),
             _ => "empty".to_owned(),
         };
         let state = if self.bad.is_empty() { "intact" } else { "DAMAGED" };
         let size = show_size(self.bytes);
-        let entries =
-            if self.entries == 1 { "1 entry".to_owned() } else { format!("{} entries", self.entries) };
+        let entries = counted(self.entries, "entry");
         let records = counted(self.records, "record");
         let mut text = format!("{}: {state}, {entries}, {records}, {size}, {offsets}\n", self.path);
         if self.torn_tail_bytes > 0 {
             text.push_str(&format!(
-                "  torn tail of {} bytes: the broker cuts it when it opens the log\n",
+                "  incomplete write (torn tail) of {} bytes: the broker truncates it when it opens the log\n",
                 self.torn_tail_bytes
             ));
         }
         for BadRange { from, to, why, after_offset } in &self.bad {
             let behind =
-                after_offset.map_or(String::new(), |offset| format!(", behind offset {offset} excluded"));
-            text.push_str(&format!("  bytes {from} to {to} excluded{behind}: {why}\n"));
+                after_offset.map_or(String::new(), |offset| format!(", starting at offset {offset}"));
+            text.push_str(&format!("  bytes {from} to {to} (exclusive){behind}: {why}\n"));
         }
         text
     }

@@ -109,9 +109,8 @@ impl Walk {
             Ok(header) => header,
             Err(FrameError::Version { version, .. }) => {
                 self.ended = true;
-                let why = format!(
-                    "a frame of version {version}, which this program does not know: it reads no further"
-                );
+                let why =
+                    format!("unsupported frame version {version}: the rest of the segment was not read");
                 return Ok(Some(self.bad(position, self.length, why)));
             }
             Err(_) => return self.no_frame(),
@@ -150,7 +149,7 @@ impl Walk {
     fn no_frame(&mut self) -> io::Result<Option<Step>> {
         let position = self.position;
         if let Some((next, at)) = resync(&self.file, self.length, self.tip.as_ref(), position + 1)? {
-            let bad = self.bad(position, at, "no frame can be read here, and frames follow".to_owned());
+            let bad = self.bad(position, at, "unreadable data, followed by valid frames".to_owned());
             self.position = at;
             self.tip = Some(Tip {
                 index: next.index.prev(),
@@ -165,7 +164,8 @@ impl Walk {
         let end = last_byte(&self.file, position, self.length)?;
         let next = self.tip.map(|tip| tip.index.next());
         if self.around.newest && next.is_some_and(|next| next <= self.around.durable) {
-            let why = format!("the end is lost: entries up to {} were synced", self.around.durable);
+            let why =
+                format!("the end of the log is missing: entries up to {} were synced", self.around.durable);
             return Ok(Some(self.bad(position, end.max(position), why)));
         }
         if end <= position {
@@ -174,13 +174,13 @@ impl Walk {
         if self.around.newest {
             return Ok(Some(Step::Torn { position, bytes: end - position }));
         }
-        Ok(Some(self.bad(position, end, "no frame can be read here".to_owned())))
+        Ok(Some(self.bad(position, end, "unreadable data".to_owned())))
     }
 
     /// The first frame does not follow the segment before.
     fn gap(&mut self, tip: Tip, first: &FrameHeader) -> Step {
         let (from, to) = (tip.index.next(), first.index.prev());
-        let why = format!("entries {from} to {to} are missing between this segment and the one before");
+        let why = format!("entries {from} to {to} are missing between this segment and the previous one");
         let bad = self.bad(self.position, self.position, why);
         self.tip = None;
         bad

@@ -39,7 +39,7 @@ pub(super) fn read<R: Read + Send + 'static>(
                 drop(groups.blocking_send(Err(error)));
             }
         })
-        .map_err(|error| Failure::io("starting the thread that reads stdin", error))?;
+        .map_err(|error| Failure::io("cannot start the thread that reads stdin", error))?;
     Ok(receiver)
 }
 

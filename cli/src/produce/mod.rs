@@ -28,51 +28,52 @@ const EXAMPLES: &str = r"Examples:
   caudal produce users -f '%k %v\n' --tombstone --print '%k %p@%o\n' < changes.txt
 
 Formats (input, and --print):
-  %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and their number
-  %p partition    %d timestamp in ms    %o offset, %e leader epoch, %i count: only printed
-  %% %{ %} \n \t \r \\ \xNN stand for themselves
-  numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}, lengths also {4}; texts: {hex} {base64} {base64raw}
-  A text ends at the literal behind it, or has its length before it: '%K{4}%V{4}%k%v'";
+  %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and header count
+  %p partition    %d timestamp in ms    %o offset, %e leader epoch, %i count (--print only)
+  %% %{ %} \n \t \r \\ \xNN literal characters
+  numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}, lengths also {4}; strings: {hex} {base64} {base64raw}
+  A field ends at the delimiter that follows it, unless its length precedes it: '%K{4}%V{4}%k%v'";
 
-/// Write records from stdin to a topic
+/// Produce records from stdin to a topic
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Where records go, unless the format reads %t
+    /// The topic, unless the format contains %t
     #[arg(value_name = "TOPIC")]
     topic: String,
-    /// To this partition, unless the format reads %p [default: the key chooses, or partitions take turns]
+    /// The partition, unless the format contains %p [default: chosen by key, or in turn for records without one]
     #[arg(short, long, value_name = "P")]
     partition: Option<i32>,
-    /// The key of every record [default: null]
+    /// Key for all records [default: null]
     #[arg(short, long, value_name = "KEY")]
     key: Option<String>,
-    /// A header of every record
+    /// Header to add to all records; can be repeated
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     headers: Vec<Pair>,
-    /// How the input is read
+    /// Input format string
     #[arg(short, long, value_name = "FORMAT", default_value = r"%v\n", value_parser = Steps::new, allow_hyphen_values = true)]
     format: Steps,
-    /// How batches are compressed
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Codec,
-    /// When a record counts as written: all (-1), leader (1), none (0)
+    /// Required acknowledgements: all (-1), leader (1) or none (0)
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_acks, allow_hyphen_values = true)]
     acks: Acks,
-    /// How long a record may stay unacknowledged, with all retries, before it counts as failed
+    /// Time limit for the acknowledgement of a record, including retries
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "2m")]
     delivery_timeout: Duration,
-    /// An empty value is null: it removes its key where a topic is compacted
+    /// Send empty values as null (tombstones), which delete their keys from a compacted topic
     #[arg(long)]
     tombstone: bool,
-    /// Print each acknowledged record
+    /// Print each acknowledged record in this format
     #[arg(long, value_name = "FORMAT", value_parser = Printer::new, allow_hyphen_values = true)]
     print: Option<Printer>,
 }
 
 /// Codecs by name.
 pub(crate) fn parse_codec(text: &str) -> Result<Codec, String> {
-    Codec::from_str(text).map_err(|_| format!("{text:?} is no codec: write none, gzip, snappy, lz4 or zstd"))
+    Codec::from_str(text)
+        .map_err(|_| format!("unknown compression codec {text:?}: use none, gzip, snappy, lz4 or zstd"))
 }
 
 /// Acknowledgements by Caudal's name or by Kafka's number.
@@ -81,7 +82,7 @@ pub(crate) fn parse_acks(text: &str) -> Result<Acks, String> {
         "all" | "-1" => Ok(Acks::All),
         "leader" | "1" => Ok(Acks::Leader),
         "none" | "0" => Ok(Acks::None),
-        _ => Err(format!("{text:?} is no acknowledgement: write all, leader or none (-1, 1 or 0)")),
+        _ => Err(format!("{text:?} is not a valid acks setting: use all, leader or none (-1, 1 or 0)")),
     }
 }
 

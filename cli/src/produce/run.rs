@@ -50,15 +50,15 @@ struct Document<'a> {
 /// Runs the command. It handles SIGINT itself, so that it can report how far it got.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if args.print.is_some() && args.acks == Acks::None {
-        return Err(Failure::usage("--print shows acknowledged records: with --acks none there are none"));
+        return Err(Failure::usage(
+            "--print cannot be used with --acks none: it prints only acknowledged records",
+        ));
     }
     if args.print.is_some() && context.json {
         return Err(Failure::usage("--print and --output json both write to stdout: choose one"));
     }
     if args.key.is_some() && args.format.has_key {
-        return Err(Failure::usage(
-            "-k gives every record one key, and the format reads one with %k: choose one",
-        ));
+        return Err(Failure::usage("-k cannot be used with a format that contains %k: choose one"));
     }
     let client = context.connect().await?;
     if !args.format.has_topic {
@@ -150,11 +150,11 @@ fn summarize(
     match ended {
         Ended::Interrupted => {
             let unknown = counted(waiting, "record");
-            context.note(&format!("{unknown} on the way: written or not, nobody knows"));
+            context.note(&format!("{unknown} in flight when interrupted: the outcome is unknown"));
             Err(Failure::interrupted())
         }
         Ended::Misread(error) => {
-            let line = format!("{error}; nothing from there on was sent");
+            let line = format!("{error}; the rest of the input was not sent");
             Err(Failure::new(partly(Code::Refused), line).caused_by(error))
         }
         Ended::AtEnd | Ended::Failed => match code {

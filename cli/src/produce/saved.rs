@@ -29,7 +29,7 @@ pub(super) fn of_mark(beginning: &[u8]) -> Result<Option<&'static str>, InputErr
     match beginning {
         UTF_8 => Ok(Some(
             "warning: the input begins with a byte order mark, which becomes part of the first record; `tail -c +4` \
-             leaves it out",
+             removes it",
         )),
         mark if MARKS.contains(&mark) => Err(InputError::Utf16),
         _ => Ok(None),
@@ -41,8 +41,8 @@ pub(super) fn of_line_end(first: &Input) -> Option<&'static str> {
     let texts = [&first.key, &first.value];
     let ends = texts.into_iter().flatten().any(|text| text.ends_with(b"\r"));
     ends.then_some(
-        "warning: the lines of the input end with \\r\\n, and the \\r becomes part of each record; a format that ends \
-         with \\r\\n leaves it out: -f '%v\\r\\n'",
+        "warning: the input lines end with \\r\\n, and the \\r becomes part of each record; to remove it, end the \
+         format with \\r\\n: -f '%v\\r\\n'",
     )
 }
 
@@ -52,8 +52,8 @@ pub(super) fn of_joined_lines(record: &Input) -> Option<String> {
     let joined = record.key.as_ref().is_some_and(|key| key.contains(&b'\n'));
     joined.then(|| {
         format!(
-            "warning: input line {} has nothing that ends its key, as the format says, so the next line became part of it; \
-             further ones are not named",
+            "warning: input line {} has no key delimiter, so the next line became part of its key; \
+             further occurrences are not reported",
             record.line
         )
     })

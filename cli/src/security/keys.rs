@@ -16,26 +16,27 @@ use crate::table::Table;
 pub(super) fn init(context: &Context) -> Result<(), Failure> {
     let path = context.key_flag.as_deref().unwrap_or(Path::new(KEY_FILE));
     if path.exists() {
-        let why = "exists, and stays as it is: `caudal security add-key` begins a change of the key";
+        let why =
+            "already exists and was not changed: to rotate the key, start with `caudal security add-key`";
         return Err(Failure::refused(format!("{} {why}", path.display())));
     }
     let key = generate()?;
     private_file::create(path, &key.secret_line())?;
-    show(context, path, &[key], "start the brokers there. Keep it secret: its holder may do everything")
+    show(context, path, &[key], "start the brokers. Keep it secret: it grants full access to the cluster")
 }
 
 pub(super) fn add(context: &Context) -> Result<(), Failure> {
     edit(context, |keys| {
         if keys.len() == KEYS_MAX {
             return Err(Failure::refused(format!(
-                "a key file holds at most {KEYS_MAX} keys: drop one first"
+                "a key file can contain at most {KEYS_MAX} keys: drop one first"
             )));
         }
         let key = generate()?;
         let new = name(&key);
         keys.push(key);
         Ok(format!(
-            "give clients what `caudal security authority` prints now. Then: caudal security promote-key {new}"
+            "give clients the new output of `caudal security authority`. Then run: caudal security promote-key {new}"
         ))
     })
 }
@@ -44,8 +45,8 @@ pub(super) fn promote(context: &Context, hash: &str) -> Result<(), Failure> {
     edit(context, |keys| {
         let at = position(keys, hash)?;
         keys[..=at].rotate_right(1);
-        let next = keys.get(1).map(|old| format!(". Then: caudal security drop-key {}", name(old)));
-        Ok(format!("make the users' certificates anew{}", next.unwrap_or_default()))
+        let next = keys.get(1).map(|old| format!(". Then run: caudal security drop-key {}", name(old)));
+        Ok(format!("reissue the users' certificates{}", next.unwrap_or_default()))
     })
 }
 
@@ -55,14 +56,16 @@ pub(super) fn remove(context: &Context, hash: &str, yes: bool) -> Result<(), Fai
         let key = name(&keys.remove(at));
         if at == 0 {
             return Err(Failure::refused(format!(
-                "key {key} signs: let another one sign first, by `caudal security promote-key`"
+                "key {key} is the signing key: first promote another key with `caudal security promote-key`"
             )));
         }
         confirm(
-            &format!("drop key {key}, which shuts out its certificates and the clients that trust only it"),
+            &format!(
+                "drop key {key}, which invalidates its certificates and locks out clients that trust only this key"
+            ),
             yes,
         )?;
-        Ok("take the old key out of what clients trust".to_owned())
+        Ok("remove the old key from the clients' trusted CAs".to_owned())
     })
 }
 
@@ -74,7 +77,7 @@ fn edit(
     let source = context.key.as_ref().ok_or_else(cluster_key::missing)?;
     let KeySource::File(path) = source else {
         return Err(Failure::refused(format!(
-            "{source} cannot be changed from here: name a file by --cluster-key FILE"
+            "cannot modify the key in {source}: specify a key file with --cluster-key FILE"
         )));
     };
     let _locked = private_file::lock(path)?;
@@ -98,7 +101,7 @@ fn position(keys: &[Authority], hash: &str) -> Result<usize, Failure> {
     found.next().filter(|_| found.next().is_none()).ok_or_else(|| {
         // The argument is not repeated: it may be the key itself.
         let names: Vec<String> = keys.iter().map(name).collect();
-        Failure::refused(format!("name exactly one key of the file by its hash: {}", names.join(", ")))
+        Failure::refused(format!("the hash must match exactly one key in the file: {}", names.join(", ")))
     })
 }
 
@@ -109,7 +112,7 @@ fn show(context: &Context, path: &Path, keys: &[Authority], next: &str) -> Resul
     }
     let mut table = Table::new(&["authority", "use"]);
     for (at, hash) in hashes.into_iter().enumerate() {
-        table.row([hash, if at == 0 { "signs" } else { "trusted" }.to_owned()]);
+        table.row([hash, if at == 0 { "signing" } else { "trusted" }.to_owned()]);
     }
     context.print_table(&table)?;
     context.note(&format!("wrote {}: copy it to every broker's host, and {next}", path.display()));

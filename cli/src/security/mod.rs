@@ -16,7 +16,7 @@ const EXAMPLES: &str = "Examples:
   caudal security status -b 10.0.0.1
   caudal security authority --pem > authority.pem";
 
-/// Make and change the cluster key, which turns on TLS and logins; see what is still open
+/// Manage the cluster key, which enables TLS and authentication, and check the security status
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -26,38 +26,38 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Write cluster.key; brokers that find it use TLS and require logins
+    /// Create cluster.key; brokers that have it use TLS and require authentication
     #[command(
         after_help = "Examples:\n  caudal security init\n  caudal security init --cluster-key /etc/caudal/cluster.key"
     )]
     Init,
-    /// Ask every broker for its keys, and for the clients that lack TLS, a user or a rule
+    /// Show each broker's keys, and the clients that lack TLS, credentials or permissions
     #[command(after_help = "Examples:\n  caudal security status -b 10.0.0.1")]
     Status,
-    /// Print what clients need to verify the brokers; it is no secret
+    /// Print the certificate authority (CA) with which clients verify the brokers; it is not secret
     #[command(
         after_help = "Examples:\n  caudal security authority\n  caudal security authority --pem > authority.pem"
     )]
     Authority {
-        /// Certificates, for Kafka's clients, curl and Prometheus, instead of hashes
+        /// Print PEM certificates instead of hashes, for Kafka clients, curl and Prometheus
         #[arg(long)]
         pem: bool,
     },
-    /// Change the key, step 1: add a new key to the file, which is trusted and does not sign yet
+    /// Key rotation, step 1: add a new key that is trusted but does not sign yet
     #[command(after_help = "Examples:\n  caudal security add-key")]
     AddKey,
-    /// Change the key, step 2: let a key of the file sign
+    /// Key rotation, step 2: make a key the signing key
     #[command(after_help = "Examples:\n  caudal security promote-key 3fa9c2d1")]
     PromoteKey {
-        /// The key's hash, or its first digits
+        /// The hash of the key, or a unique prefix of it
         hash: String,
     },
-    /// Change the key, step 3: remove a key from the file
+    /// Key rotation, step 3: remove a key from the key file
     #[command(after_help = "Examples:\n  caudal security drop-key 77b04e6a")]
     DropKey {
-        /// The key's hash, or its first digits
+        /// The hash of the key, or a unique prefix of it
         hash: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },

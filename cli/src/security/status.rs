@@ -88,16 +88,16 @@ fn describe(answer: Result<BrokerSecurity, Error>, broker: BrokerDescription) ->
     let mut broker = Broker { node_id: broker.node_id, address: broker.address, ..Broker::default() };
     let (security, problem) = match answer {
         Err(error) if error.kind() == ErrorKind::Unsupported => {
-            ("unsupported", "runs a release without security: upgrade it".to_owned())
+            ("unsupported", "runs a release that does not support security: upgrade it".to_owned())
         }
-        Err(error) => ("unknown", format!("cannot be asked: {error}")),
+        Err(error) => ("unknown", format!("cannot be queried: {error}")),
         Ok(answer) if answer.authorities.is_empty() => {
             ("off", "has no cluster key: copy cluster.key to its host, and restart it".to_owned())
         }
         Ok(BrokerSecurity { authorities, required, plaintext_peers, tolerated, caller, .. }) => {
             if plaintext_peers > 0 {
                 broker.problems.push(format!(
-                    "has {} with other brokers without TLS",
+                    "has {} to other brokers without TLS",
                     counted(plaintext_peers.into(), "connection")
                 ));
             }
@@ -114,8 +114,8 @@ fn tolerate(client: ToleratedClient, problems: &mut Vec<String>) -> Tolerated {
     let ToleratedClient { address, listener, plaintext, user, missing, seen_ago, .. } = client;
     let lacks = match &missing {
         _ if plaintext => "TLS".to_owned(),
-        Some(rule) if user.is_some() => format!("the right: {}", access::command(rule)),
-        _ => "a login".to_owned(),
+        Some(rule) if user.is_some() => format!("permission; to grant it, run: {}", access::command(rule)),
+        _ => "authentication".to_owned(),
     };
     let seen_ms_ago = i64::try_from(seen_ago.as_millis()).unwrap_or(i64::MAX);
     problems
@@ -133,7 +133,7 @@ fn problems(brokers: &[Broker]) -> Vec<String> {
             first.filter(|first| !broker.authorities.is_empty() && first.authorities != broker.authorities)
         {
             problems.push(format!(
-                "node {node} has another key file than node {}: copy the newer one to every host",
+                "node {node} has a different key file from node {}: copy the newer one to every host",
                 first.node_id
             ));
         }
@@ -162,10 +162,10 @@ fn show(context: &Context, Document { brokers, problems }: &Document) -> Result<
         );
     }
     if brokers.iter().any(|broker| broker.security == "optional") {
-        context.note("the cluster is still open, and no client of the last ten minutes needs that: restart the brokers without security.require=false");
+        context.note("security is still optional, but no client has relied on that in the last ten minutes: restart the brokers without security.require=false");
     }
     if let Some([signs, _, ..]) = brokers.first().map(|broker| &broker.authorities[..]) {
-        context.note(&format!("every broker has all these keys and signs with {}: any may be promoted, or dropped if no client needs it", short(signs)));
+        context.note(&format!("all brokers have these keys and sign with {}: you can promote another key, or drop one that no client needs", short(signs)));
     }
     Ok(())
 }
@@ -185,7 +185,7 @@ mod tests {
         let found: Vec<_> = found.iter().filter_map(|problem| problem.split(':').next()).collect();
         assert_eq!(
             found,
-            ["node 4 has another key file than node 2", "node 5 has another key file than node 2"]
+            ["node 4 has a different key file from node 2", "node 5 has a different key file from node 2"]
         );
     }
 }

@@ -62,7 +62,7 @@ pub(super) fn show(
     if context.json {
         return context.print_json(&document);
     }
-    let mut table = Table::new(&["key", "value", "from"]);
+    let mut table = Table::new(&["key", "value", "source"]);
     for SettingDocument { key, value, from } in document.settings {
         table.row([key, value.unwrap_or_else(|| "-".to_owned()), from]);
     }

@@ -18,9 +18,9 @@ const VARIABLE: &str = "CAUDAL_LOG";
 /// How log lines look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum LogFormat {
-    /// For people.
+    /// Human-readable text
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line
     Json,
 }
 
@@ -54,7 +54,7 @@ pub(super) fn start(level: LogLevel, format: LogFormat) -> Result<LogLines, Fail
         LogFormat::Text => |missing| format!("WARN {}", lost(missing)),
     };
     let lines =
-        LogLines::start(io::stderr(), notice).map_err(|error| Failure::io("starting a thread", error))?;
+        LogLines::start(io::stderr(), notice).map_err(|error| Failure::io("cannot start a thread", error))?;
     // Otherwise the subscriber would report its own errors on stderr, and panic if it cannot.
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -67,22 +67,22 @@ pub(super) fn start(level: LogLevel, format: LogFormat) -> Result<LogLines, Fail
             log.with_ansi(!plain && io::stderr().is_terminal()).try_init()
         }
     };
-    started.map_err(|error| Failure::refused(format!("the log cannot be started: {error}")))?;
+    started.map_err(|error| Failure::refused(format!("cannot initialise logging: {error}")))?;
     std::panic::set_hook(Box::new(log_panic));
     Ok(lines)
 }
 
 fn lost(lines: u64) -> String {
-    format!("{lines} lines of this log are lost: they could not be written, or nobody took them in time")
+    format!("{lines} log lines were dropped: stderr could not be written, or was read too slowly")
 }
 
 fn log_panic(panic: &PanicHookInfo<'_>) {
-    let thread = std::thread::current().name().unwrap_or("without a name").to_owned();
+    let thread = std::thread::current().name().unwrap_or("(unnamed)").to_owned();
     let trace = Backtrace::capture();
     if trace.status() == BacktraceStatus::Captured {
         tracing::error!("thread {thread}: {panic}\n{trace}");
     } else {
-        tracing::error!("thread {thread}: {panic}; RUST_BACKTRACE=1 shows how it came to that");
+        tracing::error!("thread {thread}: {panic}; set RUST_BACKTRACE=1 for a backtrace");
     }
 }
 
@@ -90,12 +90,12 @@ fn filter(wanted: Option<&str>, level: LogLevel) -> Result<EnvFilter, Failure> {
     match wanted {
         Some(wanted) => {
             let refused = |why: String| {
-                let levels = "write error, warn, info, debug or trace";
+                let levels = "use error, warn, info, debug or trace";
                 Failure::refused(format!("{VARIABLE}={wanted}: {why}; {levels}"))
             };
             // The library would take such a word for a module name, and then log nothing.
             if let Some(word) = wanted.split(',').map(str::trim).find(|word| is_no_level(word)) {
-                return Err(refused(format!("{word:?} is no level")));
+                return Err(refused(format!("{word:?} is not a log level")));
             }
             EnvFilter::try_new(by_crate(wanted)).map_err(|error| refused(error.to_string()))
         }
@@ -157,7 +157,7 @@ mod tests {
         assert!(configured.contains("caudal_broker=debug"), "{configured}");
         assert!(filter(Some("caudal_broker=loud"), LogLevel::Info).is_err());
         let verbose = filter(Some("caudal_broker=debug,verbose"), LogLevel::Info).unwrap_err().to_string();
-        assert!(verbose.contains("\"verbose\" is no level"), "it would log nothing: {verbose}");
+        assert!(verbose.contains("\"verbose\" is not a log level"), "it would log nothing: {verbose}");
         for taken in ["INFO", "off", "caudal_broker", "h2=debug,warn", "warn,"] {
             assert!(filter(Some(taken), LogLevel::Info).is_ok(), "{taken}");
         }

@@ -28,28 +28,29 @@ const EXAMPLES: &str = "Examples:
 
 /// Run a broker
 ///
-/// Without a file: loopback only, data in ./caudal-data. When it accepts requests it prints one line on stdout that
-/// begins with `ready`. SIGTERM, Ctrl-C or a closed terminal stops it in order; a second signal at once.
-/// A file cluster.key in the working folder, or beside the configuration, turns on TLS and logins.
+/// Without a configuration file, the broker listens on loopback only and stores its data in ./caudal-data.
+/// Once it accepts requests, it prints a line that begins with `ready` on stdout. SIGTERM, SIGHUP or Ctrl-C
+/// shuts it down gracefully; a second SIGTERM or Ctrl-C stops it immediately.
+/// A cluster.key file in the working directory or next to the configuration file enables TLS and authentication.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The configuration file; config/broker.toml shows every key
+    /// Configuration file; config/broker.toml lists all settings
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Where the data lies; the same as --set data.dir=DIR
+    /// Data directory; same as --set data.dir=DIR
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// The brokers of the cluster; this one listens on the seed that is its machine
+    /// Seed brokers of the cluster; this broker listens on the address that belongs to its own host
     #[arg(long, value_name = "HOST[:PORT],...")]
     seeds: Option<String>,
-    /// Overrides a key of the configuration
+    /// Override a setting; can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<Pair>,
-    /// How log lines look [default: log.format of the configuration]
+    /// Log format [default: the log.format setting]
     #[arg(long, value_enum, value_name = "FORMAT")]
     log_format: Option<LogFormat>,
-    /// Say what is in force and where it comes from, and start nothing
+    /// Validate the configuration, print each setting with its source, and exit
     #[arg(long)]
     check: bool,
 }

@@ -20,17 +20,22 @@ pub(super) fn listen(log: LogLines) -> Result<impl Future<Output = ()> + use<>, 
     let (mut signals, too_large) = {
         let _inside = runtime.enter();
         let too_large = signal(SignalKind::from_raw(FILE_TOO_LARGE));
-        (EndSignals::listen()?, too_large.map_err(|error| Failure::io("hearing signals", error))?)
+        (
+            EndSignals::listen()?,
+            too_large.map_err(|error| Failure::io("cannot install a signal handler", error))?,
+        )
     };
     let (stop, stopped) = oneshot::channel();
     let hear = move || {
         let _too_large = too_large;
         runtime.block_on(async {
             signals.next().await;
-            tracing::info!("a signal came: the broker stops in order; a second one stops it at once");
+            tracing::info!(
+                "received a signal: shutting down gracefully; a second signal stops the broker immediately"
+            );
             let _ = stop.send(());
             signals.next().await;
-            tracing::warn!("a second signal came: the broker stops at once");
+            tracing::warn!("received a second signal: stopping immediately");
             log.flush();
             std::process::exit(Code::Interrupted as i32);
         });
@@ -38,7 +43,7 @@ pub(super) fn listen(log: LogLines) -> Result<impl Future<Output = ()> + use<>, 
     thread::Builder::new()
         .name("signals".to_owned())
         .spawn(hear)
-        .map_err(|error| Failure::io("starting a thread", error))?;
+        .map_err(|error| Failure::io("cannot start a thread", error))?;
     Ok(async move {
         // The sender exists as long as the process.
         drop(stopped.await);

@@ -10,17 +10,17 @@ const EXAMPLES: &str = "Examples:
   caudal topic add-partitions flights -n 4
   caudal topic add-partitions flights -n 4 --dry-run";
 
-/// Give a topic more partitions; keys may land in other partitions from then on
+/// Add partitions to a topic; existing keys may then map to different partitions
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The topic
     #[arg(value_name = "NAME")]
     name: String,
-    /// How many more
+    /// Number of partitions to add
     #[arg(short = 'n', long = "count", value_name = "N", allow_negative_numbers = true)]
     count: i32,
-    /// Check everything, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
 }

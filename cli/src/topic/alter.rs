@@ -14,7 +14,7 @@ const EXAMPLES: &str = "Examples:
   caudal topic alter orders payments --set retention.bytes=10GiB --unset segment.bytes
   caudal topic alter flights --unset retention.ms --dry-run";
 
-/// Change the configuration of topics; it acts at once
+/// Change the configuration of topics; changes take effect immediately
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["set", "unset"]))]
@@ -22,13 +22,13 @@ pub(crate) struct Args {
     /// The topics
     #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
     names: Vec<String>,
-    /// A value to set; 7d and 64MiB are understood
+    /// Set a configuration value; units such as 7d and 64MiB are accepted
     #[arg(long, alias = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
     set: Vec<Pair>,
-    /// A key to take back to its default
+    /// Reset a configuration key to its default
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
-    /// Show what would change, change nothing
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
 }

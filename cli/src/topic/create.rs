@@ -15,26 +15,26 @@ const EXAMPLES: &str = "Examples:
   caudal topic create clicks -c retention.ms=1d -c durability=memory
   caudal topic create flights --if-not-exists";
 
-/// Make topics
+/// Create topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// [A-Za-z0-9._-], 249 characters at most, not beginning with __
+    /// Topic names: up to 249 characters from [A-Za-z0-9._-]; the names of internal topics are reserved
     #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
     names: Vec<String>,
-    /// Partitions of each topic, 1 to 10000 [default: 1]
+    /// Number of partitions, 1 to 10000 [default: 1]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
     partitions: Option<i32>,
-    /// Replicas of each partition: 1, 3 or 5 [default: 3 where three brokers exist, else 1]
+    /// Replication factor: 1, 3 or 5 [default: 3 with three or more brokers, otherwise 1]
     #[arg(short, long, value_name = "N", allow_negative_numbers = true)]
     replicas: Option<i32>,
-    /// A configuration value by Kafka's key, or durability=synced|memory; 7d and 64MiB are understood
+    /// Set a Kafka topic setting, or durability=synced|memory; units such as 7d and 64MiB are accepted
     #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
     configs: Vec<Pair>,
-    /// A topic that exists is a success, whatever its configuration
+    /// Succeed if the topic already exists, even with a different configuration
     #[arg(long)]
     if_not_exists: bool,
-    /// Check everything, change nothing
+    /// Validate the request without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -104,7 +104,7 @@ fn table(document: &Document) -> Table {
     for topic in &document.topics {
         let status = match topic {
             TopicDocument { error: Some(error), .. } => error.status(),
-            TopicDocument { existed: true, .. } => "existed",
+            TopicDocument { existed: true, .. } => "already exists",
             _ if document.dry_run => "would be created",
             _ => "created",
         };

@@ -22,17 +22,17 @@ const EXAMPLES: &str = "Examples:
 /// How many topics a question lists by name. A terminal has room for these; `--dry-run` lists all.
 const ASKED_BY_NAME_MAX: usize = 10;
 
-/// Remove topics with all their records
+/// Delete topics and all their records
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The topics; with * (any text) or ? (any character) all that match
+    /// Topic names or patterns (* matches any text, ? matches one character)
     #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
     names: Vec<String>,
-    /// Show what would go, remove nothing
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -108,9 +108,9 @@ fn question(plan: &Each<DeletedTopic>) -> String {
     let mut named: Vec<String> =
         named.map(|topic| format!("{} ({})", topic.name, partitions(topic.partitions))).collect();
     if let more @ 1.. = topics.len().saturating_sub(ASKED_BY_NAME_MAX) {
-        named.push(format!("and {more} more that --dry-run names"));
+        named.push(format!("and {more} more (--dry-run lists them)"));
     }
-    format!("delete {} with all records", named.join(", "))
+    format!("delete {}, including all records", named.join(", "))
 }
 
 fn partitions(number: i32) -> String {

@@ -16,7 +16,7 @@ const EXAMPLES: &str = "Examples:
   caudal topic describe orders payments
   caudal topic describe flights --output json";
 
-/// See everything about topics: configuration with its source, partitions with their offsets
+/// Show the configuration, partitions and offsets of topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -90,7 +90,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let answers = admin.describe_topics(&borrowed(&args.names)).await?;
     let problems = match told(&admin).await {
         Err(error) if error.kind() == caudal_client::ErrorKind::Denied => {
-            context.note("problems of replicas are not shown: that needs the right to describe the cluster");
+            context
+                .note("replica problems are not shown: they require the describe permission on the cluster");
             Vec::new()
         }
         told => told?,
@@ -214,7 +215,7 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
 }
 
 fn problem_table(problems: &[ProblemDocument]) -> Table {
-    let mut table = Table::new(&["partition", "node", "what", "why"]).right(&[0, 1]);
+    let mut table = Table::new(&["partition", "node", "problem", "details"]).right(&[0, 1]);
     for ProblemDocument { partition, node_id, kind, text } in problems {
         table.row([partition.to_string(), node_id.to_string(), kind.clone(), text.clone()]);
     }
@@ -228,7 +229,7 @@ fn partition_table(partitions: &[PartitionDocument]) -> Table {
     for p in partitions {
         let replicas: Vec<String> = p.replicas.iter().map(i32::to_string).collect();
         let damaged: Vec<String> =
-            p.damaged.iter().map(|range| format!("{}..={}", range.first_offset, range.last_offset)).collect();
+            p.damaged.iter().map(|range| format!("{}-{}", range.first_offset, range.last_offset)).collect();
         table.row([
             p.partition.to_string(),
             p.leader.map_or("none".to_owned(), |node| node.to_string()),

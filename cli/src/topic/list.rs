@@ -12,14 +12,14 @@ const EXAMPLES: &str = "Examples:
   caudal topic list 'order*'
   caudal topic list --internal --output json";
 
-/// See which topics there are
+/// List topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Only names that match: * is any text, ? any character
+    /// List only matching names (* matches any text, ? matches one character)
     #[arg(value_name = "PATTERN")]
     pattern: Option<String>,
-    /// Also the broker's own topics
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
 }

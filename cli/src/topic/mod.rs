@@ -19,7 +19,7 @@ const EXAMPLES: &str = "Examples:
   caudal topic describe flights
   caudal topic delete flights --yes";
 
-/// Make, see, change and remove topics
+/// Create, list, describe, alter and delete topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {

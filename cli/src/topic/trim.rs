@@ -17,7 +17,7 @@ const EXAMPLES: &str = "Examples:
   caudal topic trim flights --before-time -7d --dry-run
   caudal topic trim flights --before-time 2026-11-01T00:00:00Z --yes";
 
-/// Remove a topic's oldest records: the log start moves forward
+/// Delete a topic's oldest records by advancing the log start offset
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 #[command(group = clap::ArgGroup::new("before").required(true).args(["before_offset", "before_time"]))]
@@ -25,19 +25,19 @@ pub(crate) struct Args {
     /// The topic
     #[arg(value_name = "NAME")]
     name: String,
-    /// Only this partition [default: all]
+    /// Trim only this partition [default: all]
     #[arg(short, long, value_name = "P", allow_negative_numbers = true)]
     partition: Option<i32>,
-    /// The first offset that stays
+    /// Delete the records before this offset
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true)]
     before_offset: Option<i64>,
-    /// Records stay from the first at or after this time
+    /// Delete the records before the first one with this timestamp or a later one
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     before_time: Option<Time>,
-    /// Show what would go, remove nothing
+    /// Show what would be deleted without deleting it
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -61,7 +61,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let before = match (args.before_offset, args.before_time) {
         (Some(offset), _) => TrimBefore::Offset(offset),
         (None, Some(time)) => TrimBefore::TimestampMs(time.resolve(clock::wall_ms())),
-        (None, None) => return Err(Failure::usage("--before-offset or --before-time is needed")),
+        (None, None) => return Err(Failure::usage("--before-offset or --before-time is required")),
     };
     let admin = context.connect().await?.admin();
     if !args.dry_run && !args.yes {
@@ -96,11 +96,11 @@ fn question(name: &str, plan: &EachPartition<TrimmedPartition>) -> String {
     let moved: Vec<_> = trimmed.filter(|p| p.log_start_after > p.log_start_before).collect();
     let offsets: i64 = moved.iter().map(|p| p.log_start_after - p.log_start_before).sum();
     let partitions = counted(moved.len() as u64, "partition");
-    format!("remove {offsets} offsets of {partitions} of topic {name}")
+    format!("delete {offsets} offsets from {partitions} of topic {name}")
 }
 
 fn table(document: &Document<'_>) -> Table {
-    let after = if document.dry_run { "would be" } else { "log-start" };
+    let after = if document.dry_run { "planned" } else { "log-start" };
     let mut table = Table::new(&["partition", "before", after]).right(&[0, 1, 2]);
     let number = |n: Option<i64>| n.map_or("-".to_owned(), |n| n.to_string());
     for p in &document.partitions {

@@ -43,7 +43,7 @@ pub(super) async fn for_kafka(
     let Some(Err(error)) = names.map(verify).reduce(Result::or) else { return Ok(trust) };
     let tried = ca_file.map_or("the system's CAs".to_owned(), |path| path.display().to_string());
     Err(Failure::refused(format!(
-        "Kafka clients get the brokers' tls.certificate, which cannot be verified with {tried}: {}; pass --ca-file FILE \
+        "the brokers present tls.certificate to Kafka clients, and it cannot be verified with {tried}: {}; pass --ca-file FILE \
          with the certificate of its CA, or with the certificate itself if it is self-signed",
         describe(&error)
     )))
@@ -62,8 +62,8 @@ pub(super) async fn for_caudal(
         && default_chain(context).await?.first().and_then(AuthorityHash::of_issuer).is_none()
     {
         context.note(
-            "the brokers have tls.certificate: for the Python helper, replace CAUDAL_AUTHORITY by CAUDAL_AUTHORITY_FILE \
-             with the certificate of its CA",
+            "the brokers use tls.certificate: for the Python helper, replace CAUDAL_AUTHORITY with \
+             CAUDAL_AUTHORITY_FILE, set to the path of the CA certificate",
         );
     }
     Ok(own.clone())

@@ -14,13 +14,13 @@ const EXAMPLES: &str = "Examples:
   caudal user certificate billing
   caudal user certificate billing --file /etc/billing/caudal.pem";
 
-/// Write a certificate and its private key, with which a user logs in; this needs the cluster key
+/// Issue a client certificate and private key for mTLS; requires the cluster key
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Args {
     /// The user
     name: String,
-    /// A file that does not exist yet [default: NAME.pem]
+    /// Output file, which must not exist [default: NAME.pem]
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
@@ -31,7 +31,7 @@ pub(super) async fn signing_key(context: &Context, admin: &Admin) -> Result<Clus
     let key = source.read()?;
     if !admin.describe_security(None).await?.authorities.contains(&key.signer().hash().to_string()) {
         return Err(Failure::refused(format!(
-            "the brokers do not have the first key of {source}: see `caudal security status`"
+            "the brokers do not have the signing key of {source}: see `caudal security status`"
         )));
     }
     Ok(key)
@@ -55,7 +55,7 @@ pub(super) async fn run(context: &Context, Args { name, file }: Args) -> Result<
     let authority = key.signer().hash().to_string();
     let user = admin.list_users().await?.into_iter().find(|user| user.name == name);
     let user = user.ok_or_else(|| {
-        Failure::refused(format!("no user is named {name:?}: `caudal user create` makes one"))
+        Failure::refused(format!("user {name:?} does not exist: create it with `caudal user create`"))
     })?;
     let file = file.unwrap_or_else(|| default_file(&name, "pem"));
     write(&key, user.id, &file)?;
@@ -64,7 +64,7 @@ pub(super) async fn run(context: &Context, Args { name, file }: Args) -> Result<
         return context.print_json(&json!({"name": name, "file": file, "authority": authority}));
     }
     context.note(&format!(
-        "wrote {file}, which proves {name} until that user is deleted: name it by CAUDAL_CERTIFICATE_FILE"
+        "wrote {file}, which authenticates {name} until the user is deleted: set CAUDAL_CERTIFICATE_FILE to its path"
     ));
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(super) enum ClientKind {
     Librdkafka,
     /// The keyword arguments of kafka-python, as JSON
     KafkaPython,
-    /// Environment variables for Caudal's Python helper, its SDK and this program
+    /// Environment variables for Caudal's Python helper, SDK and CLI
     #[value(alias = "env")]
     Python,
 }
@@ -43,7 +43,7 @@ impl ClientKind {
             }
             ClientKind::KafkaPython => "add the argument sasl_oauth_token_provider, which returns the token",
             ClientKind::Python => {
-                "keep a current token of your OpenID provider in the file that the settings name"
+                "keep a valid token from your OpenID provider in the file that the settings refer to"
             }
         }
     }
@@ -69,7 +69,7 @@ pub(super) async fn settings(
     };
     let servers = admin.describe_security(None).await?.kafka_addresses;
     if servers.is_empty() {
-        return Err(Failure::refused("no broker listens for Kafka's clients: set kafka.listen"));
+        return Err(Failure::refused("no broker has a Kafka listener: set kafka.listen"));
     }
     let trust = broker_ca::for_kafka(context, &account.trust, ca_file, &servers).await?;
     let authority = authority_file(context, &trust)?.map(|path| path.display().to_string());
@@ -87,9 +87,7 @@ fn authority_file(context: &Context, trust: &Trust) -> Result<Option<PathBuf>, F
             let path = std::fs::write(&name, pem)
                 .and_then(|()| std::path::absolute(&name))
                 .map_err(|error| failed(name.as_ref(), error))?;
-            context.note(&format!(
-                "wrote {name}, which the settings name: a client on another host needs a copy"
-            ));
+            context.note(&format!("wrote {name}, which the settings refer to: copy it to each client host"));
             Ok(Some(path))
         }
     }

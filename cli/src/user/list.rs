@@ -40,7 +40,7 @@ pub(super) fn document(user: &User) -> Value {
 }
 
 pub(super) fn old_password(user: &User) -> Option<String> {
-    user.old_password_until_ms.map(|until| format!("the old one is valid until {}", show_time(until)))
+    user.old_password_until_ms.map(|until| format!("the old password is valid until {}", show_time(until)))
 }
 
 fn limit(user: &User, wanted: Quota) -> Option<u64> {
@@ -49,7 +49,7 @@ fn limit(user: &User, wanted: Quota) -> Option<u64> {
 
 fn table(users: &[User]) -> Table {
     let mut table =
-        Table::new(&["user", "admin", "produce/s", "fetch/s", "requests/s", "connections", "logins"])
+        Table::new(&["user", "admin", "produce/s", "fetch/s", "requests/s", "connections", "credentials"])
             .right(&[2, 3, 4, 5]);
     for user in users {
         let logins = (!user.mechanisms.is_empty())

@@ -18,19 +18,19 @@ use crate::security::Trust;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Login {
-    /// Read the password from stdin; at a terminal, ask for it
+    /// Read the password from stdin, or prompt for it on a terminal
     #[arg(long, conflicts_with = "password_file")]
     password_stdin: bool,
     /// Read the password from a file
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Write the login into your profiles, for --profile [default: the user's name]
+    /// Save the credentials as a profile for --profile [default: the user name]
     #[arg(long, value_name = "PROFILE", require_equals = true)]
     save: Option<Option<String>>,
-    /// Print the settings of another client, with the password if the user has one
+    /// Print the configuration for this client, including the password if there is one
     #[arg(long = "for", value_enum, value_name = "CLIENT")]
     client: Option<ClientKind>,
-    /// With --for: the CA of the brokers' tls.certificate, unless the system trusts it
+    /// With --for: the CA certificate for the brokers' tls.certificate, if the system does not trust it
     #[arg(long, value_name = "FILE", requires = "client")]
     ca_file: Option<PathBuf>,
 }
@@ -105,19 +105,19 @@ impl Login {
             credential = Credential::Token(file.clone());
             kind.token_advice().to_owned()
         } else if has_subject {
-            format!("put its private key and its certificate chain into {shown}, which the settings name")
+            format!("put its private key and its certificate chain into {shown}, which the settings refer to")
         } else if context.key.is_none() {
             format!(
-                "write {shown} with `caudal user certificate {}`, which needs the cluster key",
+                "create {shown} with `caudal user certificate {}`, which requires the cluster key",
                 shell_word(name)
             )
         } else if file.exists() {
             return Err(Failure::refused(format!(
-                "{shown} exists: move it away, so that the certificate can be written"
+                "{shown} already exists: move or delete it so that the certificate can be written"
             )));
         } else {
             key = Some(certificate::signing_key(context, &admin).await?);
-            format!("wrote its certificate and private key to {shown}, which the settings name")
+            format!("wrote its certificate and private key to {shown}, which the settings refer to")
         };
         let account = Account::new(context, &admin, name, credential).await?;
         let settings = clients::settings(context, &admin, (kind, self.ca_file.as_deref()), &account).await?;
@@ -127,7 +127,7 @@ impl Login {
         key.map_or(Ok(()), |key| certificate::write(&key, user.id, &file)).map_err(|why| {
             Failure::new(
                 Code::Partly,
-                format!("the user has no certificate: {why}; `caudal user certificate` writes one"),
+                format!("the user was created without a certificate: {why}; issue one with `caudal user certificate`"),
             )
         })?;
         context.note(&format!("created user {name}; {advice}"));
@@ -166,7 +166,9 @@ impl Login {
             let lost = |why| {
                 Failure::new(
                     Code::Partly,
-                    format!("the password is set and not saved: {why}; `caudal user password` sets another"),
+                    format!(
+                        "the password was set but could not be saved: {why}; set a new one with `caudal user password`"
+                    ),
                 )
             };
             let path = saving.write().map_err(lost)?;
@@ -180,7 +182,7 @@ impl Login {
         if context.json {
             context.print_json(&json!({"user": list::document(&user), "password": shown, "profile": profile, "settings": settings}))?;
         } else if let Some(password) = shown {
-            context.note("the password, which cannot be shown again:");
+            context.note("generated password (it cannot be shown again):");
             print(format!("{password}\n").as_bytes())?;
         } else if let Some(settings) = settings {
             print(settings.as_bytes())?;

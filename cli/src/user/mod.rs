@@ -28,7 +28,7 @@ const EXAMPLES: &str = "Examples:
   caudal user create billing --for kafka > client.properties
   caudal user create shop --password-stdin --produce-quota 10MiB";
 
-/// Make, change and remove the users of a cluster that has a key
+/// Manage the users of a secured cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -38,23 +38,23 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make a user; its password is drawn unless you give one
+    /// Create a user; a password is generated unless you provide one
     #[command(after_help = EXAMPLES, alias = "add")]
     Create {
         /// The user
         name: String,
         #[command(flatten)]
         login: Login,
-        /// It logs in only by a certificate or a token
+        /// Create no password; the user authenticates with a certificate (mTLS) or a token
         #[arg(long, conflicts_with_all = ["password_stdin", "password_file", "save"])]
         no_password: bool,
         #[command(flatten)]
         properties: Properties,
     },
-    /// See the users, their logins and their quotas
+    /// List users with their credentials and quotas
     #[command(after_help = "Examples:\n  caudal user list", alias = "ls")]
     List,
-    /// Change a user's quotas or subjects, or whether it is an admin
+    /// Change a user's quotas, subjects or admin status
     #[command(
         after_help = "Examples:\n  caudal user alter shop --fetch-quota 50MiB\n  caudal user alter alice --admin=false"
     )]
@@ -65,7 +65,7 @@ enum Verb {
         #[command(flatten)]
         properties: Properties,
     },
-    /// Give a user a new password; it is drawn unless you give one
+    /// Change a user's password; a password is generated unless you provide one
     #[command(
         after_help = "Examples:\n  caudal user password alice --save\n  caudal user password billing --keep-old 7d"
     )]
@@ -74,16 +74,16 @@ enum Verb {
         name: String,
         #[command(flatten)]
         login: Login,
-        /// How long the old password stays valid [default: it ends at once]
+        /// How long the old password remains valid [default: it expires immediately]
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         keep_old: Option<Duration>,
     },
-    /// Remove a user, with its rules, logins and certificates
+    /// Delete a user, including its ACL rules, credentials and certificates
     #[command(after_help = "Examples:\n  caudal user delete alice", alias = "rm")]
     Delete {
         /// The user
         name: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
     },
@@ -99,7 +99,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Create { name, login, properties, .. } => {
             let user = login.set(context, &name, async |user| properties.apply(user).create().await).await?;
             let rights =
-                if user.admin { "is an admin" } else { "needs rules: see `caudal access allow --help`" };
+                if user.admin { "is an admin" } else { "needs ACL rules: see `caudal access allow --help`" };
             context.note(&format!("created user {name}, which {rights}"));
             Ok(())
         }
@@ -114,13 +114,13 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             let old = list::old_password(&login.set(context, &name, change).await?);
             context.note(&format!(
                 "changed the password of {name}; {}",
-                old.as_deref().unwrap_or("the old one has ended")
+                old.as_deref().unwrap_or("the old password is no longer valid")
             ));
             Ok(())
         }
         Verb::Delete { name, yes } => {
             let admin = context.connect().await?.admin();
-            confirm(&format!("delete user {name} with its rules, logins and certificates"), yes)?;
+            confirm(&format!("delete user {name} and its ACL rules, credentials and certificates"), yes)?;
             admin.delete_user(&name).await?;
             context.note(&format!("deleted user {name}"));
             if context.json { context.print_json(&json!({"deleted": name})) } else { Ok(()) }

@@ -21,7 +21,7 @@ const INPUT_BYTES_MAX: u64 = 4096;
 pub(super) fn draw() -> Result<Secret, Failure> {
     let mut bytes = [0; DRAWN_BYTES];
     getrandom::fill(&mut bytes)
-        .map_err(|error| Failure::refused(format!("the system gives no random numbers: {error}")))?;
+        .map_err(|error| Failure::refused(format!("cannot generate random numbers: {error}")))?;
     Ok(Secret::new(STANDARD_NO_PAD.encode(bytes).replace('+', "p").replace('/', "s")))
 }
 
@@ -46,10 +46,10 @@ fn ask_twice() -> Result<Secret, Failure> {
         read(line.as_bytes())
     };
     let password = ask("new password")?;
-    if password == ask("again")? {
+    if password == ask("repeat the password")? {
         Ok(password)
     } else {
-        Err(Failure::refused("not done: the two passwords differ"))
+        Err(Failure::refused("the passwords do not match: nothing was changed"))
     }
 }
 

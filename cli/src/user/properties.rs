@@ -6,25 +6,26 @@ use crate::values::parse_size;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Properties {
-    /// It may do everything, whatever the rules say; --admin=false takes that away
+    /// Grant all permissions regardless of ACL rules; --admin=false revokes this
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     admin: Option<bool>,
-    /// Bytes a second that it may write to each broker; 0 is no limit
+    /// Produce limit per broker, in bytes per second; 0 means unlimited
     #[arg(long, value_name = "SIZE", value_parser = per_second)]
     produce_quota: Option<u64>,
-    /// Bytes a second that it may read from each broker; 0 is no limit
+    /// Fetch limit per broker, in bytes per second; 0 means unlimited
     #[arg(long, value_name = "SIZE", value_parser = per_second)]
     fetch_quota: Option<u64>,
-    /// Requests a second at each broker; 0 is no limit
+    /// Request limit per broker, in requests per second; 0 means unlimited
     #[arg(long, value_name = "N")]
     request_quota: Option<u64>,
-    /// Open connections at each broker; 0 is no limit
+    /// Connection limit per broker; 0 means unlimited
     #[arg(long, value_name = "N")]
     connection_quota: Option<u64>,
-    /// A certificate of your own authority that proves it, such as CN=billing,O=Shop; replaces earlier ones, '' removes them
+    /// Subject of a client certificate from your own CA, such as CN=billing,O=Shop; replaces the existing
+    /// subjects, and '' removes them
     #[arg(long, value_name = "SUBJECT")]
     certificate_subject: Option<Vec<String>>,
-    /// The `sub` of OpenID tokens that prove it; replaces earlier ones, '' removes them
+    /// The `sub` claim of this user's OpenID tokens; replaces the existing subjects, and '' removes them
     #[arg(long, value_name = "SUBJECT")]
     oidc_subject: Option<Vec<String>>,
 }

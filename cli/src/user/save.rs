@@ -62,7 +62,7 @@ fn with_profile(mut text: String, name: &str, account: &Account) -> Result<Strin
             (old.get("password").filter(|_| is_same), &account.credential)
         else {
             return Err(Failure::refused(format!(
-                "[profile.{name}] holds another login, or one for another cluster: remove it, or write --save=NAME"
+                "[profile.{name}] already exists for a different user or cluster: remove it, or pass --save=NAME"
             )));
         };
         text.replace_range(old.span(), &quoted(new.expose()));
@@ -84,7 +84,7 @@ fn sections(text: &str) -> Result<BTreeMap<String, Section>, Failure> {
         // The parser's message may repeat a password.
         let line = not_toml(text, &error).0;
         Failure::refused(format!(
-            "line {line} does not fit: the file must have sections [profile.NAME] with lines KEY = \"VALUE\""
+            "line {line} is invalid: expected [profile.NAME] sections with KEY = \"VALUE\" lines"
         ))
     })?;
     Ok(file.remove("profile").unwrap_or_default())

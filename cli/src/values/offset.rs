@@ -48,13 +48,15 @@ impl FromStr for OffsetRange {
         let fail = || {
             let time = text.strip_prefix('@').unwrap_or(text);
             match time.parse::<Time>() {
-                Ok(_) => format!("{text:?} is a time, no offset: write @{text}"),
+                Ok(_) => format!("{text:?} is a time, not an offset: use @{text}"),
                 // The text begins like a time.
                 Err(why) if time.len() < text.len() || time.get(4..5) == Some("-") => why,
                 Err(_) if format!("-{text}").parse::<Time>().is_ok() => {
-                    format!("{text:?} is no offset: write -{text} to begin so long ago")
+                    format!("{text:?} is not a valid offset: use -{text} to start that long ago")
                 }
-                Err(_) => format!("{text:?} is no offset: write start, end, N, -N, +N, N:M, @TIME or @A:@B"),
+                Err(_) => {
+                    format!("{text:?} is not a valid offset: use start, end, N, -N, +N, N:M, @TIME or @A:@B")
+                }
             }
         };
         let (from, to) = split(text);
@@ -168,14 +170,14 @@ mod tests {
         }
         for text in ["2026-01-01", "2026-01-01T12:00:00Z"] {
             let refused = text.parse::<OffsetRange>().unwrap_err();
-            assert!(refused.ends_with(&format!("write @{text}")), "{refused}");
+            assert!(refused.ends_with(&format!("use @{text}")), "{refused}");
         }
         for (text, named) in [
-            ("2026-01-01 12:00", "no time zone: write 2026-01-01T12:00:00Z"),
+            ("2026-01-01 12:00", "no time zone: use 2026-01-01T12:00:00Z"),
             ("@2026-01-01 12:00", "no time zone"),
-            ("@yesterday", "is not a time: write 2026-11-25T08:00:00Z"),
-            ("1h", "write -1h"),
-            ("yesterday", "write start, end"),
+            ("@yesterday", "is not a valid time: use 2026-11-25T08:00:00Z"),
+            ("1h", "use -1h"),
+            ("yesterday", "use start, end"),
         ] {
             let refused = text.parse::<OffsetRange>().unwrap_err();
             assert!(refused.contains(named), "{refused}");

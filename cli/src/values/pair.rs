@@ -21,7 +21,7 @@ impl FromStr for Pair {
             Some((key, value)) if !key.is_empty() => {
                 Ok(Pair { key: key.to_owned(), value: value.to_owned() })
             }
-            _ => Err(format!("{text:?} is no pair: write key=value")),
+            _ => Err(format!("expected KEY=VALUE but found {text:?}")),
         }
     }
 }

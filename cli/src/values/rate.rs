@@ -16,7 +16,7 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Rate, String> {
-        let fail = || format!("{text:?} is no rate: write max, 1000/s or 50k/s");
+        let fail = || format!("{text:?} is not a valid rate: use max, 1000/s or 50k/s");
         if text == "max" {
             return Ok(Rate::Max);
         }
@@ -28,7 +28,7 @@ impl FromStr for Rate {
         };
         let per_second = digits.parse::<u64>().ok().and_then(|n| n.checked_mul(factor)).ok_or_else(fail)?;
         if per_second == 0 || per_second > 1_000_000_000 {
-            return Err(format!("{text:?} is no rate: from 1/s to 1000M/s"));
+            return Err(format!("{text:?} is out of range: the rate must be between 1/s and 1000M/s"));
         }
         Ok(Rate::PerSecond(per_second))
     }

@@ -38,9 +38,9 @@ impl FromStr for Time {
 
     fn from_str(text: &str) -> Result<Time, String> {
         let fail = || match text.parse::<DateTime>() {
-            Ok(time) => format!("{text:?} names no time zone: write {time}Z for UTC, or {time}+01:00"),
+            Ok(time) => format!("{text:?} has no time zone: use {time}Z for UTC, or {time}+01:00"),
             Err(_) => format!(
-                "{text:?} is not a time: write 2026-11-25T08:00:00Z, 2026-11-25, seconds or milliseconds since the epoch, or -1h"
+                "{text:?} is not a valid time: use 2026-11-25T08:00:00Z, 2026-11-25, seconds or milliseconds since the epoch, or -1h"
             ),
         };
         if text == "now" {
@@ -124,7 +124,7 @@ mod tests {
             assert!(text.parse::<Time>().is_err(), "{text}");
         }
         let local = "2026-11-25 08:00".parse::<Time>().unwrap_err();
-        assert!(local.contains("no time zone: write 2026-11-25T08:00:00Z"), "{local}");
+        assert!(local.contains("no time zone: use 2026-11-25T08:00:00Z"), "{local}");
     }
 
     #[test]

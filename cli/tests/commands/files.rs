@@ -96,6 +96,6 @@ fn what_is_no_log_is_refused() {
     }
     std::fs::create_dir(folder.path().join("empty")).unwrap();
     let empty = log(&["verify"], &folder.path().join("empty"));
-    assert!(empty.code == 1 && empty.stderr.contains("holds no segments"), "{}", empty.stderr);
+    assert!(empty.code == 1 && empty.stderr.contains("contains no segments"), "{}", empty.stderr);
     assert_eq!(log(&["dump"], &folder.path().join("nowhere")).code, 1);
 }

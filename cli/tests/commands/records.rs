@@ -48,7 +48,7 @@ fn what_an_editor_adds_to_a_file_is_named_and_utf_16_is_not_written() {
     let ran = broker.run(&["produce", "t", "-f", r"%k:%v\n"], b"a:1\nno key\nb:2\nnone\nc:3\n");
     let warnings: Vec<&str> = ran.stderr.lines().filter(|line| line.starts_with("warning: ")).collect();
     assert_eq!((ran.code, warnings.len()), (0, 1), "{}", ran.stderr);
-    assert!(warnings[0].contains("input line 2 has nothing that ends its key"), "{}", ran.stderr);
+    assert!(warnings[0].contains("input line 2 has no key delimiter"), "{}", ran.stderr);
 
     broker.ok(&["produce", "t", "-f", r"%k:%v\n"], b"d:4\n\ne:5\n\n");
     assert_eq!(broker.ok(&["consume", "t", "-o", "-2", "-e", "-f", "%k=%v;"], b""), "d=4;e=5;");

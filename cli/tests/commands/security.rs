@@ -99,7 +99,7 @@ fn a_key_is_made_once_and_changed_in_three_steps() {
     let new = host.json("security add-key")["authorities"][1].as_str().unwrap().to_owned();
     assert_eq!(host.ok("security authority"), format!("{old},{new}"));
     assert_eq!(host.ok("security authority --pem").matches("BEGIN CERTIFICATE").count(), 2);
-    host.refused(&format!("security drop-key {old} --yes"), "signs");
+    host.refused(&format!("security drop-key {old} --yes"), "is the signing key");
     host.refused("security promote-key sha256:", "exactly one");
     assert_eq!(host.json(&format!("security promote-key {}", &new[7..15]))["authorities"], json!([new, old]));
     assert_eq!(host.run(&format!("security drop-key {old}")).code, 2);
@@ -123,7 +123,7 @@ fn a_saved_admin_needs_no_key_and_others_are_told_what_they_lack() {
     let host = Host::serving(&[]);
     assert_eq!(host.ok("user create alice --admin --save"), "");
     assert_eq!(host.mode("caudal/config.toml"), 0o600);
-    host.refused("user create bob --save=alice", "another login");
+    host.refused("user create bob --save=alice", "different user or cluster");
     host.refused("user create alice --save", "exists");
     let caller = |login: &str| host.json(&format!("{login} security status"))["brokers"][0]["caller"].clone();
     assert_eq!(caller("--profile alice"), "alice");
@@ -153,7 +153,7 @@ fn a_saved_admin_needs_no_key_and_others_are_told_what_they_lack() {
     host.refused("topic list --cluster-key other.key", &authority);
     host.refused(
         &format!("{bob} CAUDAL_CLUSTER_KEY_FILE=other.key user certificate bob"),
-        "do not have the first key",
+        "do not have the signing key",
     );
 }
 
@@ -167,6 +167,10 @@ fn rules_decide_and_are_explained() {
     {
         denied(line);
     }
+    // She may run neither `access explain` nor `access allow`, so the denial must not recommend them.
+    denied("access explain ana produce orders-eu");
+    let denial = host.run("--profile ana produce orders-eu").stderr;
+    assert!(denial.contains("administrator") && !denial.contains("`caudal "), "{denial}");
     assert_eq!(host.json("access allow ana consume orders-* --group billing")["added"], 2);
     denied("produce orders-eu");
     host.ok("access allow ana produce wages");
@@ -184,7 +188,7 @@ fn rules_decide_and_are_explained() {
     let explained = host.json("access explain ana consume orders-eu orders-secret");
     let effects = [0, 1].map(|at| &explained["checks"][at]["rule"]["effect"]);
     assert_eq!(json!([explained["allowed"], effects]), json!([false, ["allow", "deny"]]));
-    host.refused("access revoke ana consume orders-eu -g billing", "nothing is revoked");
+    host.refused("access revoke ana consume orders-eu -g billing", "nothing was revoked");
     assert_eq!(host.json("access revoke * all orders-secret --deny")["removed"], 1);
     assert_eq!(host.json("access list ana")["rules"].as_array().unwrap().len(), 3);
 }

@@ -103,3 +103,9 @@ fn the_version_the_log_and_the_metrics_name_the_same_build() {
         "{page}"
     );
 }
+
+#[test]
+fn a_kafka_broker_setting_gets_a_hint() {
+    let ran = run(caudal(&["serve", "--set", "log.dirs=x", "--check"]), b"");
+    assert!(ran.code == 1 && ran.stderr.contains("data.dir"), "{ran:?}");
+}

@@ -53,7 +53,7 @@ fn topics_are_deleted_by_pattern() {
     let asked = broker.run(&["topic", "delete", "x-?"], b"y\n");
     assert_eq!(asked.code, 2);
     assert!(
-        asked.stderr.contains("delete x-1 (1 partition), x-2 (1 partition) with all records"),
+        asked.stderr.contains("delete x-1 (1 partition), x-2 (1 partition), including all records"),
         "{}",
         asked.stderr
     );
@@ -89,7 +89,7 @@ fn refusals_are_one_line_and_say_what_to_do() {
         );
     }
     let causes = broker.run(&["topic", "describe", "nowhere", "-v"], b"").stderr;
-    assert!(causes.contains("caused by: NotFound, UNKNOWN_TOPIC"), "{causes}");
+    assert!(causes.contains("caused by: kind=not_found reason=UNKNOWN_TOPIC"), "{causes}");
     let causes = broker.run(&["user", "list", "-v"], b"").stderr;
     assert!(causes.contains("caused by: gRPC status") && !causes.contains("code: '"), "{causes}");
 }
