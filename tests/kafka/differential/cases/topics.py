@@ -132,9 +132,9 @@ def random_topics(s):
     pick = s.random
     s.at_least(Metadata=4)
     for _ in range(40):
-        topic, action = pick.choice("ab"), pick.choice(["create", "create", "grow", "delete", "metadata"])
-        if action == "create":
-            s.check(action, without_configs(create_topics(s, new_topic(s, topic, pick.randint(-1, 3)), validateOnly=pick.random() < 0.2)))
+        topic, action = pick.choice("ab"), pick.choice(["create", "create", "validate only", "grow", "delete", "metadata"])
+        if action in ("create", "validate only"):
+            s.check(action, without_configs(create_topics(s, new_topic(s, topic, pick.randint(-1, 3)), validateOnly=action != "create")))
         elif action == "grow":
             s.check(action, add_partitions(s, topic, pick.randint(1, 5)))
         else:
