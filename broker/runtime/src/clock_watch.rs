@@ -73,7 +73,8 @@ mod tests {
     fn people_read_how_far_and_where() {
         let told = |ahead_ms, confirmed| text(Apart { ahead_ms, confirmed });
         assert!(
-            told(8 * 86_400_000, true).starts_with("the broker's clock is 8 days ahead of those of others")
+            told(8 * 86_400_000, true)
+                .starts_with("the broker's clock is 8 days ahead of those of other brokers")
         );
         assert!(told(-7_200_000, true).contains("is 2 hours behind those"));
         assert!(told(-90_500, false).contains("it is 90 seconds behind the time"));

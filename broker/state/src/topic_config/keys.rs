@@ -295,9 +295,19 @@ pub static KEYS: &[TopicKey] = &[
         ANY_LENGTH,
         "Accepted, but has no effect: a file is deleted when its last reader has finished.",
     ),
-    stored("index.interval.bytes", "4096", Accepts::Integer(0, i32::MAX as i64), "Stored."),
-    stored("segment.index.bytes", "10485760", Accepts::Integer(4, i32::MAX as i64), "Stored."),
-    stored("segment.jitter.ms", "0", ANY_LENGTH, "Stored."),
+    stored(
+        "index.interval.bytes",
+        "4096",
+        Accepts::Integer(0, i32::MAX as i64),
+        "Accepted, but has no effect.",
+    ),
+    stored(
+        "segment.index.bytes",
+        "10485760",
+        Accepts::Integer(4, i32::MAX as i64),
+        "Accepted, but has no effect.",
+    ),
+    stored("segment.jitter.ms", "0", ANY_LENGTH, "Accepted, but has no effect."),
     stored(
         "preallocate",
         "false",

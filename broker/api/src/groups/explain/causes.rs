@@ -96,7 +96,7 @@ fn no_members(seen: &GroupHistory<'_>) -> Option<String> {
     let oldest = behind.iter().filter_map(|one| one.lag_ms).max();
     let waits = match oldest {
         Some(ms) => format!(
-            "The lag is {} in {} {}; the oldest has waited {}. Start a consumer.",
+            "{} in {} {}, the oldest for {}. Start a consumer.",
             count(records, "record"),
             count(behind.len() as i64, "partition"),
             if records == 1 { "waits" } else { "wait" },
