@@ -35,14 +35,15 @@ pub(super) fn check_own_release(catalog: &Catalog, level: u32) -> Result<(), Str
 #[cfg(test)]
 mod tests {
     use caudal_broker_base::ids::{NodeId, ShardId, TopicId};
-    use caudal_broker_state::{ConfigSource, ConfigValue, LEVEL, NewMember, TopicDefaults, TopicSpec};
+    use caudal_broker_state::{ConfigSource, ConfigValue, NewMember, TopicDefaults, TopicSpec};
     use uuid::Uuid;
 
     use super::*;
     use crate::event::NoDisk;
     use crate::{Identity, Options};
 
-    const NEXT: u32 = LEVEL + 1;
+    /// The level of the setting `memory.sync`.
+    const NEEDED: u32 = 2;
     const NOW: Now = Now::at(0, 0);
 
     fn member(number: u128, level: u32) -> NewMember {
@@ -72,23 +73,22 @@ mod tests {
         let apply = |node: &mut Node, command| {
             node.control.as_mut().unwrap().catalog.state_mut().apply(command);
         };
-        apply(&mut node, Command::Found { members: vec![member(1, NEXT), member(2, LEVEL)] });
-        // See `topic_config::level`.
-        let value = ConfigValue { value: "7".into(), source: ConfigSource::Topic };
-        let values = [("segment.jitter.ms".to_owned(), value)].into();
+        apply(&mut node, Command::Found { members: vec![member(1, NEEDED), member(2, FIRST_LEVEL)] });
+        let value = ConfigValue { value: "paced".into(), source: ConfigSource::Topic };
+        let values = [("memory.sync".to_owned(), value)].into();
         let partitions = vec![vec![NodeId(1)]];
         let spec = TopicSpec { id: TopicId(Uuid::from_u128(9)), name: "t".into(), partitions, values };
         let create = Command::CreateTopics { topics: vec![spec], if_not_exists: false };
         let old = Refusal::OldBroker { node: NodeId(2) };
         assert_eq!(node.propose_command(NOW, &create, &mut NoDisk), Err(old));
-        apply(&mut node, Command::RegisterNode(member(2, NEXT)));
+        apply(&mut node, Command::RegisterNode(member(2, NEEDED)));
         assert_eq!(
-            node.need_level(NOW, NEXT, &mut NoDisk),
+            node.need_level(NOW, NEEDED, &mut NoDisk),
             Err(Refusal::LevelRises),
             "the cluster does not use it yet"
         );
-        apply(&mut node, Command::UseLevel(NEXT));
-        assert_eq!(node.need_level(NOW, NEXT, &mut NoDisk), Ok(()));
-        assert!(check_own_release(&node.control.as_ref().unwrap().catalog, LEVEL).is_err());
+        apply(&mut node, Command::UseLevel(NEEDED));
+        assert_eq!(node.need_level(NOW, NEEDED, &mut NoDisk), Ok(()));
+        assert!(check_own_release(&node.control.as_ref().unwrap().catalog, FIRST_LEVEL).is_err());
     }
 }
