@@ -194,8 +194,9 @@ async fn brokers_with_and_without_a_key_share_a_cluster_until_it_is_required() {
         let places =
             [(format!("peer.listen={peer}"), first_has_it), (format!("cluster.seeds={peer}"), !first_has_it)];
         let brokers = places.map(|(place, has_it)| {
-            let settings = [&place, "security.require=false", &key.setting()];
-            start(&folder.path().join(has_it.to_string()), &settings[..2 + usize::from(has_it)])
+            // A broker that starts without the key in a cluster with an audit log must confirm that.
+            let key = if has_it { key.setting() } else { "security.disabled=true".to_owned() };
+            start(&folder.path().join(has_it.to_string()), &[&place, "security.require=false", &key])
         });
         for (at, broker) in brokers.iter().enumerate() {
             let plaintext = tonic::transport::Channel::from_shared(broker.uri()).unwrap().connect_lazy();
