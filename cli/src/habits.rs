@@ -24,11 +24,8 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
     (&["--to-latest"], ALL, "use --to end"),
     (&["--to-offset", "--to-datetime", "--shift-by"], ALL, "use --to OFFSET, --to @TIME, --to +N or --to -N"),
     (&["--partitions"], &["consume", "produce", "topic trim"], "use --partition P"),
-    (
-        &["--partitions"],
-        &["topic"],
-        "use caudal topic add-partitions TOPIC -n N, where N is the number to add",
-    ),
+    (&["-p"], &["topic alter"], ADD_PARTITIONS),
+    (&["--partitions"], &["topic"], ADD_PARTITIONS),
     (&["--replication-factor"], &["topic create", "bench produce"], "use --replicas N"),
     (&["--replication-factor"], &["topic"], "to change a partition's replicas, use caudal cluster move"),
     (&["--retention"], &["topic alter"], "use --set retention.ms=7d"),
@@ -54,6 +51,7 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
 ];
 
 const ALL: &[&str] = &[""];
+const ADD_PARTITIONS: &str = "use caudal topic add-partitions TOPIC -n N, where N is the number to add";
 const BROKERS: &str = "use --brokers HOST:PORT, with the gRPC port (7171 by default)";
 const CREDENTIALS: &str = "authenticate with --profile NAME, or with CAUDAL_USER and CAUDAL_PASSWORD";
 const INPUT: &str = "records are read from standard input: echo hello | caudal produce TOPIC";

@@ -166,6 +166,7 @@ fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
         ("caudal consume t --latest", "-o latest"),
         ("caudal topic create t --retention 7d", "-c retention.ms=7d"),
         ("caudal topic alter t --partitions 5", "caudal topic add-partitions"),
+        ("caudal topic alter t -p 5", "caudal topic add-partitions"),
         ("caudal topic add-partitions t 4", "-n N"),
         ("caudal create topic t", "caudal topic create"),
         ("caudal status", "caudal cluster health"),

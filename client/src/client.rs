@@ -282,7 +282,8 @@ impl Client {
             let began = deadline.checked_sub(self.0.config.request_timeout);
             let silent = || {
                 let waited = began.map_or(share, |began| clock::now().saturating_duration_since(began));
-                Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {waited:.1?}"))
+                let message = format!("{address} did not respond to a gRPC request within {waited:.1?}");
+                Error::new(ErrorKind::TimedOut, message)
             };
             let until = clock::now() + share;
             let request = match tokio::time::timeout_at(until.into(), self.connection(address)).await {

@@ -266,7 +266,7 @@ mod tests {
             assert!(error.kind() == ErrorKind::Invalid && error.message().contains(says), "{error}");
         };
         assert!(GroupConfig::new("billing").check().is_ok());
-        refused(GroupConfig::new(""), "group's name");
+        refused(GroupConfig::new(""), "not a valid group name");
         refused(GroupConfig::new("a\nb"), "control");
         refused(GroupConfig::new("g").session_timeout(second / 2), "session_timeout");
         refused(GroupConfig::new("g").rebalance_timeout(second * 4000), "rebalance_timeout");

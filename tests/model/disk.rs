@@ -265,7 +265,7 @@ fn what_cannot_be_removed_is_told_when_everything_else_is() {
             Err(error) => break error.to_string(),
         }
     };
-    assert!(error.contains("/removed/2/1/0000000001.log") && error.contains("by hand"), "{error}");
+    assert!(error.contains("/removed/2/1/0000000001.log") && error.contains("manually"), "{error}");
     assert_eq!(fs.list(&paths::removed_dir(root())).expect("the folder is there"), ["2"]);
     assert!(fs.used() < used);
     check_freed(&fs, &disk);

@@ -140,7 +140,7 @@ pub enum Refusal {
         why: String,
     },
     /// A key or value of Kafka's whose effect is not built yet.
-    #[error("the Kafka setting {key}={value} is not supported yet: {why}")]
+    #[error("cannot use {key}={value}: {why}")]
     UnsupportedConfig {
         /// The key.
         key: String,

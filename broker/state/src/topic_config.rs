@@ -198,7 +198,7 @@ pub(super) fn check_against_replicas(values: &Values, replicas: i32) -> Result<(
         key: keys::MIN_INSYNC_REPLICAS.to_owned(),
         value: value.clone(),
         why: format!(
-            "a write is acknowledged by a majority, {majority} of {replicas} replicas; set at most {majority}"
+            "writes wait for a majority, which is {majority} with replication factor {replicas}; omit the setting, or use more replicas"
         ),
     })
 }

@@ -250,7 +250,7 @@ fn find(name: &str, text: &str, path: &Path) -> Result<Settings, Error> {
     let section = file.profile.remove(name).ok_or_else(|| {
         let names: Vec<&str> = file.profile.keys().map(String::as_str).collect();
         let there = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        invalid(format!("{} has no [profile.{name}]; there is {there}", path.display()))
+        invalid(format!("{} has no [profile.{name}]; its profiles are: {there}", path.display()))
     })?;
     let mut settings = Settings::default();
     for (name, value) in section {
@@ -307,8 +307,8 @@ mod tests {
     #[test]
     fn a_wrong_file_is_explained_without_its_values() {
         for (text, says) in [
-            ("[profile.a]\n[profile.b]", "no [profile.home]; there is a, b"),
-            ("[profile.home]\nbroker = '4711'", "line 2: unknown key `broker`; there are `brokers`"),
+            ("[profile.a]\n[profile.b]", "no [profile.home]; its profiles are: a, b"),
+            ("[profile.home]\nbroker = '4711'", "line 2: unknown key `broker`; the valid keys are `brokers`"),
             ("[profiles.home]\n", "`profiles`"),
             ("[profile.home]\n\npassword = 4711", "line 3: the value of `password` must be"),
             ("[profile.home]\npassword = x4711", "line 2"),

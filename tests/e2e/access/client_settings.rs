@@ -85,6 +85,6 @@ async fn a_user_without_a_password_gets_settings_for_its_certificate_or_token() 
     assert_eq!(properties(&token)["sasl.mechanism"], "OAUTHBEARER");
 
     site.write("eve.pem", "precious");
-    assert_explains(&create("eve --for kafka").unwrap_err(), &["eve.pem exists"]);
+    assert_explains(&create("eve --for kafka").unwrap_err(), &["eve.pem already exists"]);
     assert!(!site.line("user list").unwrap().contains("eve"));
 }

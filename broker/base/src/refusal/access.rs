@@ -6,7 +6,7 @@ use crate::rights::{Operation, ResourceType, Right};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessRefusal {
     #[error(
-        "this broker requires TLS for this request: connect with the profile or client settings that your \
+        "this broker requires TLS and credentials: connect with the profile or client settings that your \
          administrator gave you, or as the operator with --cluster-key FILE"
     )]
     TlsRequired,

@@ -186,7 +186,7 @@ pub(super) fn of_topic(key: &str, value: &str, refusal: Refusal) -> ConfigError 
     let why = match refusal {
         Refusal::UnknownConfig { .. } => return unknown(key),
         Refusal::InvalidConfigValue { why, .. } => why,
-        Refusal::UnsupportedConfig { why, .. } => format!("this Kafka setting is not supported yet: {why}"),
+        Refusal::UnsupportedConfig { why, .. } => format!("this value is not supported: {why}"),
         other => other.to_string(),
     };
     ConfigError::Value { key: key.to_owned(), value: value.to_owned(), why }

@@ -175,7 +175,7 @@ impl Catalog {
         let left =
             self.members.values().filter(|member| member.id != node && member.takes_replicas()).count();
         if left == 0 {
-            return refuse("no other broker can take its replicas".to_owned());
+            return refuse("no other broker can take its replicas; add a broker first".to_owned());
         }
         // Moves may have given the partitions of one topic different numbers of replicas, and cancelling a move brings the old
         // ones back. Internal topics adapt to the number of brokers.

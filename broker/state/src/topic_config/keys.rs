@@ -251,7 +251,7 @@ pub static KEYS: &[TopicKey] = &[
         "cleanup.policy",
         "delete",
         Accepts::Several(&["delete", "compact"]),
-        "old records are deleted by retention; compaction is not implemented yet",
+        "compaction is not supported yet; to keep the latest record of every key, keep all with retention.ms=-1",
     ),
     only(
         "unclean.leader.election.enable",
