@@ -172,8 +172,7 @@ fn run_boxed(
     let mut folder = open_folder(&config)?;
     let shards = shard_count(&config);
     let ports = Ports::bind(&config, shards)?;
-    let bind = |source| ServeError::Bind { key: "peer.listen", address: config.peer_listen, source };
-    let (peer, peer_listener) = listener::listen_alone(config.peer_listen).map_err(bind)?;
+    let (peer, peer_listener) = bind_peer(&config)?;
     let (grpc, endpoints) = (ports.grpc(), ports.advertised());
     let kafka_address = endpoints.get(kafka::PROTOCOL.name).map(|addresses| addresses.join(","));
     let waiting = runtime().map_err(ServeError::Thread)?;
@@ -182,22 +181,15 @@ fn run_boxed(
     let renewal = open_tls(&config, &folder, clock)?;
     let tls = renewal.as_ref().map(Renewal::tls).unwrap_or_default();
     let http_server = HttpServer::open(&config, shards, clock, &tls)?;
-    let renewing = renewal.map(|renewal| renewal.start(clock, &http_server.life));
-    let _renewing = renewing.transpose().map_err(ServeError::Thread)?;
+    let life = &http_server.life;
+    let _renewing = renewal.map(|tls| tls.start(clock, life)).transpose().map_err(ServeError::Thread)?;
     let mailboxes: Arc<[Mailbox]> = (0..shards).map(|_| Mailbox::default()).collect();
     let bound = (peer, kafka_address.clone());
     let transport = peers::transport(&config, (uuid, &tls), bound, Arc::clone(&mailboxes), clock);
-    let (cluster_questions, others) =
-        answer_brokers(peer_listener, &transport, &config, &folder, &http_server.life)?;
+    let (cluster_questions, others) = answer_brokers(peer_listener, &transport, &config, &folder, life)?;
     let address = config.grpc_address(grpc);
-    let begin = Begin {
-        config: &config,
-        transport: &transport,
-        life: &http_server.life,
-        clock,
-        address: &address,
-        ports: &ports,
-    };
+    let begin =
+        Begin { config: &config, transport: &transport, life, clock, address: &address, ports: &ports };
     let opened = waiting.block_on(until(&mut shutdown, begin.run(&mut folder, &cluster_questions, shards)));
     let OpenedFolder { home, fs, meta, logs } = match opened {
         Ok(Some(opened)) => opened,
@@ -218,7 +210,7 @@ fn run_boxed(
             directory: Arc::clone(transport.directory()),
         }),
         identity: peers::identity(&home, transport.directory().me(), address, config.node_rack.clone()),
-        life: Arc::clone(&http_server.life),
+        life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
         views: Arc::new(Views::new(shards)),
         catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, config.move_bytes_per_second)),
@@ -241,6 +233,11 @@ fn run_boxed(
     threads.join();
     http_server.close();
     broker.outcome(served)
+}
+
+fn bind_peer(config: &Config) -> Result<(SocketAddr, std::net::TcpListener), ServeError> {
+    let address = config.peer_listen;
+    listener::listen_alone(address).map_err(|source| ServeError::Bind { key: "peer.listen", address, source })
 }
 
 /// Reads the cluster key and the certificates, if there is a key, and marks the data directory as secured.
