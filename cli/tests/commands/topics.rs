@@ -114,7 +114,7 @@ fn a_profile_names_a_cluster() {
     assert_eq!(list("here").code, 0);
     let missing = list("there");
     assert_eq!(missing.code, 1);
-    assert!(missing.stderr.contains("there is here"), "{}", missing.stderr);
+    assert!(missing.stderr.contains("its profiles are: here"), "{}", missing.stderr);
     std::fs::write(&file, "[profile.here]\nbroker = \"x\"\n").unwrap();
     let wrong = list("here");
     assert_eq!(wrong.code, 1);
