@@ -7,7 +7,7 @@
 //! * [`Builder`] builds a batch. [`check`] does a broker's checks of one, and [`inflates_within`] and [`check_inflated`] those
 //!   of a compressed one. [`records`] reads a batch, and [`batches`] splits several.
 //! * [`recompress`] and [`date`] are the changes that a broker makes, if the topic is configured so. [`check_and_correct`]
-//!   repairs the timestamp in a header.
+//!   repairs the timestamp in a header. [`Unpacked`] removes records, for compaction.
 //! * Nothing here panics. No memory is allocated for a claimed size before that size is known to be true.
 //!
 //! ```
@@ -38,6 +38,7 @@ mod layout;
 mod plain;
 mod records;
 mod split;
+mod unpacked;
 mod varint;
 
 #[cfg(feature = "codecs")]
@@ -59,6 +60,7 @@ pub use header::{HEADER_BYTES, Header, STAMP_BYTES};
 pub use headers::{Headers, HeadersIter};
 pub use records::{Record, Records, records};
 pub use split::{Batches, batches};
+pub use unpacked::{RecordKey, Unpacked};
 
 #[cfg(test)]
 mod tests;
