@@ -46,7 +46,8 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, deleted_files, disk_space, isolation, memory, system_limits, watchdog,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, isolation, memory, system_limits,
+    watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use begin::{Begin, OpenedFolder};
@@ -360,6 +361,7 @@ impl Broker {
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
+                () = data_format::watch(root.clone(), &self.views) => {}
                 () = isolation::watch(&self.views) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}

@@ -194,6 +194,8 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::InvalidRecordCount
         | Reason::InvalidTimestamp
         | Reason::BatchInflatesTooLarge
+        | Reason::KeyRequired
+        | Reason::DeleteNotInPolicy
         | Reason::MoveUnderWay
         | Reason::NoMove
         | Reason::CannotRemoveNode

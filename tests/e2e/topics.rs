@@ -50,7 +50,7 @@ async fn configuration_that_cannot_be() {
         ("segment.bytes", "1", Reason::InvalidConfigValue),
         ("max.message.bytes", "99999999999", Reason::InvalidConfigValue),
         ("durability", "perhaps", Reason::InvalidConfigValue),
-        ("cleanup.policy", "compact", Reason::UnsupportedConfig),
+        ("remote.storage.enable", "true", Reason::UnsupportedConfig),
         ("remote.storage.enable", "true", Reason::UnsupportedConfig),
     ];
     for (key, value, wanted) in cases {

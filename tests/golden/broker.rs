@@ -135,6 +135,7 @@ impl Broker {
             ShardEffect::Machine(Effect::Send { .. })
             | ShardEffect::Machine(Effect::Heartbeats { .. })
             | ShardEffect::Machine(Effect::Statuses(_)) => {}
+            ShardEffect::Clean(_) | ShardEffect::CleanerStuck { .. } => {}
             ShardEffect::Read(_) | ShardEffect::Mended { .. } | ShardEffect::Damage { .. } => {}
         }
     }

@@ -23,6 +23,10 @@ pub(crate) fn effect(names: &Names, effect: &ShardEffect) -> String {
         ShardEffect::Opened { partition, reader, .. } => {
             format!("opened {}{}", names.partition(*partition), damage(reader))
         }
+        ShardEffect::Clean(task) => format!("clean {}", names.partition(task.partition)),
+        ShardEffect::CleanerStuck { partition, text } => {
+            format!("cleaner of {} stuck: {text:?}", names.partition(*partition))
+        }
         ShardEffect::Configured { partition, config } => {
             format!("configured {} {}", names.partition(*partition), settings(config))
         }
@@ -64,11 +68,13 @@ fn answer(names: &Names, reply: &Reply) -> String {
         Reply::Produced(Ok(receipt)) => return appended(names, receipt),
         Reply::Trimmed(Ok((before, after))) => return format!("log start {before} -> {after}"),
         Reply::Control(Ok(reply)) => control(reply),
+        Reply::Skipped(Ok(lost)) => format!("skipped {lost:?}"),
         Reply::Transferring(Ok(())) => "transferring".to_owned(),
         Reply::Confirmed(Ok(())) => "a majority knows of no other leader".to_owned(),
         Reply::Group(Ok(reply)) => groups::told(names, reply),
         Reply::Produced(Err(refusal))
         | Reply::Trimmed(Err(refusal))
+        | Reply::Skipped(Err(refusal))
         | Reply::Transferring(Err(refusal))
         | Reply::Confirmed(Err(refusal))
         | Reply::Group(Err(refusal))

@@ -311,7 +311,11 @@ impl Broker {
             ShardEffect::Opened { partition, reader, .. } => {
                 self.views.insert(partition, View { reader, published: None });
             }
-            ShardEffect::Configured { .. } | ShardEffect::Mended { .. } | ShardEffect::Damage { .. } => {}
+            ShardEffect::Clean(_)
+            | ShardEffect::CleanerStuck { .. }
+            | ShardEffect::Configured { .. }
+            | ShardEffect::Mended { .. }
+            | ShardEffect::Damage { .. } => {}
             ShardEffect::Machine(Effect::Publish { partition, view }) => {
                 self.note(&format!("publish {partition} {view:?}"));
                 // A full disk passes.

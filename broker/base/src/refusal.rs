@@ -183,6 +183,13 @@ pub enum Refusal {
         now_ms: i64,
     },
     /// Control and transactional batches.
+    #[error("topic {topic} is compacted, so every record needs a key; record {record} of the batch has none")]
+    KeyRequired { topic: String, record: u32 },
+    #[error(
+        "cannot delete records of topic {topic}, because its cleanup.policy is compact: set it to compact,delete, or \
+         write tombstones"
+    )]
+    DeleteNotInPolicy { topic: String },
     #[error("transactions are not supported yet: control batches and transactional batches are rejected")]
     TransactionsUnsupported,
     /// The sequence is not 0, and the partition does not know the producer.

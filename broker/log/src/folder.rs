@@ -47,7 +47,7 @@ pub enum FolderError {
         found: String,
     },
     /// A broker with another format made it.
-    #[error("the data directory {} has format {found}, but this broker reads format {}: use a release that \
+    #[error("the data directory {} has format {found}, but this broker reads formats up to {}: use a release that \
          supports it", root.display(), identity::FORMAT)]
     Version {
         /// The folder.
@@ -126,7 +126,7 @@ impl Folder {
             }
             None => {
                 nothing_in_it(root)?;
-                let new = Identity { node_uuid, home: None };
+                let new = Identity { node_uuid, home: None, format: identity::FIRST_FORMAT };
                 new.write(root)?;
                 new
             }
@@ -179,6 +179,19 @@ impl Folder {
         identity.write(&self.root)?;
         self.identity = identity;
         Ok(())
+    }
+}
+
+/// Gives the data directory of a running broker the newest format, durably, so that older releases reject it.
+///
+/// # Errors
+/// From the disk.
+pub fn raise_format(root: &Path) -> Result<(), FolderError> {
+    match Identity::read(root)? {
+        Some(known) if known.format < identity::FORMAT => {
+            Identity { format: identity::FORMAT, ..known }.write(root)
+        }
+        _ => Ok(()),
     }
 }
 

@@ -3,6 +3,8 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod aside;
+mod clean;
+pub mod compaction;
 mod contents;
 mod damage;
 mod deleted;
@@ -42,12 +44,16 @@ mod writer;
 mod written_ends;
 
 pub use aside::{is_aside, set_aside};
+pub use clean::{
+    CleanError, CleanFileContents, CleanPlan, CleanProgress, CleanStatus, CleanWriter, Fingerprint,
+    PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,
+};
 pub use damage::{Hole, OffsetRange};
 pub use disk::{Disk, Left, RemovalError, Removals, sync_files};
 pub use disk_fs::DiskFs;
 pub use entry::{Entry, EntryEnd, Kind};
 pub use fatal::{Fatal, is_no_space};
-pub use folder::{Folder, FolderError, Home, Identity, LockFile};
+pub use folder::{Folder, FolderError, Home, Identity, LockFile, raise_format};
 pub use frame::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, FrameError, FrameHeader, Tip};
 pub use fs::{File, Fs, Location, Map, OpenMode};
 pub use gather::Gather;
@@ -56,7 +62,7 @@ pub use meta::MetaLog;
 pub use meta_change::{Inherited, Jumped, MARK_UNKNOWN, MetaChange, MetaField, PartitionMeta, Voters};
 pub use peek::{Peeked, peek};
 pub use producers::ProducerFrame;
-pub use reader::{Dates, ReadBatches, ReadError, ReadLimit, Reader, UncommittedTail};
+pub use reader::{Dates, ReadBatches, ReadError, ReadLimit, Reader, Scanned, UncommittedTail};
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
 pub use round::{Job, JobDone, LogStart, Round, RoundDone, SyncFile};

@@ -66,3 +66,15 @@ pub const FREQUENT_SYNC_MS: u64 = 5;
 
 /// After this many small and frequent syncs in a row a log expects more of them.
 pub const SMALL_SYNCS_IN_A_ROW: u32 = 32;
+
+/// The size of a block of a clean file, unless it holds one larger batch. Damage costs whole blocks, and a read verifies them.
+pub const CLEAN_BLOCK_BYTES: usize = 64 * 1024;
+
+/// A clean file is synced after this many bytes, so that no sync of a producer's batch waits for more.
+pub const CLEAN_SYNC_BYTES: u64 = 8 * 1024 * 1024;
+
+/// How many times of past cleanings a replica remembers. Tombstones stay up to about a sixth longer than `delete.retention.ms`.
+pub const CLEAN_CHECKPOINTS_MAX: usize = 16;
+
+/// Younger records are never cleaned, so that a consumer which keeps up receives every record.
+pub const CLEAN_AGE_MS_MIN: i64 = 2000;

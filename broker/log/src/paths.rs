@@ -6,11 +6,13 @@
 //! <root>/meta.a  meta.b                        the meta log
 //! <root>/meta.seen                             how far it was synced
 //! <root>/reserve                               disk space that is taken in advance
+//! <root>/reserve.clean                         the same for one clean file
 //! <root>/rebuilt.txt                           a note for people: the list of topics was rebuilt
 //! <root>/secured                               exists once a broker with a cluster key has used the directory
 //! <root>/removed/<number>                      removed files that still use disk space
 //! <root>/topics/<topic id>/<partition>/        one partition's home
 //!     snapshot-<index, 20 digits>.snap         a state machine's snapshot
+//!     <number, 10 digits>.clean                a clean file of a compacted topic
 //!     <generation>/<sequence, 10 digits>.log   a segment
 //!     <generation>/<sequence, 10 digits>.idx   its index
 //! ```
@@ -42,6 +44,11 @@ pub fn meta_path(root: &Path, sequence: u64) -> PathBuf {
 /// The reserve: disk space that is taken in advance.
 pub fn reserve_path(root: &Path) -> PathBuf {
     root.join("reserve")
+}
+
+/// Disk space for one clean file that is taken in advance.
+pub fn clean_reserve_path(root: &Path) -> PathBuf {
+    root.join("reserve.clean")
 }
 
 /// A note for people: the list of topics was rebuilt.
@@ -102,6 +109,16 @@ pub fn segment_sequence(name: &str) -> Option<u64> {
 /// The sequence number in the name of an index file; `None` for any other name.
 pub fn index_sequence(name: &str) -> Option<u64> {
     number(name.strip_suffix(".idx")?, 10)
+}
+
+/// A clean file in its partition's home.
+pub fn clean_path(home: &Path, number: u64) -> PathBuf {
+    home.join(format!("{number:010}.clean"))
+}
+
+/// The number in the name of a clean file; `None` for any other name.
+pub fn clean_number(name: &str) -> Option<u64> {
+    number(name.strip_suffix(".clean")?, 10)
 }
 
 /// A state machine's snapshot in its partition's home.

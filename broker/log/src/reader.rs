@@ -6,6 +6,7 @@
 mod by_offset;
 mod by_term;
 mod by_time;
+mod clean;
 mod entries;
 mod uncommitted;
 mod walk;
@@ -17,9 +18,11 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset};
 
 pub use self::by_offset::Dates;
+pub use self::clean::Scanned;
 pub use self::uncommitted::UncommittedTail;
 use self::walk::{Step, Walk};
 use super::OffsetRange;
+use super::clean::{Source, clean_bytes};
 use super::damage::Damage;
 use super::scan::ScanError;
 use super::segment::Sealed;
@@ -41,6 +44,40 @@ pub struct ReadBatches {
     pub next_offset: Offset,
     /// The total size of the batches.
     pub bytes: usize,
+}
+
+impl ReadBatches {
+    fn push(&mut self, next_offset: Offset, batch: Bytes) {
+        self.bytes += batch.len();
+        self.batches.push(batch);
+        self.next_offset = next_offset;
+    }
+
+    /// Whether a batch begins inside what has been read. Where two files meet, only a first batch may do that.
+    fn overlaps(&self, base_offset: Offset) -> bool {
+        base_offset < self.next_offset && !self.batches.is_empty()
+    }
+
+    /// Ends a read before damage, which is an error if nothing has been read.
+    fn stop_at(&self, damaged: OffsetRange) -> Result<bool, ReadError> {
+        match self.batches.is_empty() {
+            true => {
+                Err(ReadError::Damaged { first: damaged.first.max(self.next_offset), last: damaged.last })
+            }
+            false => Ok(false),
+        }
+    }
+}
+
+/// The bounds of a read.
+#[derive(Clone, Copy)]
+struct Request {
+    /// No batch may have offsets from here on.
+    end: Offset,
+    /// No batch may begin here or later. It is at most `end`.
+    until: Offset,
+    limit: ReadLimit,
+    cold: bool,
 }
 
 /// How many bytes a read returns.
@@ -153,37 +190,57 @@ impl Reader {
             Err(ReadError::Withdrawn { committed }) if from < committed => (committed, None),
             hold => (end, hold?),
         };
+        let mut out = self.read_range(from, Request { end, until: end, limit, cold }, &mut |_| {})?;
+        if let Some(hold) = hold {
+            hold.copy(&mut out.batches);
+        }
+        Ok(out)
+    }
+
+    /// Reads from clean files and segments, and calls `appended` with the append time of each batch.
+    fn read_range(
+        &self,
+        from: Offset,
+        request: Request,
+        appended: &mut impl FnMut(i64),
+    ) -> Result<ReadBatches, ReadError> {
         // Before the segments: a repair replaces a segment first, and forgets its damage then. With the old segment and without
         // its damage, missing records would look like a gap in the offsets.
         let known = self.shared.damage().clone();
         let mut segments = self.shared.segments();
         let mut out = ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 };
         let mut reloaded = false;
-        while out.next_offset < end && limit.allows(&out, 1) {
-            if from < segments.log_start {
-                return Err(below_start(&segments));
+        while out.next_offset < request.until && request.limit.allows(&out, 1) {
+            // After the segments: it is updated before any of them is removed.
+            let layout = self.shared.clean.layout();
+            if from < layout.log_start {
+                return Err(below_start(&segments, layout.log_start));
             }
-            let view = match self.view(&segments, out.next_offset) {
-                Ok(Some(view)) => view,
-                // The segments have changed since: one was sealed, or removed by retention.
-                _ if !reloaded => {
-                    reloaded = true;
-                    segments = self.shared.segments();
-                    continue;
-                }
-                Ok(None) => break,
-                Err(_) if !out.batches.is_empty() => break,
-                Err(ReadError::Damaged { last, .. }) => {
-                    return Err(ReadError::Damaged { first: out.next_offset, last });
-                }
-                Err(error) => return Err(error),
+            let goes_on = match layout.source(out.next_offset) {
+                Source::File(piece) => self.read_piece(piece, request, &mut out, appended)?,
+                Source::Missing(range) => out.stop_at(range)?,
+                Source::Segments { until } => match self.view(&segments, out.next_offset) {
+                    Ok(Some(view)) => {
+                        let request = Request { until: until.min(request.until), ..request };
+                        self.read_segment(&view, &known, request, &mut out, appended)?
+                    }
+                    // The segments have changed since: one was sealed, or removed.
+                    _ if !reloaded => {
+                        reloaded = true;
+                        segments = self.shared.segments();
+                        true
+                    }
+                    Ok(None) => false,
+                    Err(_) if !out.batches.is_empty() => false,
+                    Err(ReadError::Damaged { last, .. }) => {
+                        return Err(ReadError::Damaged { first: out.next_offset, last });
+                    }
+                    Err(error) => return Err(error),
+                },
             };
-            if !self.read_segment(&view, &known, end, limit, cold, &mut out)? {
+            if !goes_on {
                 break;
             }
-        }
-        if let Some(hold) = hold {
-            hold.copy(&mut out.batches);
         }
         Ok(out)
     }
@@ -191,7 +248,7 @@ impl Reader {
     /// Whether this process has written the bytes from this offset on recently. Then they are in the cache, and the shard's own
     /// thread may read them.
     pub fn is_recent(&self, from: Offset) -> bool {
-        from >= self.shared.recent_from()
+        from >= self.shared.recent_from() && from >= self.shared.clean.layout().end()
     }
 
     /// The offset after the last record that is written, committed or not.
@@ -201,24 +258,33 @@ impl Reader {
 
     /// The damaged offsets that are known.
     pub fn damage(&self) -> Vec<OffsetRange> {
-        self.shared.damage().ranges().to_vec()
+        self.damaged_and_lost().0
     }
 
-    /// Whether the next record from an offset on is damaged and may be repaired.
+    /// Whether the next record from an offset on is damaged or missing, and may be repaired.
     pub fn is_damaged_at(&self, offset: Offset) -> bool {
-        self.shared.damage().at(offset).is_some() && self.lost_at(offset).is_none()
+        let in_segment = matches!(self.shared.clean.layout().source(offset), Source::Segments { .. })
+            && self.shared.damage().at(offset).is_some();
+        let is_missing =
+            || self.shared.missing().iter().any(|range| (range.first..=range.last).contains(&offset));
+        (in_segment || is_missing()) && self.lost_at(offset).is_none()
     }
 
     /// The damaged range, from an offset on, that no responding replica has. Any other damage is being repaired.
     pub fn lost_at(&self, offset: Offset) -> Option<OffsetRange> {
-        self.shared.damaged_entries().lost_at(offset).map(|range| OffsetRange { first: offset, ..range })
+        let in_segment = self.shared.damaged_entries().lost_at(offset);
+        let clean = self.shared.clean.state();
+        // Another replica's clean files may still have what no segment has.
+        let lost = clean.lost.at(offset).or(in_segment.filter(|_| !clean.is_compacted));
+        lost.map(|range| OffsetRange { first: offset, ..range })
     }
 
-    /// The total size of the log's frames.
+    /// The total size of the log's frames and clean files.
     pub fn bytes(&self) -> u64 {
         let segments = self.shared.segments();
         let sealed: u64 = segments.sealed.iter().map(|sealed| sealed.facts.bytes).sum();
-        sealed + segments.active.end() - super::segment::SEGMENT_HEADER_BYTES
+        clean_bytes(&self.shared.clean.layout()) + sealed + segments.active.end()
+            - super::segment::SEGMENT_HEADER_BYTES
     }
 
     /// The segment with a record at or after an offset; `None` if no segment has one.
@@ -247,35 +313,25 @@ impl Reader {
         Err(ReadError::Damaged { first, last })
     }
 
-    /// Adds a segment's batches. Returns whether to read the next segment too.
+    /// Adds a segment's batches. Returns whether to read on.
     fn read_segment(
         &self,
         view: &View,
         known: &Damage,
-        end: Offset,
-        limit: ReadLimit,
-        cold: bool,
+        Request { end, until, limit, cold }: Request,
         out: &mut ReadBatches,
+        appended: &mut impl FnMut(i64),
     ) -> Result<bool, ReadError> {
         let damaged = |from: Offset, to: Offset| known.from(from).filter(|range| range.first < to);
         let mut walk = Walk::from_offset(view, out.next_offset, cold);
-        while out.next_offset < end && limit.allows(out, 1) {
+        while out.next_offset < until && limit.allows(out, 1) {
             let bad = match walk.step(end)? {
-                Step::End => {
-                    // The segment has nothing more below `end`.
-                    let next = view.next_offset.min(end);
-                    let Some(range) = damaged(out.next_offset, next) else {
-                        out.next_offset = out.next_offset.max(next);
-                        return Ok(true);
-                    };
-                    range
-                }
                 Step::Frame { header, position }
                     if header.replaces_damage() && out.next_offset < header.base_offset =>
                 {
                     let first = walk.payload(&header, position).ok().and_then(|first| lost_from(&first));
                     let first = first.unwrap_or(out.next_offset).max(out.next_offset);
-                    if first >= header.base_offset {
+                    if first >= header.base_offset.min(until) {
                         continue;
                     }
                     self.lose(first, header.base_offset)
@@ -286,38 +342,45 @@ impl Reader {
                     continue;
                 }
                 Step::Frame { header, .. } if header.next_offset() > end => {
-                    out.next_offset = out.next_offset.max(header.base_offset.min(end));
-                    return Ok(false);
+                    out.next_offset = out.next_offset.max(header.base_offset.min(until));
+                    return Ok(out.next_offset == until);
                 }
-                Step::Frame { header, .. } if !limit.allows(out, header.payload_len as usize) => {
-                    return Ok(false);
+                Step::Frame { header, position } if header.base_offset < until => {
+                    if !limit.allows(out, header.payload_len as usize) || out.overlaps(header.base_offset) {
+                        return Ok(false);
+                    }
+                    match damaged(out.next_offset, header.next_offset()) {
+                        Some(range) => range,
+                        None => match walk.payload(&header, position) {
+                            Ok(batch) => {
+                                appended(header.append_time);
+                                out.push(header.next_offset(), batch);
+                                continue;
+                            }
+                            Err(_) => self.mark(header.index, header.base_offset, header.next_offset()),
+                        },
+                    }
                 }
-                Step::Frame { header, position } => match damaged(out.next_offset, header.next_offset()) {
-                    Some(range) => range,
-                    None => match walk.payload(&header, position) {
-                        Ok(batch) => {
-                            out.bytes += batch.len();
-                            out.batches.push(batch);
-                            out.next_offset = header.next_offset();
-                            continue;
-                        }
-                        Err(_) => self.mark(header.index, header.base_offset, header.next_offset()),
-                    },
-                },
+                Step::Frame { .. } | Step::End => {
+                    // The segment has nothing more below `until`.
+                    let next = view.next_offset.min(until);
+                    let Some(range) = damaged(out.next_offset, next) else {
+                        out.next_offset = out.next_offset.max(next);
+                        return Ok(true);
+                    };
+                    range
+                }
                 Step::Damaged { index, first, next } => {
                     let range = self.mark(index, first, next);
-                    if next <= out.next_offset || next == first {
+                    if next <= out.next_offset || next == first || first >= until {
                         continue;
                     }
                     range
                 }
             };
-            if out.batches.is_empty() {
-                return Err(ReadError::Damaged { first: bad.first.max(out.next_offset), last: bad.last });
-            }
-            return Ok(false);
+            return out.stop_at(bad);
         }
-        Ok(false)
+        Ok(true)
     }
 
     /// Marks records up to before `next` as lost on every replica, so that readers do not wait for their repair.
@@ -345,9 +408,9 @@ fn lost_from(payload: &[u8]) -> Option<Offset> {
     payload.try_into().ok().map(i64::from_le_bytes).map(Offset)
 }
 
-fn below_start(segments: &Segments) -> ReadError {
+fn below_start(segments: &Segments, log_start: Offset) -> ReadError {
     let first = segments.sealed.first().map_or(segments.active.base, |sealed| sealed.base);
-    ReadError::BelowStart { log_start: segments.log_start, first_index: first.index.next() }
+    ReadError::BelowStart { log_start, first_index: first.index.next() }
 }
 
 #[cfg(test)]

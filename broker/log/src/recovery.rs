@@ -21,6 +21,7 @@ use self::fold::Fold;
 pub(super) use self::strays::is_misplaced;
 use self::survey::{SegmentFile, Survey, survey};
 use super::aside::set_aside;
+use super::clean::{CleanStore, CloseOnDrop};
 use super::damage::{Damage, Hole};
 use super::pages::{From, Pages, is_bad_sector};
 use super::scan::ScanError;
@@ -152,7 +153,7 @@ impl OpenError {
         matches!(self, OpenError::Header { .. } | OpenError::Frame { .. } | OpenError::Io { .. })
     }
 
-    fn io(path: &Path) -> impl FnOnce(io::Error) -> OpenError {
+    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> OpenError {
         |source| OpenError::Io { path: path.to_owned(), source }
     }
 
@@ -250,8 +251,14 @@ fn read(
     }
     let (entries, commands) = others(&mut fold, &survey, &active, partition, meta)?;
     let next = survey.next.take().map_or(Ok(Next::None), |next| prepared(next, from))?;
+    let clean = Arc::new(CleanStore::open(
+        fs.clone(),
+        paths::partition_home(root, partition),
+        partition,
+        &meta.start(),
+    )?);
     Ok(assemble(
-        Parts { fs: fs.clone(), dir: dir.clone(), partition, meta, config, next, unfit: survey.unfit },
+        Parts { fs: fs.clone(), dir: dir.clone(), partition, meta, config, next, unfit: survey.unfit, clean },
         fold,
         active,
         entries,
@@ -303,6 +310,7 @@ struct Parts<'a> {
     config: LogConfig,
     next: Next,
     unfit: Vec<PathBuf>,
+    clean: Arc<CleanStore>,
 }
 
 fn assemble(
@@ -312,7 +320,7 @@ fn assemble(
     entries: Vec<Entry>,
     commands: Vec<Entry>,
 ) -> Recovered {
-    let Parts { fs, dir, partition, meta, config, next, unfit } = parts;
+    let Parts { fs, dir, partition, meta, config, next, unfit, clean } = parts;
     let start = meta.start();
     let holes = [&fold.holes[..], &active.contents.holes].concat();
     let mut damage = Damage::default();
@@ -324,7 +332,9 @@ fn assemble(
     let producers = active.contents.producers.batches();
     let segments = Segments { sealed: fold.sealed, active: active.live.clone(), log_start: start.log_start };
     let log = Log {
-        shared: Arc::new(Shared::new(fs.clone(), dir.clone(), segments, damage)),
+        shared: Arc::new(Shared::new(fs.clone(), dir.clone(), segments, damage, Arc::clone(&clean))),
+        _clean_writers: CloseOnDrop(clean),
+        cleaned_to: Offset(0),
         fs,
         dir,
         partition,

@@ -112,6 +112,7 @@ mod tests {
                 base_offset: Offset(n as i64 * 10),
                 next_offset: Offset(n as i64 * 10 + 10),
                 bytes: 100,
+                first_append_time: None,
                 last_append_time: n as i64 * 1000,
                 max_timestamp: Some(i64::MAX),
                 sealed: n < 3,

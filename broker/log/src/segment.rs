@@ -156,6 +156,8 @@ pub struct SegmentFacts {
     pub next_offset: Offset,
     /// The size of its frames.
     pub bytes: u64,
+    /// When the leader appended its first entry, in ms. Raft's own entries do not count.
+    pub first_append_time: Option<i64>,
     /// When the leader appended its last entry, in ms; if the segment is empty, the entry before.
     pub last_append_time: i64,
     /// The largest timestamp of its records, in ms; `None` if it has none.
@@ -173,6 +175,7 @@ impl SegmentFacts {
             base_offset: contents.base.next_offset,
             next_offset: contents.tip.next_offset,
             bytes: contents.end - SEGMENT_HEADER_BYTES,
+            first_append_time: contents.first_append_time,
             last_append_time: contents.tip.append_time,
             max_timestamp: contents.max_timestamp,
             sealed,

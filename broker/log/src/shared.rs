@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use caudal_broker_base::ids::{Index, Offset};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::clean::CleanStore;
 use super::contents::Indexes;
 use super::damage::Damage;
 use super::repair::DamagedEntries;
@@ -43,6 +44,7 @@ pub(super) struct View {
 pub(super) struct Shared {
     pub(super) fs: Arc<dyn Fs>,
     pub(super) dir: PathBuf,
+    pub(super) clean: Arc<CleanStore>,
     segments: ArcSwap<Segments>,
     damage: Mutex<Damage>,
     damaged_entries: Mutex<DamagedEntries>,
@@ -55,12 +57,18 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(fs: Arc<dyn Fs>, dir: PathBuf, segments: Segments, damage: Damage) -> Shared {
+    pub(super) fn new(
+        fs: Arc<dyn Fs>,
+        dir: PathBuf,
+        segments: Segments,
+        damage: Damage,
+        clean: Arc<CleanStore>,
+    ) -> Shared {
         let recent_from = AtomicI64::new(segments.active.next_offset().0);
         let segments = ArcSwap::from_pointee(segments);
         let (damage, damaged_entries, loaded) = (Mutex::new(damage), Mutex::default(), Mutex::default());
         let cuts = AtomicU64::new(0);
-        Shared { fs, dir, segments, damage, damaged_entries, recent_from, cuts, loaded }
+        Shared { fs, dir, clean, segments, damage, damaged_entries, recent_from, cuts, loaded }
     }
 
     pub(super) fn segments(&self) -> Arc<Segments> {

@@ -20,6 +20,7 @@ use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use self::cut::Cut;
 use self::plan::Planned;
 use self::small_syncs::SmallSyncs;
+use super::clean::CloseOnDrop;
 use super::gather::Gather;
 use super::reader::Reader;
 use super::retention::FutureDated;
@@ -50,6 +51,9 @@ pub struct Log {
     pub(super) partition: PartitionId,
     pub(super) config: LogConfig,
     pub(super) shared: Arc<Shared>,
+    pub(super) _clean_writers: CloseOnDrop,
+    /// Segments below this offset are not needed any more, because clean files replace them.
+    pub(super) cleaned_to: Offset,
     pub(super) start: LogStart,
     pub(super) active: Active,
     pub(super) next: Next,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term};
 pub use caudal_broker_base::trusted_time::Now;
-use caudal_broker_log::{Entry, LogStart, RoomFor, SegmentFacts, Voters};
+use caudal_broker_log::{CleanProgress, Entry, LogStart, OffsetRange, RoomFor, SegmentFacts, Voters};
 use caudal_broker_state::{
     Catalog, GroupRequest, ProducerFrame, Request as ControlRequest, SuccessorReplica, TopicConfig,
 };
@@ -76,6 +76,12 @@ pub enum Call {
         /// The first offset that remains.
         before: Offset,
         /// Checks the request without changing anything.
+        validate_only: bool,
+    },
+    /// Gives up the records of a compacted partition that no replica has.
+    SkipLost {
+        partition: PartitionId,
+        /// Says which they are, without changing anything.
         validate_only: bool,
     },
     /// A request to the control partition.
@@ -164,6 +170,16 @@ pub enum LogEvent {
     },
     /// Its segments, the oldest first, for retention.
     Segments(Vec<SegmentFacts>),
+    /// The state of its clean files, for compaction.
+    Cleaning(Box<CleanProgress>),
+    /// Records of a compacted partition are damaged or missing here: another replica may have them.
+    Missing {
+        range: OffsetRange,
+        /// Replicas that were asked for them in vain.
+        asked: Vec<ReplicaId>,
+    },
+    /// Records that were read for another replica that lacks them.
+    CleanRead { to: ReplicaId, range: peer::CleanRange },
     /// A requested snapshot is durable, or failed for lack of space.
     SnapshotDone { index: Index, done: bool },
     /// The Raft configuration that was applied at this index is durable.
@@ -232,6 +248,8 @@ pub struct ReplicaStart {
     pub missing_entries: u64,
     /// The offset after the last entry.
     pub next_offset: Offset,
+    /// The state of its clean files, if it has or lacks any.
+    pub clean: Option<CleanProgress>,
 }
 
 /// Something that the runtime sends: to clients, readers, other brokers, or other shards.
@@ -380,6 +398,42 @@ pub enum Output {
         /// The last entry to delete once the snapshot is durable. The snapshot contains at least as much.
         cut: Index,
     },
+    /// Work for a compacted log.
+    Clean(PartitionId, CleanOutput),
     /// The disk has stalled, or works again: to be logged.
     DiskStalled(bool),
+}
+
+/// What the state machine wants done with a compacted log.
+#[derive(Debug)]
+pub enum CleanOutput {
+    /// The response to [`LogEvent::Cleaning`].
+    Order(CleanOrder),
+    /// Which replica was asked for missing records; `None` if there is none left.
+    Requested(Option<ReplicaId>),
+    /// Read the committed records from `first` to before `next` for another replica. The response is [`LogEvent::CleanRead`].
+    Read {
+        to: ReplicaId,
+        first: Offset,
+        next: Offset,
+        /// Whether that replica does not vote, so that the read counts as part of a move.
+        can_wait: bool,
+    },
+    /// Another replica's response to a request for missing records.
+    Received { from: ReplicaId, range: peer::CleanRange },
+    /// Turn these offsets, which no replica has, into an ordinary gap.
+    Skip(Vec<OffsetRange>),
+}
+
+/// The targets of a compacted partition, as in [`peer::Cleaning`], and how far one replica may follow them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CleanOrder {
+    pub clean_to: Offset,
+    pub remove_to: Offset,
+    pub tombstones_to: Offset,
+    /// The last entry that is committed and applied here, and the offset after it.
+    pub applied: Index,
+    pub committed: Offset,
+    /// The clean files differ from those of a majority.
+    pub differs: bool,
 }

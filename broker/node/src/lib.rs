@@ -56,8 +56,8 @@ use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
-    Acks, Batch, Call, DiskSpace, Effect, FirstSequence, Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output,
-    ReplicaStart, Ticket,
+    Acks, Batch, Call, CleanOrder, CleanOutput, DiskSpace, Effect, FirstSequence, Input, LogEvent,
+    NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
 pub use partition::Elsewhere;
@@ -164,6 +164,9 @@ impl Node {
                 // Ticks until now count normally. From now on, partitions led by that broker elect sooner.
                 self.partitions.values_mut().for_each(|partition| partition.wake(&self.shard));
                 self.shard.down.insert(node);
+                if let Some(control) = &mut self.control {
+                    control.heard.forget_broker(&control.catalog, node);
+                }
             }
             Input::Dropped { partition, replica } => {
                 self.with(partition, |partition, shard| partition.dropped(replica, shard));
@@ -188,6 +191,11 @@ impl Node {
                 Ok((partition, shard)) => partition.trim(now, ticket, before, validate_only, disk, shard),
                 Err(refusal) => self.shard.reply(ticket, Reply::Trimmed(Err(refusal))),
             },
+            Call::SkipLost { partition: id, validate_only } => {
+                let lost =
+                    self.find(id).and_then(|(partition, shard)| partition.skip_lost(validate_only, shard));
+                self.shard.reply(ticket, Reply::Skipped(lost));
+            }
             Call::Control(request) => self.control_request(now, ticket, request, disk),
             Call::Group { partition: id, request } => match self.find(id) {
                 Ok((partition, shard)) => partition.group_request(now, ticket, request, shard),

@@ -7,9 +7,12 @@
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
+//! | `cleaning.rs`: compaction | `clean_targets.rs` |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
 
+mod clean_targets;
+mod cleaning;
 mod first_batches;
 mod full_disks;
 mod groups;
@@ -41,6 +44,7 @@ use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, LogStart, ProducerFrame};
 use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
 
+use self::clean_targets::CleanTargets;
 use self::first_batches::FirstBatches;
 use self::full_disks::FullDisks;
 use self::high_watermark::HighWatermark;
@@ -115,6 +119,8 @@ struct OpenReplica {
     /// The commit index that is stored on the disk.
     kept_commit: Index,
     last_seen: LastSeen,
+    /// `None` unless the partition is or was compacted.
+    clean_targets: Option<Box<CleanTargets>>,
     /// The coordinator, if the partition holds consumer groups.
     coordinator: Option<Box<Coordinator>>,
 }
@@ -292,6 +298,7 @@ impl OpenReplica {
             arriving: None,
             kept_commit: commit,
             last_seen: LastSeen::default(),
+            clean_targets: cleaning::clean_targets_at(replica_start.clean),
             coordinator,
         })
     }

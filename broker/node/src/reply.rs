@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::OffsetRange;
 use caudal_broker_state::{GroupReply, Reply as ControlReply};
 
 /// An answer of the state machine.
@@ -14,6 +15,8 @@ pub enum Reply {
     Group(Result<GroupReply, Refusal>),
     /// The answer to `Trim`: the log start before and after.
     Trimmed(Result<(Offset, Offset), Refusal>),
+    /// The response to `SkipLost`: the offsets that no replica has.
+    Skipped(Result<Vec<OffsetRange>, Refusal>),
     /// The answer to `Transfer`: it has begun, or why not.
     Transferring(Result<(), Refusal>),
     /// The answer to `Confirm`: a majority knows of no other leader.

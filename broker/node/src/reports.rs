@@ -63,13 +63,15 @@ impl PartitionReports {
     /// Takes in the reports of another broker, or of this one.
     fn note(&mut self, catalog: &Catalog, from: NodeId, reports: Reports, tick: u64) {
         for (id, report) in reports {
-            let seat = (from, report.replica);
-            let topic = catalog.topic_by_id(id.topic);
-            let placement = topic.and_then(|topic| topic.partitions.get(usize::try_from(id.partition).ok()?));
-            if placement.is_some_and(|placement| placement.all().any(|known| known == seat)) {
+            if is_placed(catalog, id, (from, report.replica)) {
                 self.replicas.insert((id, report.replica), (tick, report));
             }
         }
+    }
+
+    /// Forgets the reports of a broker that is down: when it returns, its disk may hold something else.
+    pub(super) fn forget_broker(&mut self, catalog: &Catalog, node: NodeId) {
+        self.replicas.retain(|(id, replica), _| !is_placed(catalog, *id, (node, *replica)));
     }
 
     /// Called once a second: forgets reports that were not repeated, and those of deleted topics.
@@ -203,6 +205,12 @@ impl Node {
     }
 }
 
+fn is_placed(catalog: &Catalog, id: PartitionId, seat: (NodeId, ReplicaId)) -> bool {
+    let topic = catalog.topic_by_id(id.topic);
+    let placement = topic.and_then(|topic| topic.partitions.get(usize::try_from(id.partition).ok()?));
+    placement.is_some_and(|placement| placement.all().any(|known| known == seat))
+}
+
 fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaReport {
     let condition = match report.condition {
         Condition::Whole => peer::Condition::Whole,
@@ -221,6 +229,7 @@ fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaRepor
         log_start: report.log_start.0,
         next_offset: report.next_offset.0,
         missing_entries: report.missing_entries,
+        missing_offsets: report.missing_offsets,
         voters: Some(voters_to_peer(&report.voters)),
     }
 }
@@ -243,6 +252,7 @@ fn report_from_peer(report: peer::ReplicaReport) -> Option<(PartitionId, Replica
         log_start: Offset(report.log_start),
         next_offset: Offset(report.next_offset),
         missing_entries: report.missing_entries,
+        missing_offsets: report.missing_offsets,
         voters: report.voters.map(voters_from_peer).unwrap_or_default(),
     };
     Some((id, told))

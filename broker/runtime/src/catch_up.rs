@@ -59,6 +59,11 @@ impl CatchUpReader {
         let mut input = self.readers.run(move || read.run()).await?;
         let bytes = match &mut input {
             ShardInput::Machine(Input::Log(_, LogEvent::EntriesRead { entries, .. })) => hold(entries, room),
+            ShardInput::Machine(Input::Log(_, LogEvent::CleanRead { range, .. })) => {
+                let bytes = std::mem::take(&mut range.batches);
+                range.batches = Bytes::from_owner(Held { bytes, _room: Arc::new(room) });
+                range.batches.len() as u64
+            }
             _ => 0,
         };
         Ok((input, bytes))

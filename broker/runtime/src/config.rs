@@ -64,6 +64,8 @@ pub struct Config {
     pub move_bytes_per_second: u64,
     /// `scrub.bytes_per_second`: how fast the disk is read for damage.
     pub scrub_bytes_per_second: u64,
+    /// `compaction.bytes_per_second`: how fast the cleaner reads.
+    pub compaction_bytes_per_second: u64,
     /// `node.host`, or the seed that is this machine. The addresses above follow from it already.
     pub node_host: Option<String>,
     /// `node.rack`: where the machine stands.
@@ -237,6 +239,7 @@ impl Draft {
             cluster_seeds: Vec::new(),
             move_bytes_per_second: 0,
             scrub_bytes_per_second: 0,
+            compaction_bytes_per_second: 0,
             node_host: None,
             node_rack: None,
             shards: 0,

@@ -291,15 +291,7 @@ impl EventLoop {
                         view.configure(config);
                     }
                 }
-                ShardEffect::Deleted { partition } => {
-                    self.elections.forget(partition);
-                    if let Some(view) = self.own.remove(&partition) {
-                        view.close();
-                        self.parts.views.problems.note(ProblemKind::Damaged, &view.place(), None);
-                        self.parts.views.remove(partition);
-                        self.wake(&view);
-                    }
-                }
+                ShardEffect::Deleted { partition } => self.remove(partition),
                 ShardEffect::Machine(Effect::Catalog(catalog)) => {
                     self.meet(&catalog);
                     self.parts.views.set_catalog(catalog);
@@ -312,9 +304,13 @@ impl EventLoop {
                     }
                 }
                 ShardEffect::Damage { partition, text } => {
-                    if let Some(view) = self.own.get(&partition) {
-                        self.parts.views.problems.note(ProblemKind::Damaged, &view.place(), text);
-                    }
+                    self.note_problem(ProblemKind::Damaged, partition, text)
+                }
+                ShardEffect::CleanerStuck { partition, text } => {
+                    self.note_problem(ProblemKind::CleanerStuck, partition, text)
+                }
+                ShardEffect::Clean(task) => {
+                    self.parts.views.cleaner.submit(*task, self.parts.clock.now().mono_ms)
                 }
                 ShardEffect::Machine(Effect::Send { to, class, message }) => {
                     self.parts.peers.send(to, class, *message)
@@ -337,6 +333,24 @@ impl EventLoop {
             mailbox.post(mail);
         }
         answered || sent
+    }
+
+    fn remove(&mut self, partition: PartitionId) {
+        self.elections.forget(partition);
+        for kind in [ProblemKind::Damaged, ProblemKind::CleanerStuck] {
+            self.note_problem(kind, partition, None);
+        }
+        if let Some(view) = self.own.remove(&partition) {
+            view.close();
+            self.parts.views.remove(partition);
+            self.wake(&view);
+        }
+    }
+
+    fn note_problem(&self, kind: ProblemKind, partition: PartitionId, text: Option<String>) {
+        if let Some(view) = self.own.get(&partition) {
+            self.parts.views.problems.note(kind, &view.place(), text);
+        }
     }
 
     /// Gives the state machine what other brokers sent, and what could not be sent to them.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::OffsetRange;
 use caudal_broker_node::{Acks, Batch, Call, Receipt, ShardStats, shard_of};
 use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 use tokio::sync::{mpsc, oneshot};
@@ -133,6 +134,25 @@ impl Handle {
         let (to, outcome) = oneshot::channel();
         let call = ShardCall::Machine(Call::Trim { partition, before, validate_only }, ReplyTo::Trim(to));
         self.send(partition, call).await?;
+        outcome.await.unwrap_or(Err(Refusal::UnknownOutcome))
+    }
+
+    /// Gives up the records of a compacted partition that no replica has. Returns their offsets; they become an ordinary gap within
+    /// seconds.
+    ///
+    /// # Errors
+    /// Another broker leads, one that is down may have the records, or the broker stops.
+    pub async fn skip_lost(
+        &self,
+        partition: PartitionId,
+        validate_only: bool,
+    ) -> Result<Vec<OffsetRange>, Refusal> {
+        let (to, outcome) = oneshot::channel();
+        self.send(
+            partition,
+            ShardCall::Machine(Call::SkipLost { partition, validate_only }, ReplyTo::Skip(to)),
+        )
+        .await?;
         outcome.await.unwrap_or(Err(Refusal::UnknownOutcome))
     }
 

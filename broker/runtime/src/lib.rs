@@ -19,11 +19,13 @@
 pub mod accepting;
 mod assignments;
 pub mod catch_up;
+pub mod cleaner;
 pub mod clock;
 pub mod clock_watch;
 pub mod config;
 pub mod connections;
 pub mod control_rebuild;
+pub mod data_format;
 pub mod deleted_files;
 pub mod disk;
 pub mod disk_space;

@@ -268,3 +268,37 @@ pub const STALLED_CONNECTION_MS: u64 = 30_000;
 
 /// The valid values of `stall_timeout_ms`.
 pub const STALL_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;
+
+/// The largest key map of the cleaner. It holds 5.5 million keys; more take several runs. With a bit for each offset and the
+/// buffers for batches, a run stays below 128 MiB.
+pub const KEY_MAP_BYTES: usize = 96 * 1024 * 1024;
+
+/// The most offsets that one run of the cleaner maps. Their bits take 8 MiB.
+pub const KEY_MAP_OFFSETS_MAX: i64 = 64 * 1024 * 1024;
+
+/// How much the cleaner reads between two checks for a pause or a cancellation.
+pub const CLEANER_STEP_BYTES: usize = 1024 * 1024;
+
+/// After a step of this many ms, the cleaner pauses for as long.
+pub const CLEANER_SLOW_STEP_MS: u64 = 100;
+
+/// A log that has waited this many ms for the cleaner goes before dirtier ones.
+pub const CLEANER_WAIT_MS_MAX: u64 = 10 * 60 * 1000;
+
+/// The lowest `compaction.bytes_per_second`.
+pub const CLEANER_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
+
+/// The largest clean file. A broker with a compacted topic reserves as much disk space.
+pub const CLEAN_FILE_BYTES: u64 = 32 * 1024 * 1024;
+
+/// A clean file spans at most this fraction of `retention.ms`, because retention deletes whole files.
+pub const CLEAN_FILES_PER_RETENTION: i64 = 8;
+
+/// How many compacted logs a shard checks each second.
+pub const CLEAN_LOOKS_PER_SECOND: usize = 1000;
+
+/// Ticks after which a failed run of the cleaner is repeated.
+pub const CLEAN_RETRY_TICKS: u64 = 50;
+
+/// How many logs of a shard fetch compacted records at a time. Each has a message of about 1 MiB in flight.
+pub const CLEAN_FETCHES_AT_ONCE: usize = 8;

@@ -23,6 +23,8 @@ pub enum ProblemKind {
     ControlRebuilt,
     /// The keys of the OpenID provider cannot be fetched or read.
     OidcKeys,
+    /// A compacted partition cannot be cleaned.
+    CleanerStuck,
 }
 
 impl ProblemKind {
@@ -36,6 +38,7 @@ impl ProblemKind {
         ProblemKind::ClockApart,
         ProblemKind::ControlRebuilt,
         ProblemKind::OidcKeys,
+        ProblemKind::CleanerStuck,
     ];
 
     /// Its public name.
@@ -49,6 +52,7 @@ impl ProblemKind {
             ProblemKind::ClockApart => "clock-apart",
             ProblemKind::ControlRebuilt => "control-rebuilt",
             ProblemKind::OidcKeys => "oidc-keys",
+            ProblemKind::CleanerStuck => "cleaner-stuck",
         }
     }
 }

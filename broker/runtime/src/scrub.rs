@@ -7,11 +7,13 @@
 mod position;
 mod steady;
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_broker_log::{Pace, Scrubbed};
+use caudal_broker_base::ids::Offset;
+use caudal_broker_log::{Pace, Reader};
 use caudal_broker_node::{Input, LogEvent};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -151,16 +153,17 @@ impl Scrubber {
                 Some(position) if view.id == position.partition => position.segment,
                 _ => 0,
             };
+            if after == 0 && !self.clean_files(&view, pace).await {
+                return;
+            }
             // Later segments wait for the next round: a log may grow faster than the scrub reads.
             let last = view.reader().map_or(0, |reader| reader.newest_segment());
             while after < last
-                && let Some(found) = self.segment(&view, after, pace).await
+                && let Some(found) =
+                    self.read(&view, pace, move |reader, pace| reader.scrub(after, pace)).await
             {
                 after = found.sequence;
-                if found.damaged > 0 {
-                    scrub.found(found.damaged);
-                    self.tell(&view, ShardInput::Repair(RepairStep::Found { partition: view.id }));
-                }
+                self.note_damage(&view, found.damaged);
                 let now_ms = self.clock.now().mono_ms;
                 if now_ms >= kept_ms + SCRUB_KEPT_MS {
                     kept_ms = now_ms;
@@ -179,10 +182,39 @@ impl Scrubber {
         }
     }
 
-    /// Reads the next segment of a log.
-    async fn segment(&self, view: &PartitionView, after: u64, pace: &Arc<Steady>) -> Option<Scrubbed> {
+    /// Reads the clean files of a log. Returns `false` if a client has asked for another round.
+    async fn clean_files(&self, view: &PartitionView, pace: &Arc<Steady>) -> bool {
+        let end = view.reader().and_then(|reader| reader.clean_pieces().last().map(|piece| piece.next));
+        let mut after = Offset(0);
+        while Some(after) < end
+            && let Some((next, damaged)) =
+                self.read(view, pace, move |reader, pace| reader.scrub_clean(after, pace)).await
+        {
+            after = next;
+            self.note_damage(view, damaged);
+            if self.views.scrub.is_wanted() {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn note_damage(&self, view: &PartitionView, damaged: usize) {
+        if damaged > 0 {
+            self.views.scrub.found(damaged);
+            self.tell(view, ShardInput::Repair(RepairStep::Found { partition: view.id }));
+        }
+    }
+
+    /// Reads the next file of a log.
+    async fn read<T: Send + 'static>(
+        &self,
+        view: &PartitionView,
+        pace: &Arc<Steady>,
+        scrub: impl FnOnce(&Reader, &Arc<dyn Pace>) -> io::Result<Option<T>> + Send + 'static,
+    ) -> Option<T> {
         let (reader, pace) = (view.reader()?, Arc::clone(pace) as Arc<dyn Pace>);
-        let read = tokio::task::spawn_blocking(move || reader.scrub(after, &pace)).await;
+        let read = tokio::task::spawn_blocking(move || scrub(&reader, &pace)).await;
         match read {
             Ok(Ok(found)) => found,
             Ok(Err(error)) => {

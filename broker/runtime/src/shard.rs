@@ -9,6 +9,8 @@
 //!
 //! One round is at the disk at a time; what later passes write gathers for the next one.
 
+mod clean_fetches;
+mod cleaning;
 mod leftovers;
 mod log_restarts;
 mod outputs;
@@ -33,7 +35,9 @@ use caudal_broker_node::{Effect, Election, Input, LogEvent, Node, Now, Options, 
 use caudal_broker_state::TopicConfig;
 
 use self::room::Logs;
+use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
+pub use cleaning::CleanStep;
 pub use paced::{PacedSync, PacedSyncDone};
 pub use reading::LogRead;
 pub use repairs::RepairStep;
@@ -48,6 +52,8 @@ pub enum ShardInput {
     Machine(Input),
     /// A step of a repair that ran on another thread.
     Repair(RepairStep),
+    /// A result of work on clean files that ran on another thread.
+    Clean(PartitionId, CleanStep),
     /// Another program may have deleted the partition's active segment.
     FileDeleted(PartitionId),
 }
@@ -74,6 +80,13 @@ pub enum ShardEffect {
     },
     /// Work on a log's files that another thread has to do: entries for a follower, or a repair.
     Read(LogRead),
+    /// A run for the cleaner.
+    Clean(Box<CleanTask>),
+    /// Why a log is not being cleaned; `None` if it is again.
+    CleanerStuck {
+        partition: PartitionId,
+        text: Option<String>,
+    },
     /// Damaged records were repaired or given up: requests that wait for them must try again.
     Mended {
         partition: PartitionId,
@@ -119,6 +132,7 @@ pub struct Shard {
     /// Logs that are being repaired.
     repairs: BTreeMap<PartitionId, repairs::Repair>,
     next_repair: u64,
+    compacted: cleaning::CompactedLogs,
     /// The last reported description of each log's damage.
     damage_told: BTreeMap<PartitionId, String>,
     /// Snapshots that are being written.
@@ -165,6 +179,8 @@ struct OpenLog {
     sequence: u64,
     /// The log start that the state machine knows.
     start: LogStart,
+    /// `None` unless the partition is or was compacted.
+    cleaning: Option<Box<cleaning::Cleaning>>,
 }
 
 struct Unsynced {
@@ -238,6 +254,7 @@ impl Shard {
             taking_over: BTreeMap::new(),
             repairs: BTreeMap::new(),
             next_repair: 0,
+            compacted: cleaning::CompactedLogs::default(),
             damage_told: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             gathering: Round::default(),
@@ -261,6 +278,7 @@ impl Shard {
         let input = match input {
             ShardInput::Machine(input) => input,
             ShardInput::Repair(step) => return self.repair_step(now, step),
+            ShardInput::Clean(partition, step) => return self.clean_step(now, partition, step),
             ShardInput::FileDeleted(partition) => return self.restore_file(partition),
         };
         match &input {
@@ -300,6 +318,7 @@ impl Shard {
             self.restart_again();
             self.look_for_room(now);
             self.look_for_damage(now);
+            self.look_at_compacted(now);
         }
         if self.ticks.is_multiple_of(RETENTION_TICKS) {
             let all: Vec<PartitionId> = self.logs.keys().copied().collect();
@@ -313,10 +332,14 @@ impl Shard {
     fn look_at_segments(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get_mut(&partition) else { return };
         open.log.roll_if_old(now.wall_ms);
-        let segments = open.log.segments();
+        let segments = open.log.retained();
         open.sequence = open.log.sequence();
         self.touched.insert(partition);
         self.log_event(now, partition, LogEvent::Segments(segments));
+        if !self.compacted.all.contains(&partition) {
+            // Its leader may have sent targets that its configuration does not explain.
+            self.look_at_cleaning(now, partition);
+        }
     }
 
     /// The end of a pass: handles the outputs of at most `turns` partitions, and writes their entries.
@@ -324,6 +347,7 @@ impl Shard {
     /// # Errors
     /// A write failed: the process must stop.
     pub fn flush(&mut self, now: Now, turns: usize) -> Result<(), Fatal> {
+        self.compacted.fatal.take().map_or(Ok(()), Err)?;
         self.write_again(now)?;
         self.node.begin_pass(turns);
         while let Some(output) = self.next_output(now) {
@@ -398,5 +422,7 @@ impl Shard {
 }
 
 fn log_config(config: &TopicConfig) -> LogConfig {
-    LogConfig { segment_bytes: config.segment_bytes, segment_ms: config.segment_ms }
+    // Only sealed segments are cleaned.
+    let max_lag_ms = if config.compacts { config.compaction.max_lag_ms } else { i64::MAX };
+    LogConfig { segment_bytes: config.segment_bytes, segment_ms: config.segment_ms.min(max_lag_ms) }
 }

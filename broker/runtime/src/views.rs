@@ -11,6 +11,7 @@ use caudal_proto::peer::PartitionStatus;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use super::cleaner::Cleaner;
 use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
@@ -28,6 +29,8 @@ pub struct Views {
     pub isolation: Isolation,
     /// The scrub's progress.
     pub scrub: Scrub,
+    /// The cleaner's queue and counters.
+    pub cleaner: Cleaner,
     partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionView>>>,
     catalog: ArcSwap<Catalog>,
     node: watch::Sender<Option<NodeId>>,
@@ -47,6 +50,7 @@ impl Views {
             problems: Problems::default(),
             isolation: Isolation::default(),
             scrub: Scrub::default(),
+            cleaner: Cleaner::default(),
             partitions: RwLock::default(),
             catalog: ArcSwap::from_pointee(Catalog::default()),
             node: watch::Sender::new(None),

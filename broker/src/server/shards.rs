@@ -1,4 +1,4 @@
-//! Starts and joins the broker's threads: one for each shard, and the disk thread.
+//! Starts and joins the broker's threads: one for each shard, the disk thread and the cleaner.
 
 use std::io;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use crate::ids::ShardId;
 use crate::limits::{self, GROUP_PARTITIONS, RESTING_FROM_REPLICAS, SNAPSHOT_ENTRIES};
 use crate::log::{Disk, MemoryFolder, MetaLog, WrittenEnds};
 use crate::node::Options;
+use crate::runtime::cleaner::CleanerThread;
 use crate::runtime::control_rebuild::Logs;
 use crate::runtime::event_loop::{EventLoop, Parts};
 use crate::runtime::handle::{Handle, ShardCall};
@@ -33,6 +34,7 @@ pub(super) struct Shards {
     rounds: disk::Rounds,
     /// It ends last: accepted batches are answered only when other brokers have them.
     peers: PeerThread,
+    cleaner: CleanerThread,
     life: Arc<Lifecycle>,
 }
 
@@ -70,10 +72,13 @@ impl Shards {
         let written = written_ends(&mut meta, &mut recovered)?;
         let (root, deleted) = (broker.folder.root().to_owned(), meta.deleted());
         let (disk, life) = (broker.disk(meta), Arc::clone(&broker.life));
+        let rate = (broker.clock, broker.config.compaction_bytes_per_second);
+        let cleaner = CleanerThread::start(&broker.views, Arc::clone(&broker.mailboxes), &life, rate)
+            .map_err(ServeError::Thread)?;
         let (rounds, thread) =
             disk::start(disk, done, Arc::clone(&life), (Arc::clone(&broker.meters), broker.clock))
                 .map_err(ServeError::Thread)?;
-        let mut shards = Shards { threads: vec![thread], rounds, peers, life };
+        let mut shards = Shards { threads: vec![thread], rounds, peers, cleaner, life };
         let handle = Handle::new(inboxes.clone());
         let contexts = broker.contexts(handle.clone());
         broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views), contexts[0].clone());
@@ -122,7 +127,7 @@ impl Shards {
 
     /// Waits until all threads have ended.
     pub(super) fn join(self) {
-        drop(self.rounds);
+        drop((self.cleaner, self.rounds));
         for thread in self.threads {
             if thread.join().is_err() {
                 self.life.panicked("a thread");

@@ -24,9 +24,12 @@ pub(super) const PACED_SYNCS_LEVEL: u32 = 2;
 /// From this level on, a group can have members of both of Kafka's protocols.
 pub(super) const BOTH_PROTOCOLS_LEVEL: u32 = 2;
 
+/// From this level on, topics can be compacted.
+pub const COMPACTION_LEVEL: u32 = 3;
+
 /// The newest level that this release supports, for commands, rounds and snapshots. Each is written with the lowest level that
 /// supports all of it. A higher level than this stops the partition.
-pub const LEVEL: u32 = 2;
+pub const LEVEL: u32 = 3;
 
 #[cfg(test)]
 pub(super) mod fields;

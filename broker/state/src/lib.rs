@@ -54,7 +54,9 @@ pub use groups::{
     GroupsError, Joining, MemberDescription, MemberUpdate, MemberView, Membership, NewOffset, Resolution,
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
-pub use level::{ACCESS_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, PLACEMENT_CHOSEN_LEVEL};
+pub use level::{
+    ACCESS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, PLACEMENT_CHOSEN_LEVEL,
+};
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};
 pub use recovery::{Condition, Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};

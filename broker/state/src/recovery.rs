@@ -1,5 +1,7 @@
 //! Partitions that lost their majority: the state of their replicas, and what a recovery would lose.
 
+use std::cmp::Reverse;
+
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_log::Voters;
 
@@ -67,6 +69,8 @@ pub struct ReplicaReport {
     pub next_offset: Offset,
     /// How many durable entries are missing at its end.
     pub missing_entries: u64,
+    /// How many offsets of a compacted partition it has yet to fetch from another replica.
+    pub missing_offsets: u64,
     /// The voters that it knows.
     pub voters: Voters,
 }
@@ -95,6 +99,8 @@ pub struct Survivor {
     pub next_offset: Option<Offset>,
     /// How many durable entries are missing at its end.
     pub missing_entries: u64,
+    /// How many offsets of a compacted partition it has yet to fetch from another replica.
+    pub missing_offsets: u64,
 }
 
 /// What a recovery does, or would do.
@@ -135,11 +141,22 @@ pub struct RecoverySpec {
 }
 
 impl Evidence {
-    /// The replica with the most entries, by the rule that voters use to choose a leader.
+    /// The replica with the most entries, by the rule that voters use to choose a leader. But one that lacks fewer compacted
+    /// records ranks first: these are older than any entry, and may be the only record of their keys.
     pub(super) fn best(&self) -> Option<&ReplicaReport> {
         let readable = self.reports.iter().filter(|report| report.condition.is_readable());
         readable.max_by_key(|report| {
-            (report.last_term, report.last_index, report.condition == Condition::Whole, report.replica)
+            let is_whole = report.condition == Condition::Whole;
+            // A replica that never received a snapshot lacks everything.
+            let has_log = report.last_index > Index(0);
+            (
+                has_log,
+                Reverse(report.missing_offsets),
+                report.last_term,
+                report.last_index,
+                is_whole,
+                report.replica,
+            )
         })
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::nearest::nearest;
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::compaction::CompactionConfig;
 use caudal_proto::batch::Codec;
 
 use super::topic_defaults::TopicDefaults;
@@ -18,7 +19,7 @@ mod keys;
 mod tests;
 
 pub use keys::{Accepts, Effect, KEYS, TopicKey};
-pub(super) use keys::{MEMORY_SYNC, level};
+pub(super) use keys::{CLEANUP_POLICY, MEMORY_SYNC, level};
 
 /// A topic's configuration as the broker uses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +46,11 @@ pub struct TopicConfig {
     pub timestamp_after_ms: i64,
     /// and how many behind it.
     pub timestamp_before_ms: i64,
+    /// Whether `cleanup.policy` contains `delete`: retention and trims need it.
+    pub deletes: bool,
+    /// Whether it contains `compact`.
+    pub compacts: bool,
+    pub compaction: CompactionConfig,
 }
 
 impl Default for TopicConfig {
@@ -62,6 +68,9 @@ impl Default for TopicConfig {
             append_time: false,
             timestamp_after_ms: TIMESTAMP_AHEAD_MS_DEFAULT,
             timestamp_before_ms: i64::MAX,
+            deletes: true,
+            compacts: false,
+            compaction: CompactionConfig::default(),
         }
     }
 }
@@ -167,6 +176,11 @@ impl TopicConfig {
                 config.segment_bytes
             );
             return Err(invalid(keys::MAX_MESSAGE_BYTES, &config.max_message_bytes.to_string(), why));
+        }
+        let CompactionConfig { min_lag_ms, max_lag_ms, .. } = config.compaction;
+        if config.compacts && min_lag_ms > max_lag_ms {
+            let why = format!("it must not exceed max.compaction.lag.ms={max_lag_ms}");
+            return Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why));
         }
         Ok(config)
     }

@@ -86,7 +86,7 @@ async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brok
     let refused: [(&[Change], ErrorCode); 6] = [
         (&[(0, "retention.m", Some("1"))], ErrorCode::INVALID_CONFIG),
         (&[(0, "retention.ms", Some("soon"))], ErrorCode::INVALID_CONFIG),
-        (&[(2, "cleanup.policy", Some("compact"))], ErrorCode::INVALID_CONFIG),
+        (&[(2, "remote.storage.enable", Some("true"))], ErrorCode::INVALID_CONFIG),
         (&[(2, "retention.ms", Some("1"))], ErrorCode::INVALID_CONFIG),
         (&[(0, "retention.ms", None)], ErrorCode::INVALID_REQUEST),
         (&[(0, "retention.ms", Some("1")), (1, "retention.ms", None)], ErrorCode::INVALID_REQUEST),

@@ -22,7 +22,8 @@ use crate::records::batches;
 use crate::topics::locate;
 
 /// 90 days and 1 GiB, synced, whatever the broker's defaults are.
-const CONFIGS: [(&str, &str); 4] = [
+const CONFIGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "delete"),
     ("retention.ms", "7776000000"),
     ("retention.bytes", "1073741824"),
     ("max.message.bytes", "1048588"),

@@ -55,6 +55,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::MessageTooLarge { .. } => (Reason::MessageTooLarge, Wrong),
         Refusal::Batch(error) => (of_batch(error), Wrong),
         Refusal::InvalidTimestamp { .. } => (Reason::InvalidTimestamp, Wrong),
+        Refusal::KeyRequired { .. } => (Reason::KeyRequired, Wrong),
+        Refusal::DeleteNotInPolicy { .. } => (Reason::DeleteNotInPolicy, Wrong),
         Refusal::TransactionsUnsupported => (Reason::TransactionsUnsupported, Wrong),
         Refusal::ProducerUnknown { .. } => (Reason::ProducerUnknown, Wrong),
         Refusal::ProducerFenced { .. } => (Reason::ProducerFenced, Wrong),
@@ -161,6 +163,10 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::MessageTooLarge { topic, size, limit } => {
             values([("topic", topic as &dyn ToString), ("size", size), ("limit", limit)])
         }
+        Refusal::KeyRequired { topic, record } => {
+            values([("topic", topic as &dyn ToString), ("record", record)])
+        }
+        Refusal::DeleteNotInPolicy { topic } => values([("topic", topic)]),
         Refusal::Batch(batch::Error::InflatesTooLarge { max }) => values([("limit", max)]),
         Refusal::InvalidTimestamp { timestamp_ms, now_ms } => {
             values([("timestamp_ms", timestamp_ms), ("now_ms", now_ms)])

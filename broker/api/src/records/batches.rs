@@ -1,11 +1,13 @@
 //! Checks batches that clients send, as far as that needs no partition's state.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::{Batch, Now};
 use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_broker_state::{Quota, TopicConfig};
-use caudal_proto::batch::{self, Header};
+use caudal_proto::batch::{self, Codec, Header, Unpacked};
 
 use super::corrections::Corrections;
 use crate::access::check::Allowed;
@@ -39,19 +41,38 @@ pub(crate) async fn admitted(
         }
         None => check_form(view, bytes, now)?,
     };
+    let is_plain = batch.header.codec() == Ok(Codec::None);
+    if config.compacts && is_plain {
+        check_keys(&view.topic, &batch.bytes)?;
+    }
     if !must_inflate(&config, &batch.header) {
         context.inflating.check(context.caller.address, &batch.bytes).await?;
         return Ok(Admitted { batch, allowed });
     }
-    let work = move || inflate_and_check(batch, &config, now);
+    let topic = Arc::clone(&view.topic);
+    let work = move || {
+        if config.compacts && !is_plain {
+            check_keys(&topic, &batch.bytes)?;
+        }
+        inflate_and_check(batch, &config, now)
+    };
     let batch = context.inflating.run(context.caller.address, work).await??;
     fits(view, batch.bytes.len())?;
     Ok(Admitted { batch, allowed })
 }
 
-/// Whether the batch must be inflated: the topic checks each record's timestamp, or wants another codec.
+/// Whether the batch must be inflated: the topic checks each record's key or timestamp, or wants another codec.
 fn must_inflate(config: &TopicConfig, header: &Header) -> bool {
-    limits_age(config) || config.compression.is_some_and(|codec| header.codec() != Ok(codec))
+    let hides_keys = config.compacts && header.codec() != Ok(Codec::None);
+    hides_keys || limits_age(config) || config.compression.is_some_and(|codec| header.codec() != Ok(codec))
+}
+
+/// Checks that every record of a batch for a compacted topic has a key.
+fn check_keys(topic: &str, batch: &Bytes) -> Result<(), Refusal> {
+    match Unpacked::new(batch, limits::INFLATE_BYTES_MAX)?.keys().position(|record| record.key.is_none()) {
+        Some(record) => Err(Refusal::KeyRequired { topic: topic.to_owned(), record: record as u32 }),
+        None => Ok(()),
+    }
 }
 
 fn limits_age(config: &TopicConfig) -> bool {
@@ -111,10 +132,9 @@ fn check_header(view: &PartitionView, header: Header, bytes: Bytes, now: Now) ->
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use caudal_broker_base::ids::{PartitionId, ShardId, TopicId};
-    use caudal_proto::batch::{Builder, Codec};
+    use caudal_proto::batch::Builder;
 
     use super::*;
 

@@ -23,6 +23,7 @@ fn code(reason: Reason) -> Code {
         | Reason::UnsupportedBatchFormat
         | Reason::UnsupportedCodec
         | Reason::InvalidRecordCount
+        | Reason::KeyRequired
         | Reason::BatchInflatesTooLarge
         | Reason::InvalidTimestamp
         | Reason::InvalidGroupId
@@ -59,6 +60,8 @@ fn code(reason: Reason) -> Code {
         Reason::TopicExists | Reason::UserExists | Reason::DuplicateSequence => Code::AlreadyExists,
         Reason::TlsRequired | Reason::NotAuthenticated => Code::Unauthenticated,
         Reason::NotAllowed | Reason::InternalTopic => Code::PermissionDenied,
+
+        Reason::DeleteNotInPolicy => Code::FailedPrecondition,
         Reason::TransactionsUnsupported => Code::Unimplemented,
         Reason::OffsetOutOfRange => Code::OutOfRange,
         Reason::DataDamaged => Code::DataLoss,

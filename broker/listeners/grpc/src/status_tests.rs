@@ -47,6 +47,8 @@ fn samples() -> Vec<Refusal> {
         Refusal::MessageTooLarge { topic: topic(), size: 2, limit: 1 },
         Refusal::InvalidTimestamp { timestamp_ms: 2, now_ms: 1 },
         Refusal::TransactionsUnsupported,
+        Refusal::KeyRequired { topic: "t".into(), record: 0 },
+        Refusal::DeleteNotInPolicy { topic: "t".into() },
         Refusal::ProducerUnknown { producer_id },
         Refusal::ProducerFenced { producer_id, epoch: 0, current_epoch: 1 },
         Refusal::OutOfOrderSequence { producer_id, sequence: 2, expected: 1 },

@@ -155,6 +155,10 @@ fn set_aside(fs: &dyn Fs, root: &Path, partition: PartitionId) -> io::Result<()>
     for name in names(fs, &home)? {
         match name.parse::<u64>() {
             Ok(_) => aside::clear(fs, &home.join(name))?,
+            Err(_) if aside::is_aside(&name) => {}
+            Err(_) if paths::clean_number(&name).is_some() => {
+                aside::set_aside(fs, &home.join(name), "it contains records of a replica that was replaced")?;
+            }
             Err(_) => present(fs.remove_file(&home.join(name)))?,
         }
     }

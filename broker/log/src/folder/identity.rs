@@ -10,8 +10,11 @@ use uuid::Uuid;
 use super::{FolderError, sync};
 use crate::paths;
 
-/// The format of a data folder that this broker writes and reads.
-pub(super) const FORMAT: u32 = 1;
+/// The format of a new data directory, which every release reads.
+pub(super) const FIRST_FORMAT: u32 = 1;
+
+/// The format of a data directory that may contain clean files. Releases before 0.3.0 would not see the records in them.
+pub(super) const FORMAT: u32 = 2;
 
 /// The largest identity file that is read.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -23,6 +26,8 @@ pub struct Identity {
     pub node_uuid: Uuid,
     /// The node's place in its cluster; `None` while it looks for one. Only the replica of the control partition may change.
     pub home: Option<Home>,
+    /// The format of the directory. It never falls.
+    pub format: u32,
 }
 
 /// A node's place in a cluster.
@@ -84,7 +89,7 @@ impl Identity {
     }
 
     fn to_text(&self) -> String {
-        let mut lines = format!("caudal data folder, format {FORMAT}\nnode-uuid {}\n", self.node_uuid);
+        let mut lines = format!("caudal data folder, format {}\nnode-uuid {}\n", self.format, self.node_uuid);
         if let Some(home) = &self.home {
             let Home { cluster_id, node_id, control, founders, contacts } = home;
             lines += &format!("cluster {cluster_id}\nnode-id {node_id}\ncontrol-replica {control}\n");
@@ -131,11 +136,11 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
         let line = lines.next_if(|line| line.starts_with(key)).and_then(|line| line.strip_prefix(key));
         line.ok_or(Wrong::Text(format!("the expected {:?} is missing", key.trim())))
     };
-    match value("caudal data folder, format ")?.parse() {
-        Ok(FORMAT) => {}
+    let format = match value("caudal data folder, format ")?.parse() {
+        Ok(format @ FIRST_FORMAT..=FORMAT) => format,
         Ok(other) => return Err(Wrong::Format(other)),
         Err(_) => return Err(wrong("its format is not a number")),
-    }
+    };
     let uuid = |text: &str| Uuid::parse_str(text).map_err(|_| Wrong::Text(format!("{text:?} is not a UUID")));
     let node = |text: &str| text.parse().map(NodeId).map_err(|_| wrong("a node id is not a number"));
     let pair = |text: &str| {
@@ -145,7 +150,7 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
     let node_uuid = uuid(value("node-uuid ")?)?;
     let Ok(cluster) = value("cluster ") else {
         return match lines.next() {
-            None => Ok(Identity { node_uuid, home: None }),
+            None => Ok(Identity { node_uuid, home: None, format }),
             Some(line) => Err(Wrong::Text(format!("unknown line {line:?}"))),
         };
     };
@@ -167,7 +172,7 @@ fn parse(text: &str) -> Result<Identity, Wrong> {
         home.contacts.push((node(&id)?, address));
     }
     match lines.next() {
-        None => Ok(Identity { node_uuid, home: Some(home) }),
+        None => Ok(Identity { node_uuid, home: Some(home), format }),
         Some(line) => Err(Wrong::Text(format!("unknown line {line:?}"))),
     }
 }

@@ -31,7 +31,7 @@ fn a_new_folder_keeps_its_first_ids() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("a/b");
     let mut folder = open(&root).unwrap();
-    assert_eq!(folder.identity(), &Identity { node_uuid: NODE, home: None });
+    assert_eq!(folder.identity(), &Identity { node_uuid: NODE, home: None, format: 1 });
     assert_eq!(folder.root(), root);
     assert_eq!(names(&root), ["LOCK", "identity", "identity.copy"]);
     let home = Home {
@@ -47,7 +47,7 @@ fn a_new_folder_keeps_its_first_ids() {
     assert!(matches!(folder.settle(&other), Err(FolderError::OtherNode { has: NodeId(4), .. })));
     drop(folder);
     let again = Folder::open(&root, Uuid::from_u128(9)).unwrap();
-    let expected = Identity { node_uuid: NODE, home: Some(home) };
+    let expected = Identity { node_uuid: NODE, home: Some(home), format: 1 };
     assert_eq!(again.identity(), &expected);
     assert_eq!(Identity::read(&root).unwrap(), Some(expected));
 }
@@ -157,10 +157,10 @@ fn a_folder_that_is_taken_away_is_missed() {
 fn another_format_is_named() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()).unwrap());
-    rewrite(dir.path(), "format 1", "format 2");
+    rewrite(dir.path(), "format 1", "format 3");
     let error = open(dir.path()).unwrap_err();
-    assert!(matches!(error, FolderError::Version { found: 2, .. }), "{error}");
-    assert!(error.to_string().contains("has format 2, but this broker reads format 1"), "{error}");
+    assert!(matches!(error, FolderError::Version { found: 3, .. }), "{error}");
+    assert!(error.to_string().contains("has format 3, but this broker reads formats up to 2"), "{error}");
 }
 
 #[test]

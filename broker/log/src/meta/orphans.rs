@@ -6,6 +6,7 @@ use std::path::Path;
 
 use caudal_broker_base::ids::{Index, PartitionId, Term, TopicId};
 
+use crate::clean::first_clean_offset;
 use crate::frame::MAGIC;
 use crate::pages::{From, Pages};
 use crate::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -78,7 +79,10 @@ fn record(
     snapshots.sort_unstable();
     let whole = |index: &Index| snapshot::read(fs, root, partition, *index).ok();
     let newest = snapshots.iter().rev().find_map(whole).map(|it| (it.index, it.term));
-    let Some(start) = start(fs, root, partition, &generations, newest)? else { return Ok(None) };
+    let Some(mut start) = start(fs, root, partition, &generations, newest)? else { return Ok(None) };
+    if let Some(first) = first_clean_offset(fs, &folder, &home)? {
+        start.log_start = start.log_start.min(first);
+    }
     let newest = newest.filter(|(index, _)| index.next() >= start.first_index);
     // If a state machine's log does not start with its first entry, there was a snapshot. Without the snapshot its state is
     // lost.

@@ -26,14 +26,27 @@ impl Dates {
 impl Reader {
     /// The first record at or after `from` and below `end`: its offset, and the dates of its batch. `None` if there is none.
     ///
-    /// It reads only headers of frames, and only a few, from the last indexed one on.
+    /// It reads one block of a clean file, or a few headers of frames.
     ///
     /// # Errors
     /// The file system fails. Records that cannot be read any more are skipped.
     pub fn record_at(&self, from: Offset, end: Offset) -> Result<Option<(Offset, Dates)>, ReadError> {
         let _hold = self.hold(end)?;
         let mut segments = self.shared.segments();
-        let mut next = from.max(segments.log_start);
+        let (found, segments_from) = self.find_clean(
+            (from, end),
+            || i64::MIN,
+            |batch, from| {
+                Some((
+                    batch.first().max(from),
+                    Dates { taken: batch.append_time, made: batch.header.max_timestamp },
+                ))
+            },
+        )?;
+        if found.is_some() {
+            return Ok(found);
+        }
+        let mut next = from.max(segments_from);
         let mut reloaded = false;
         while next < end {
             let view = match self.view(&segments, next) {

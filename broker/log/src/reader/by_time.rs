@@ -1,11 +1,13 @@
 //! Finds offsets by time.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 
 use super::walk::{Step, Walk};
 use super::{ReadError, Reader};
-use crate::FrameHeader;
+
 use crate::limits::INFLATE_BYTES_MAX;
 use crate::shared::View;
 
@@ -22,9 +24,19 @@ impl Reader {
     ) -> Result<Option<(Offset, i64)>, ReadError> {
         let _hold = self.hold(end)?;
         let segments = self.shared.segments();
+        let (found, start) = self.find_clean(
+            (Offset(0), end),
+            || timestamp_ms,
+            |batch, from| {
+                in_batch((batch.first(), batch.header.max_timestamp), &batch.bytes, timestamp_ms, from)
+            },
+        )?;
+        if found.is_some() {
+            return Ok(found);
+        }
         for sealed in &segments.sealed {
             if sealed.facts.max_timestamp.is_none_or(|newest| newest < timestamp_ms)
-                || sealed.tip.next_offset <= segments.log_start
+                || sealed.tip.next_offset <= start
             {
                 continue;
             }
@@ -35,14 +47,14 @@ impl Reader {
                 Err(ReadError::Damaged { .. }) => continue,
                 view => view?,
             };
-            if let Some(found) = in_segment(&view, timestamp_ms, segments.log_start, end)? {
+            if let Some(found) = in_segment(&view, timestamp_ms, start, end)? {
                 return Ok(Some(found));
             }
         }
         if segments.active.max_timestamp() < timestamp_ms {
             return Ok(None);
         }
-        in_segment(&segments.live(), timestamp_ms, segments.log_start, end)
+        in_segment(&segments.live(), timestamp_ms, start, end)
     }
 
     /// The first of the records below `end` with the largest timestamp: its offset and its timestamp. `None` if there is no
@@ -53,8 +65,17 @@ impl Reader {
     pub fn newest_record(&self, end: Offset) -> Result<Option<(Offset, i64)>, ReadError> {
         let hold = self.hold(end)?;
         let segments = self.shared.segments();
-        let log_start = segments.log_start;
-        let mut newest = None;
+        let newest = Cell::new(None);
+        let at_least = || newest.get().unwrap_or(i64::MIN);
+        let (_, log_start) = self.find_clean((Offset(0), end), at_least, |batch, from| {
+            let timestamp = match batch.first() >= from {
+                true => Some(batch.header.max_timestamp),
+                false => newest_from(&batch.bytes, from),
+            };
+            newest.set(newest.get().max(timestamp));
+            None::<()>
+        })?;
+        let mut newest = newest.get();
         for sealed in &segments.sealed {
             let (first, next) = (sealed.base.next_offset, sealed.tip.next_offset);
             if sealed.facts.max_timestamp <= newest || next <= log_start || first >= end {
@@ -87,14 +108,18 @@ fn newest_in(view: &View, log_start: Offset, end: Offset) -> Result<Option<i64>,
             Step::Frame { header, position } if header.base_offset < log_start => {
                 // The segment's newest record may already be deleted.
                 let Ok(batch) = walk.payload(&header, position) else { continue };
-                let Ok(records) = caudal_proto::batch::records(&batch, INFLATE_BYTES_MAX) else { continue };
-                let left = records.filter_map(Result::ok).filter(|record| record.offset >= log_start.0);
-                newest = newest.max(left.map(|record| record.timestamp).max());
+                newest = newest.max(newest_from(&batch, log_start));
             }
             Step::Frame { header, .. } if header.count > 0 => newest = newest.max(Some(header.max_timestamp)),
             Step::Frame { .. } | Step::Damaged { .. } => {}
         }
     }
+}
+
+/// The largest timestamp of a batch's records from an offset on.
+fn newest_from(batch: &Bytes, from: Offset) -> Option<i64> {
+    let records = caudal_proto::batch::records(batch, INFLATE_BYTES_MAX).ok()?.filter_map(Result::ok);
+    records.filter(|record| record.offset >= from.0).map(|record| record.timestamp).max()
 }
 
 fn in_segment(
@@ -118,7 +143,9 @@ fn in_segment(
                     continue;
                 }
                 let Ok(batch) = walk.payload(&header, position) else { continue };
-                if let Some(found) = in_batch(&header, &batch, timestamp_ms, log_start) {
+                if let Some(found) =
+                    in_batch((header.base_offset, header.max_timestamp), &batch, timestamp_ms, log_start)
+                {
                     return Ok(Some(found));
                 }
             }
@@ -129,12 +156,12 @@ fn in_segment(
 
 /// The first such record of a batch; if the batch cannot be decoded, its first record.
 fn in_batch(
-    header: &FrameHeader,
+    (base_offset, max_timestamp): (Offset, i64),
     batch: &Bytes,
     timestamp_ms: i64,
     log_start: Offset,
 ) -> Option<(Offset, i64)> {
-    let whole = Some((header.base_offset.max(log_start), header.max_timestamp));
+    let whole = Some((base_offset.max(log_start), max_timestamp));
     let Ok(records) = caudal_proto::batch::records(batch, INFLATE_BYTES_MAX) else { return whole };
     for record in records {
         let Ok(record) = record else { return whole };

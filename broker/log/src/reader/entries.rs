@@ -95,7 +95,11 @@ impl Reader {
             if next <= view.base.index {
                 let first = segments.sealed.first().map_or(segments.active.base, |sealed| sealed.base);
                 let lost = ReadError::DamagedEntry { index: next };
-                return Err(if next <= first.index { below_start(&segments) } else { lost });
+                return Err(if next <= first.index {
+                    below_start(&segments, segments.log_start)
+                } else {
+                    lost
+                });
             }
             if next > view.last_index {
                 break;

@@ -68,7 +68,7 @@ impl DamagedEntries {
     }
 
     /// The records that no replica has.
-    pub(super) fn lost(&self) -> &[OffsetRange] {
+    pub(crate) fn lost(&self) -> &[OffsetRange] {
         self.lost.ranges()
     }
 

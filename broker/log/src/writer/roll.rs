@@ -67,10 +67,26 @@ impl Log {
         self.drop_segments();
     }
 
+    /// Removes the segments below `remove_to` that clean files replace here, and the clean files that newer ones hide. The
+    /// entries up to `applied` must be committed and applied.
+    pub fn remove_cleaned(&mut self, remove_to: Offset, applied: Index) {
+        let first_missing = self.shared.missing().first().map_or(remove_to, |range| range.first);
+        self.cleaned_to = remove_to.min(first_missing).min(self.shared.clean.layout().clean_end());
+        let (segments, end) = (self.shared.segments(), self.active.contents.tip.next_offset);
+        let first_end = segments.sealed.first().map_or(end, |sealed| sealed.tip.next_offset);
+        // Without records to remove, every election would cost a new segment.
+        if self.start.next_offset < self.cleaned_to && first_end <= self.cleaned_to {
+            self.applied = self.applied.max(applied);
+            self.drop_segments();
+        }
+        self.removals.append(&mut self.shared.clean.take_obsolete());
+    }
+
     fn drop_segments(&mut self) {
         let applied = self.applied;
         let log_start = self.start.log_start;
-        let below = |next_offset: Offset, last: Index| next_offset <= log_start && last <= applied;
+        let needed_from = log_start.max(self.cleaned_to);
+        let below = |next_offset: Offset, last: Index| next_offset <= needed_from && last <= applied;
         let segments = self.shared.segments();
         let count = segments
             .sealed
@@ -114,13 +130,16 @@ impl Log {
             self.start_changed = true;
             self.terms_from(base.index.next());
         }
+        self.shared.clean.set_start(&self.start);
+        self.removals.append(&mut self.shared.clean.take_obsolete());
         self.shared.publish(Segments {
             sealed: segments.sealed[count..].to_vec(),
             active: self.active.live.clone(),
             log_start,
         });
-        self.shared.damage().forget_before(log_start);
-        self.shared.damaged_entries().begin(self.start.first_index, log_start);
+        let removed_to = log_start.max(self.start.next_offset);
+        self.shared.damage().forget_before(removed_to);
+        self.shared.damaged_entries().begin(self.start.first_index, removed_to);
     }
 
     /// Forgets the terms that end before an index.

@@ -69,6 +69,8 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         guarded: false,
         marked: None,
         paced: false,
+        cleaning: None,
+        clean_range: None,
     })
 }
 

@@ -71,10 +71,8 @@ impl Leadership {
     }
 
     /// Whether a follower is behind. A new leader has not heard from all followers yet, so none counts as behind.
-    pub(super) fn behind(&self, ticks: u64) -> impl Fn(&Follower) -> bool + use<> {
-        let new = self.is_new(ticks);
-        let commit = self.commit_before;
-        move |follower| !new && (!follower.active || follower.matched < commit)
+    pub(super) fn is_behind(&self, follower: &Follower, is_complete: bool, ticks: u64) -> bool {
+        !self.is_new(ticks) && (!follower.active || follower.matched < self.commit_before || !is_complete)
     }
 }
 
@@ -181,7 +179,9 @@ impl Partition {
             Some(follower) if live.full_disks.is_full(follower.replica) => {
                 Err(refuse(format!("the disk of node {to} is full: free disk space there")))
             }
-            Some(follower) if follower.matched < live.leadership.commit_before => {
+            Some(follower)
+                if follower.matched < live.leadership.commit_before || !live.is_complete(*replica) =>
+            {
                 Err(refuse(format!("the replica on node {to} is behind: wait until it is in sync")))
             }
             Some(_) if live.replica.transfer_to(*replica) => {
@@ -284,6 +284,11 @@ impl LeaderView<'_> {
             return Step::Stay;
         }
         let is_unfit = shard.disk.clock_is_apart() || shard.unfit.contains(&self.node_of(here));
+        if !live.is_complete(here)
+            && let Some(next) = self.successor()
+        {
+            return Step::HandOver(next);
+        }
         // Another leader only helps if it has room, and most of the others do too.
         let lacks_room =
             live.full_disks.is_full(here) && live.full_disks.majority_has_room(&live.replica, false);
@@ -325,7 +330,7 @@ impl LeaderView<'_> {
     fn could_lead(&self, follower: &Follower) -> bool {
         let down = self.shard.down.contains(&self.node_of(follower.replica));
         let in_step = follower.matched >= self.live.leadership.commit_before;
-        follower.voter && follower.active && in_step && !down
+        follower.voter && follower.active && in_step && !down && self.live.is_complete(follower.replica)
     }
 
     /// The best replica to take over the leadership.
@@ -383,7 +388,9 @@ impl LeaderView<'_> {
         // could be committed.
         let caught_up = |follower: &Follower| {
             let in_step = follower.active && follower.matched >= commit && follower.matched > Index(0);
-            in_step && follower.matched.0 + CAUGHT_UP_ENTRIES >= last.0
+            in_step
+                && follower.matched.0 + CAUGHT_UP_ENTRIES >= last.0
+                && self.live.is_complete(follower.replica)
         };
         let is_new = self.live.leadership.is_new(self.shard.ticks);
         if !waiting.iter().all(|replica| !is_new && self.find(*replica).is_some_and(caught_up)) {
@@ -392,7 +399,7 @@ impl LeaderView<'_> {
         // The remaining voters must be able to go on without the removed ones.
         let goes_on = |replica: &&ReplicaId| {
             let could_lead = self.find(**replica).is_some_and(|follower| self.could_lead(follower));
-            could_lead || **replica == here || waiting.contains(replica)
+            could_lead || (**replica == here && self.live.is_complete(here)) || waiting.contains(replica)
         };
         if wanted.iter().filter(goes_on).count() <= wanted.len() / 2 {
             return None;

@@ -30,6 +30,9 @@ impl Partition {
             // An earlier incarnation of the partition asked for it.
             LogEvent::Persisted { .. } | LogEvent::EntriesRead { .. } => {}
             LogEvent::Segments(segments) => self.apply_retention(now, &segments, disk, shard),
+            LogEvent::Cleaning(progress) => self.clean_progress(now, *progress, shard),
+            LogEvent::Missing { range, asked } => self.request_clean_range(range, &asked, shard),
+            LogEvent::CleanRead { to, range } => self.send_clean_range(to, range, shard),
             LogEvent::Damaged { first, last, without } => {
                 self.ask_for_entries((first, last), &without, shard);
             }

@@ -22,7 +22,7 @@ impl Partition {
     pub(crate) fn receive(
         &mut self,
         from: NodeId,
-        message: Box<peer::Message>,
+        mut message: Box<peer::Message>,
         disk: &mut dyn DiskSpace,
         shard: &mut ShardState,
     ) -> Result<(), String> {
@@ -33,22 +33,7 @@ impl Partition {
         if !(is_known && is_meant && self.live().is_some() && is_whole(&message)) {
             return Ok(());
         }
-        if let Some(wanted) = &message.wanted {
-            self.read_for_repair(sender, wanted, shard);
-            return Ok(());
-        }
-        if !message.lent.is_empty() {
-            self.take_repair_entries(message.lent, shard);
-            return Ok(());
-        }
-        if message.lacks > 0 {
-            shard.outputs.push_back(Output::RepairMissing(id, sender));
-            return Ok(());
-        }
-        if message.written > 0 {
-            if home.is_some() {
-                self.written_elsewhere(sender, Term(message.term), Index(message.written), shard);
-            }
+        if self.receive_without_raft(&mut message, home.is_some(), shard) {
             return Ok(());
         }
         if let Some(last) = self.replica().and_then(|replica| replica.lost_by_message(&message)) {
@@ -80,12 +65,38 @@ impl Partition {
             live.arriving = Some(snapshot.clone());
         }
         let (term, commit) = (Term(message.term), Index(message.committed));
+        let cleaning = message.cleaning.take().filter(|_| home.is_some());
         let stepped = live.replica.step(*message);
+        live.note_cleaning(sender, term, cleaning.as_deref());
         live.high_watermark.note_commit(&live.replica, sender, term, commit);
         if live.replica.leader() == Some(sender) {
             live.end_rest(idle_timer, shard);
         }
         stepped
+    }
+
+    /// Handles a message that is not for Raft. Returns whether it was one. `is_placed` says whether the sender is in the placement.
+    fn receive_without_raft(
+        &mut self,
+        message: &mut peer::Message,
+        is_placed: bool,
+        shard: &mut ShardState,
+    ) -> bool {
+        let sender = ReplicaId(message.from);
+        if let Some(wanted) = &message.wanted {
+            self.read_for_repair(sender, wanted, shard);
+        } else if !message.lent.is_empty() {
+            self.take_repair_entries(std::mem::take(&mut message.lent), shard);
+        } else if message.lacks > 0 {
+            shard.outputs.push_back(Output::RepairMissing(self.id, sender));
+        } else if let Some(range) = message.clean_range.take() {
+            self.receive_clean_range(sender, *range, shard);
+        } else if message.written == 0 {
+            return false;
+        } else if is_placed {
+            self.written_elsewhere(sender, Term(message.term), Index(message.written), shard);
+        }
+        true
     }
 
     /// Reserves disk space for the entries of a message. Returns whether there is enough.
@@ -116,6 +127,7 @@ impl Partition {
         live.note_sender(sender, Index(heartbeat.voters_index), heartbeat.slow, !heartbeat.lacks_room);
         live.replica.hear(heartbeat);
         let (term, commit) = (Term(heartbeat.term), Index(heartbeat.committed));
+        live.note_cleaning(sender, term, heartbeat.cleaning.as_deref());
         let is_news = live.high_watermark.note_commit(&live.replica, sender, term, commit);
         let rest_ticks = live.hear_of_rest(heartbeat, idle_timer, placement, shard);
         if live.replica.has_messages() {
@@ -155,6 +167,7 @@ impl Partition {
                 message.committed = live.replica.commit().0;
             }
             message.slow = shard.disk.is_slow();
+            message.cleaning = live.cleaning_fields();
             message.lacks_room = live.full_disks.is_full(live.replica.id());
             if let Some(raft) = message.snapshot.take() {
                 let state = match &live.coordinator {
@@ -181,10 +194,12 @@ impl OpenReplica {
         let voters_index = self.voter_changes.kept_up_to(&self.replica).0;
         let committed = if self.replica.is_ready_leader() { self.replica.commit().0 } else { 0 };
         let lacks_room = self.full_disks.is_full(self.replica.id());
-        let slow = shard.disk.is_slow();
+        let (slow, cleaning) = (shard.disk.is_slow(), self.cleaning_fields());
         for heartbeat in self.replica.heartbeats() {
             if let Some(to) = placement.nodes.get(&ReplicaId(heartbeat.to)) {
-                let heartbeat = Beat { voters_index, committed, slow, lacks_room, rest_ticks, ..heartbeat };
+                let cleaning = cleaning.clone();
+                let heartbeat =
+                    Beat { voters_index, committed, slow, lacks_room, rest_ticks, cleaning, ..heartbeat };
                 shard.heartbeats.entry(*to).or_default().push(heartbeat);
             }
         }

@@ -161,12 +161,14 @@ impl Partition {
     /// that none of them is given again.
     pub(super) fn leave_out_lost(&mut self, now: Now, shard: &mut ShardState) {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else { return };
-        let Some(successor) = placement.successor.filter(|_| live.replica.is_ready_leader()) else { return };
+        let Some(resume_at) = live.resume_at(placement).filter(|_| live.replica.is_ready_leader()) else {
+            return;
+        };
         let Some(lost_from) = live.lost_from(placement) else { return };
         let payload = Bytes::copy_from_slice(&lost_from.0.to_le_bytes());
         let bytes = entry_bytes(payload.len());
         let proposal = Proposal { kind: Kind::Loss, count: 0, max_timestamp: -1, payload };
-        if let Some(entry) = live.replica.propose_at(proposal, successor.resume_at, now.wall_ms) {
+        if let Some(entry) = live.replica.propose_at(proposal, resume_at, now.wall_ms) {
             live.uncommitted.add(entry.index, bytes);
             shard.uncommitted_bytes += bytes;
             shard.dirty.insert(*id);
@@ -262,8 +264,15 @@ impl OpenReplica {
 
     /// The first of the lost offsets that the log must skip before it accepts records; `None` if there are none left.
     pub(super) fn lost_from(&self, placement: &ReplicaPlacement) -> Option<Offset> {
-        let resume_at = placement.successor?.resume_at;
+        let resume_at = self.resume_at(placement)?;
         Some(self.replica.next_offset()).filter(|next| *next < resume_at)
+    }
+
+    /// The first offset for a new record, if this replica took over another one's log. Clean files may know of more lost records
+    /// than any report did, and would hide new records at their offsets.
+    fn resume_at(&self, placement: &ReplicaPlacement) -> Option<Offset> {
+        let clean_to = self.clean_targets.as_ref().map(|targets| targets.own().clean_to).unwrap_or_default();
+        Some(placement.successor?.resume_at.max(clean_to))
     }
 }
 

@@ -7,6 +7,7 @@ use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Ter
 use caudal_broker_state::{Condition, ReplicaReport};
 use caudal_proto::peer;
 
+use super::cleaning::missing_offsets;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{FIRST_INDEX, Follower, voters_to_peer};
 use crate::event::{Effect, ReplicaStart};
@@ -104,6 +105,9 @@ impl Partition {
                     log_start: live.log_start.offset(),
                     next_offset: replica.offset_after(replica.last_index()),
                     missing_entries: 0,
+                    missing_offsets: missing_offsets(
+                        live.clean_targets.as_ref().map(|targets| targets.own()),
+                    ),
                     voters: replica.voters().clone(),
                 })
             }
@@ -147,12 +151,12 @@ impl Partition {
             stats.leaderless += u64::from(live.replica.leader().is_none());
             return;
         }
-        let (last, is_behind) = (live.replica.last_index(), live.leadership.behind(ticks));
+        let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {
                 node: *self.placement.nodes.get(&follower.replica)?,
                 entries: last.0.saturating_sub(follower.matched.0),
-                in_step: !is_behind(&follower),
+                in_step: !live.is_behind(&follower, ticks),
             })
         });
         let followers = followers.collect();
@@ -161,6 +165,10 @@ impl Partition {
 }
 
 impl OpenReplica {
+    fn is_behind(&self, follower: &Follower, ticks: u64) -> bool {
+        self.leadership.is_behind(follower, self.is_complete(follower.replica), ticks)
+    }
+
     /// The status that a leader sends for its partition.
     pub(super) fn status(
         &self,
@@ -169,8 +177,7 @@ impl OpenReplica {
         followers: &[Follower],
         ticks: u64,
     ) -> peer::PartitionStatus {
-        let is_behind = self.leadership.behind(ticks);
-        let behind = followers.iter().filter(|follower| is_behind(follower));
+        let behind = followers.iter().filter(|follower| self.is_behind(follower, ticks));
         peer::PartitionStatus {
             topic_id: bytes::Bytes::copy_from_slice(id.topic.as_bytes()),
             partition: id.partition,
@@ -199,6 +206,7 @@ pub(super) fn without_its_end(replica_start: &ReplicaStart) -> ReplicaReport {
         log_start: group.start.log_start,
         next_offset: replica_start.next_offset,
         missing_entries: replica_start.missing_entries,
+        missing_offsets: missing_offsets(replica_start.clean.as_ref()),
         voters: group.voters.clone(),
     }
 }
@@ -219,6 +227,7 @@ fn nothing_known(replica: ReplicaId, condition: Condition) -> ReplicaReport {
         log_start: Offset(0),
         next_offset: Offset(0),
         missing_entries: 0,
+        missing_offsets: 0,
         voters: Default::default(),
     }
 }

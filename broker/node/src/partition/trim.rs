@@ -57,6 +57,9 @@ impl Partition {
     /// The log start before and after a trim.
     fn judge_trim(&self, before: Offset) -> Result<(Offset, Offset), Refusal> {
         let live = self.writable()?;
+        if !self.config.deletes {
+            return Err(Refusal::DeleteNotInPolicy { topic: self.topic.to_string() });
+        }
         let (log_start, end) = (live.log_start.offset(), live.replica.offset_after(live.replica.commit()));
         let end = end.max(live.high_watermark.offset());
         if before > end || before.0 < 0 {
@@ -73,7 +76,7 @@ impl Partition {
         disk: &mut dyn DiskSpace,
         shard: &mut ShardState,
     ) {
-        if shard.stopping || !shard.is_caught_up {
+        if shard.stopping || !shard.is_caught_up || !self.config.deletes {
             return;
         }
         let Ok(live) = self.writable() else { return };

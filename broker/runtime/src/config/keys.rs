@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::limits::{
-    MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
+    CLEANER_BYTES_PER_SECOND_MIN, MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN,
+    SHARDS_MAX, STALL_TIMEOUT_MS,
 };
 
 use super::error::unknown;
@@ -202,6 +203,21 @@ pub(super) const KEYS: &[Key] = &[
                 Ok(())
             }
             _ => Err(format!("expected a size of at least {SCRUB_BYTES_PER_SECOND_MIN}, such as 32MiB")),
+        },
+    },
+    Key {
+        name: "compaction.bytes_per_second",
+        kind: Kind::Size,
+        default: Some("104857600"),
+        example: "",
+        doc: "The rate, in bytes per second, at which the broker reads records to clean compacted topics. Each \
+              new record is read twice, and the cleaned part of its partition once per cleaning.",
+        set: |config, text| match parse_size(text) {
+            Ok(bytes) if bytes >= CLEANER_BYTES_PER_SECOND_MIN => {
+                config.compaction_bytes_per_second = bytes;
+                Ok(())
+            }
+            _ => Err(format!("expected a size of at least {CLEANER_BYTES_PER_SECOND_MIN}, such as 100MiB")),
         },
     },
     Key {

@@ -121,6 +121,8 @@ listen = "localhost:3"
 [cluster]
 seeds = []
 move_bytes_per_second = 1048576
+[compaction]
+bytes_per_second = 2097152
 [scrub]
 bytes_per_second = 1048576
 [node]
@@ -164,6 +166,7 @@ fn every_key_reaches_its_place() {
         cluster_seeds: vec![],
         move_bytes_per_second: 1 << 20,
         scrub_bytes_per_second: 1 << 20,
+        compaction_bytes_per_second: 2 << 20,
         node_host: None,
         node_rack: Some("r".into()),
         shards: 2,
@@ -256,7 +259,7 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
         ("log.level=loud", "error, warn, info, debug, trace"),
         ("log.format=xml", "text, json"),
         ("topic.retention.ms=7moons", "an integer"),
-        ("topic.cleanup.policy=compact", "not supported yet"),
+        ("topic.remote.storage.enable=true", "local disks"),
         ("topic.durability=none", "synced, memory"),
     ] {
         let error = with(&[set]).unwrap_err();

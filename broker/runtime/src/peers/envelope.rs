@@ -96,7 +96,8 @@ pub(super) fn held_bytes(message: &Message) -> usize {
     let announce = message.announce.as_deref().map_or(0, size_of_val);
     let reports = message.reports.len() * size_of::<ReplicaReport>();
     let lent: usize = message.lent.iter().map(|entry| size_of::<LentEntry>() + entry.payload.len()).sum();
-    size_of::<Message>() + entries + snapshot + announce + reports + lent
+    let clean = message.clean_range.as_ref().map_or(0, |range| range.batches.len());
+    size_of::<Message>() + entries + snapshot + announce + reports + lent + clean
 }
 
 /// Why a frame is refused.
@@ -152,9 +153,9 @@ impl Counts {
 
     fn message(&mut self, bytes: &[u8]) -> Result<(), EnvelopeError> {
         each_part(bytes, |field, part| match field {
-            16 | 25 => bump(&mut self.entries, 1, limits::PEER_ENVELOPE_ENTRIES_MAX, "entries"),
+            16 | 27 => bump(&mut self.entries, 1, limits::PEER_ENVELOPE_ENTRIES_MAX, "entries"),
             17 => self.snapshot(part),
-            23 => {
+            25 => {
                 bump(&mut self.statuses, 1, limits::PEER_ENVELOPE_MESSAGES_MAX, "reports")?;
                 self.lists(part)
             }

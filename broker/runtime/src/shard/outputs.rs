@@ -51,6 +51,7 @@ impl Shard {
             Output::RepairEntries { partition, entries } => self.take_repair_entries(partition, entries),
             Output::RepairAsked(partition, replica) => self.repair_asked(partition, replica),
             Output::RepairMissing(partition, replica) => self.repair_missing(now, partition, replica),
+            Output::Clean(partition, output) => self.clean_output(now, partition, output),
             Output::RestartLog { partition, term, vote, snapshot } => {
                 self.restart_log(partition, term, vote, snapshot)
             }
@@ -83,14 +84,7 @@ impl Shard {
                 self.snapshots.insert(partition, Snapshotting { index, term, before, cut });
                 self.job(Owner::Snapshot(partition), Job::Snapshot { partition, index, term, data });
             }
-            Output::DiskStalled(true) => {
-                tracing::warn!(
-                    "the disk has not finished a write for {} ms: handing leadership over to other brokers \
-                     where possible",
-                    DISK_STALL_TICKS * TICK_MS
-                );
-            }
-            Output::DiskStalled(false) => tracing::info!("the disk is completing writes again"),
+            Output::DiskStalled(is_stalled) => log_stall(is_stalled),
         }
         Ok(())
     }
@@ -344,7 +338,7 @@ impl Shard {
             tracing::warn!(%partition, %topic, "unsynced records may have been lost on this broker: the next leader may skip offsets");
         }
         recovered.log.set_config(log_config_of(partition, &config));
-        let replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
+        let mut replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
             Ok(replica_start) => Box::new(replica_start),
             Err(why) => return self.log_event(now, partition, LogEvent::OpenFailed(why)),
         };
@@ -376,7 +370,10 @@ impl Shard {
             written,
             sequence,
             start,
+            cleaning: None,
         };
+        replica_start.clean = open.log.has_clean_range().then(|| open.clean_progress(now));
+        self.note_compacted(partition, &open);
         let missed = replica_start.lost_end && !may_come_back && open.meta.durable_index <= open.written.0.0;
         self.logs.insert(partition, Box::new(open));
         if missed {
@@ -414,7 +411,8 @@ impl Shard {
         let in_flight =
             self.in_flight.as_ref().is_some_and(|round| round.created.iter().any(|(id, _)| *id == partition));
         let creating = self.creating.remove(&partition);
-        let unread = matches!(self.recovered.get(&partition), Some((_, Err(error))) if error.is_unread());
+        // Without its segments, the clean files of the only replica still hold records that exist nowhere else.
+        let unread = matches!(self.recovered.get(&partition), Some((meta, Err(error))) if error.is_unread() || meta.is_alone() && self.has_clean_files(partition));
         let recorded = self.logs.remove(&partition).is_some()
             | self.recovered.remove(&partition).is_some()
             | self.restarting.remove(&partition).is_some()
@@ -451,6 +449,16 @@ impl Shard {
         self.gathering.jobs.push(job);
         self.owners.push(owner);
     }
+}
+
+fn log_stall(is_stalled: bool) {
+    if !is_stalled {
+        return tracing::info!("the disk is completing writes again");
+    }
+    tracing::warn!(
+        "the disk has not finished a write for {} ms: handing leadership over to other brokers where possible",
+        DISK_STALL_TICKS * TICK_MS
+    );
 }
 
 pub(super) fn created_field(creating: &Creating) -> MetaField {

@@ -2,12 +2,15 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
-use caudal_broker_log::{Entry, Reader, Rebuild, Stretch};
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_log::{CleanError, Entry, Reader, Rebuild, Stretch};
 use caudal_broker_node::{Input, LogEvent};
 
-use super::ShardInput;
+use caudal_proto::peer;
+
+use super::clean_fetches::{Store, read_range};
 use super::repairs::RepairStep;
+use super::{CleanStep, ShardInput};
 use crate::limits::{CATCH_UP_BYTES, PEER_MESSAGE_BYTES_MAX};
 
 /// Work on the files of one log. [`LogRead::run`] does it, and the shard gets the result.
@@ -33,16 +36,21 @@ pub(super) enum Work {
     GoOn { number: u64, rebuild: Box<Rebuild>, entries: Vec<Entry> },
     /// Continues a repair without entries that no replica will ever have.
     GoOnWithout { number: u64, rebuild: Box<Rebuild>, lost: Vec<(Index, Term)> },
+    /// Reads records of a compacted partition for a replica that lacks them.
+    ReadClean { to: ReplicaId, range: (Offset, Offset), clean_to: Offset, can_wait: bool },
+    /// Writes such records.
+    StoreClean { number: u64, store: Box<Store> },
 }
 
 impl LogRead {
     /// Whether the followers that the entries are for can wait; `None` for other work.
     pub fn catch_up_can_wait(&self) -> Option<bool> {
         match self.work {
-            Work::CatchUp { can_wait, .. } => Some(can_wait),
+            Work::CatchUp { can_wait, .. } | Work::ReadClean { can_wait, .. } => Some(can_wait),
             Work::ReadForRepair { .. }
             | Work::Repair { .. }
             | Work::GoOn { .. }
+            | Work::StoreClean { .. }
             | Work::GoOnWithout { .. } => None,
         }
     }
@@ -66,6 +74,21 @@ impl LogRead {
                     partition,
                     LogEvent::RepairRead { to: replica, first: from, entries },
                 ))
+            }
+            Work::ReadClean { to, range, clean_to, .. } => {
+                let lacks = || peer::CleanRange {
+                    first: range.0.0,
+                    next: range.1.0,
+                    response: true,
+                    lacks: true,
+                    ..Default::default()
+                };
+                let range = attempt(|| read_range(&reader, range, clean_to).ok_or(())).unwrap_or_else(lacks);
+                ShardInput::Machine(Input::Log(partition, LogEvent::CleanRead { to, range }))
+            }
+            Work::StoreClean { number, store } => {
+                let result = attempt(|| Ok::<_, ()>(store.run())).unwrap_or(Err(CleanError::Cancelled));
+                ShardInput::Clean(partition, CleanStep::Stored { number, result })
             }
             Work::Repair { number, stretch } => {
                 let progress = attempt(|| reader.repair(stretch));

@@ -82,7 +82,11 @@ impl Shard {
             }
             self.repair_missing(now, partition, replica);
         }
-        let damaged = self.logs.iter().filter(|(_, open)| open.log.is_damaged()).map(|(id, _)| *id);
+        let damaged = self
+            .logs
+            .iter()
+            .filter(|(_, open)| open.log.is_damaged() || open.log.has_damaged_clean_files())
+            .map(|(id, _)| *id);
         let all: BTreeSet<PartitionId> = damaged.chain(self.damage_told.keys().copied()).collect();
         for partition in all {
             self.begin_repair(partition);
@@ -106,7 +110,10 @@ impl Shard {
     /// Handles a step of a repair.
     pub(super) fn repair_step(&mut self, now: Now, step: RepairStep) {
         match step {
-            RepairStep::Found { partition } => self.begin_repair(partition),
+            RepairStep::Found { partition } => {
+                self.begin_repair(partition);
+                self.look_at_cleaning(now, partition);
+            }
             RepairStep::Worked { partition, number, progress } => {
                 if let Some(repair) = self.take_repair(partition, number) {
                     self.worked(now, partition, repair, progress.map(|progress| *progress));
@@ -145,7 +152,7 @@ impl Shard {
         self.tell_damage(partition);
     }
 
-    fn work_on(&mut self, partition: PartitionId, work: Work) {
+    pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
             let (from, to, reader) = (Index(0), Index(0), open.log.reader());
             self.effects.push_back(ShardEffect::Read(LogRead { partition, from, to, reader, work }));
@@ -321,12 +328,12 @@ impl Shard {
 
 /// Describes a log's damage and its repair; `None` if there is no damage.
 fn in_words(log: &Log) -> Option<String> {
-    if !log.is_damaged() {
+    if !log.is_damaged() && !log.has_damaged_clean_files() {
         return None;
     }
-    let lost = log.lost();
+    let (damaged, lost) = log.reader().damaged_and_lost();
     Some(if lost.is_empty() {
-        let damaged = offsets(&log.damage());
+        let damaged = offsets(&damaged);
         format!("{damaged} on this disk are damaged: fetching them from other replicas while consumers wait")
     } else {
         format!(

@@ -51,6 +51,7 @@ pub(super) fn replica_start(
             durable => durable.saturating_sub(recovered.last_index.0),
         },
         next_offset: recovered.next_offset,
+        clean: None,
     })
 }
 

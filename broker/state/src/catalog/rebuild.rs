@@ -11,7 +11,7 @@ use super::Catalog;
 use super::groups::GROUPS;
 use crate::member::NewMember;
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{ConfigSource, ConfigValue, TopicConfig, Values};
+use crate::topic_config::{CLEANUP_POLICY, ConfigSource, ConfigValue, TopicConfig, Values};
 
 impl Catalog {
     /// The catalog of a cluster with one broker and no topics.
@@ -91,11 +91,13 @@ fn unused(known: u64, now_ms: i64) -> u64 {
     known.saturating_add(1 << 32).max(by_time)
 }
 
-/// The last retention settings are not known: nothing is deleted until they are set again.
+/// The last retention and compaction settings are not known: nothing is deleted until they are set again.
 fn keep_records(topic: &mut Topic) {
     let never = ConfigValue { value: "-1".to_owned(), source: ConfigSource::Topic };
     topic.values.extend(["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), never.clone())));
-    topic.config = Arc::new(TopicConfig { retention_ms: None, retention_bytes: None, ..*topic.config });
+    topic.values.remove(CLEANUP_POLICY);
+    let config = TopicConfig { retention_ms: None, retention_bytes: None, ..*topic.config };
+    topic.config = Arc::new(TopicConfig { deletes: true, compacts: false, ..config });
 }
 
 #[cfg(test)]

@@ -118,6 +118,7 @@ impl Catalog {
                 condition: report.map(|report| report.condition),
                 next_offset: report.map(|report| report.next_offset),
                 missing_entries: report.map_or(0, |report| report.missing_entries),
+                missing_offsets: report.map_or(0, |report| report.missing_offsets),
             })
         };
         placement.all().map(survivor).collect()

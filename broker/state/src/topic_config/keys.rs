@@ -3,7 +3,7 @@
 use caudal_proto::batch::Codec;
 
 use super::{Durability, TopicConfig};
-use crate::level::{BATCHES_CHANGED_LEVEL, FIRST_LEVEL, LEVEL, PACED_SYNCS_LEVEL};
+use crate::level::{BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, LEVEL, PACED_SYNCS_LEVEL};
 use crate::limits::{BATCH_BYTES_CEILING, SEGMENT_BYTES_MIN};
 
 /// A key of a topic's configuration.
@@ -54,7 +54,7 @@ pub enum Accepts {
 
 impl Accepts {
     /// Checks a value. Returns it in its stored form, with a number: the whole number, the position of the word (`false` is 0),
-    /// or 0. The error says which values are valid.
+    /// one bit for each of several words, a ratio in millionths, or 0. The error says which values are valid.
     pub fn parse(&self, value: &str) -> Result<(String, i64), String> {
         match self {
             Accepts::Integer(min, max) => match value.parse::<i64>() {
@@ -74,10 +74,14 @@ impl Accepts {
                 if parts.len() > words.len() || !parts.iter().all(|part| words.contains(part)) {
                     return Err(format!("expected one or more of {}, separated by commas", words.join(", ")));
                 }
-                Ok((parts.join(","), 0))
+                let bits =
+                    (0..).zip(*words).filter(|(_, word)| parts.contains(word)).map(|(bit, _)| 1 << bit);
+                Ok((parts.join(","), bits.sum()))
             }
             Accepts::Ratio => match value.parse::<f64>() {
-                Ok(ratio) if (0.0..=1.0).contains(&ratio) => Ok((ratio.to_string(), 0)),
+                Ok(ratio) if (0.0..=1.0).contains(&ratio) => {
+                    Ok((ratio.to_string(), (ratio * 1e6).round() as i64))
+                }
                 _ => Err("expected a number from 0 to 1".to_owned()),
             },
             Accepts::Replicas => {
@@ -97,6 +101,8 @@ impl Accepts {
 pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 pub(crate) const MEMORY_SYNC: &str = "memory.sync";
+pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(super) const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
 pub(super) const PACED: &str = "paced";
 const IMMEDIATE: &str = "immediate";
 const COMPRESSION_TYPE: &str = "compression.type";
@@ -128,6 +134,8 @@ pub(crate) fn level(key: &str, value: &str) -> u32 {
         | (TIMESTAMP_BEFORE, "9223372036854775807") => FIRST_LEVEL,
         (COMPRESSION_TYPE | TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE, _) => BATCHES_CHANGED_LEVEL,
         (MEMORY_SYNC, _) => PACED_SYNCS_LEVEL,
+        // The other settings of compaction have no effect without it, and every release stores them.
+        (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
         _ => FIRST_LEVEL,
     }
 }
@@ -159,8 +167,6 @@ const fn only(name: &'static str, default: &'static str, accepts: Accepts, why: 
 const fn stored(name: &'static str, default: &'static str, accepts: Accepts, doc: &'static str) -> TopicKey {
     TopicKey { name, default, doc, accepts, effect: Effect::Stored }
 }
-
-const FOR_COMPACTION: &str = "Accepted, but has no effect: it applies only to compaction.";
 
 /// Every key that a topic may have. Those with an effect come first, in an order for readers.
 pub static KEYS: &[TopicKey] = &[
@@ -247,11 +253,44 @@ pub static KEYS: &[TopicKey] = &[
         |config, ms| config.timestamp_before_ms = ms,
         "How far a producer's timestamp may be behind the broker's time.",
     ),
-    only(
-        "cleanup.policy",
+    acts_where_set(
+        CLEANUP_POLICY,
         "delete",
         Accepts::Several(&["delete", "compact"]),
-        "compaction is not supported yet; to keep the latest record of every key, keep all with retention.ms=-1",
+        |config, bits| (config.deletes, config.compacts) = (bits & 1 != 0, bits & 2 != 0),
+        "delete: old records are deleted according to retention.ms and retention.bytes. compact: at least the \
+         latest record of each key is kept, and every record needs a key. compact,delete: both.",
+    ),
+    acts_where_set(
+        "min.cleanable.dirty.ratio",
+        "0.5",
+        Accepts::Ratio,
+        |config, ppm| config.compaction.dirty_ratio_ppm = ppm.unsigned_abs(),
+        "With compaction, a partition is cleaned when closed segments that are not cleaned yet make up this \
+         share of its size.",
+    ),
+    acts_where_set(
+        MIN_COMPACTION_LAG,
+        "0",
+        ANY_LENGTH,
+        |config, ms| config.compaction.min_lag_ms = ms,
+        "With compaction, the minimum time from the append of a record until it is cleaned.",
+    ),
+    acts_where_set(
+        "max.compaction.lag.ms",
+        "9223372036854775807",
+        Accepts::Integer(1, i64::MAX),
+        |config, ms| config.compaction.max_lag_ms = ms,
+        "With compaction, the time from the append of a record after which its segment is closed and cleaned, \
+         whatever the dirty ratio.",
+    ),
+    acts_where_set(
+        "delete.retention.ms",
+        "86400000",
+        ANY_LENGTH,
+        |config, ms| config.compaction.delete_retention_ms = ms,
+        "With compaction, how long a tombstone is kept after every replica has cleaned it. A consumer that reads \
+         a whole partition within this time receives every tombstone that it needs.",
     ),
     only(
         "unclean.leader.election.enable",
@@ -273,10 +312,6 @@ pub static KEYS: &[TopicKey] = &[
     only("local.retention.ms", "-2", Accepts::Integer(-2, i64::MAX), NO_TIERS),
     only("leader.replication.throttled.replicas", "", Accepts::Replicas, NO_THROTTLE),
     only("follower.replication.throttled.replicas", "", Accepts::Replicas, NO_THROTTLE),
-    stored("min.cleanable.dirty.ratio", "0.5", Accepts::Ratio, FOR_COMPACTION),
-    stored("min.compaction.lag.ms", "0", ANY_LENGTH, FOR_COMPACTION),
-    stored("max.compaction.lag.ms", "9223372036854775807", Accepts::Integer(1, i64::MAX), FOR_COMPACTION),
-    stored("delete.retention.ms", "86400000", ANY_LENGTH, FOR_COMPACTION),
     stored(
         "flush.messages",
         "9223372036854775807",

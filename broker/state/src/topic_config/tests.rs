@@ -62,7 +62,10 @@ const FIRST: &str = include_str!("first_level.txt");
 #[test]
 fn what_the_first_release_does_not_know_of_a_key_is_of_a_later_level() {
     for key in KEYS {
+        // They act only with a cleanup.policy of a later level.
+        let is_for_compaction = key.doc.starts_with("With compaction");
         let effect = match key.effect {
+            _ if is_for_compaction => "stored",
             Effect::Acts(_) | Effect::ActsWhereSet(_) => "acts",
             Effect::Only { .. } => "only",
             Effect::Stored => "stored",
@@ -97,6 +100,11 @@ fn keys_that_act_reach_the_typed_configuration() {
         ("message.timestamp.type", "LogAppendTime"),
         ("message.timestamp.after.max.ms", "7"),
         ("message.timestamp.before.max.ms", "8"),
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0.01"),
+        ("min.compaction.lag.ms", "9"),
+        ("max.compaction.lag.ms", "10"),
+        ("delete.retention.ms", "11"),
     ]);
     let expected = TopicConfig {
         retention_ms: None,
@@ -110,8 +118,29 @@ fn keys_that_act_reach_the_typed_configuration() {
         append_time: true,
         timestamp_after_ms: 7,
         timestamp_before_ms: 8,
+        deletes: false,
+        compacts: true,
+        compaction: CompactionConfig {
+            dirty_ratio_ppm: 10_000,
+            min_lag_ms: 9,
+            max_lag_ms: 10,
+            delete_retention_ms: 11,
+        },
     };
     assert_eq!(config, Ok(expected));
+}
+
+#[test]
+fn the_cleanup_policy_is_a_set_and_the_lags_must_agree_only_with_compaction() {
+    let policy =
+        |policy| config(&[("cleanup.policy", policy)]).map(|config| (config.deletes, config.compacts));
+    assert_eq!((policy("compact, delete"), policy("delete,compact")), (Ok((true, true)), Ok((true, true))));
+    assert!(policy("").is_err() && policy("compacted").is_err());
+    let lags =
+        [("min.compaction.lag.ms", "2"), ("max.compaction.lag.ms", "1"), ("cleanup.policy", "compact")];
+    assert!(config(&lags[..2]).is_ok(), "earlier releases stored such values");
+    let error = config(&lags).unwrap_err().to_string();
+    assert_eq!(error, "min.compaction.lag.ms=2: it must not exceed max.compaction.lag.ms=1");
 }
 
 #[test]
@@ -127,6 +156,8 @@ fn batches_are_stored_as_they_come_or_in_one_way() {
 fn a_value_that_the_first_release_refuses_is_of_a_later_level() {
     for (key, known, new) in [
         ("compression.type", "producer", "uncompressed"),
+        ("cleanup.policy", "delete", "compact"),
+        ("cleanup.policy", "delete", "delete,compact"),
         ("message.timestamp.type", "CreateTime", "LogAppendTime"),
         ("message.timestamp.after.max.ms", "3600000", "3600001"),
         ("message.timestamp.before.max.ms", "9223372036854775807", "0"),
@@ -182,8 +213,6 @@ fn values_outside_their_range_are_refused_and_say_what_does() {
 #[test]
 fn what_kafka_knows_and_we_lack_is_never_stored_as_if_it_worked() {
     for (key, value) in [
-        ("cleanup.policy", "compact"),
-        ("cleanup.policy", "compact,delete"),
         ("unclean.leader.election.enable", "TRUE"),
         ("remote.storage.enable", "true"),
         ("follower.replication.throttled.replicas", "0:1,1:2"),
@@ -237,7 +266,7 @@ fn a_topic_is_over_the_broker_is_over_the_built_in() {
 fn defaults_of_the_broker_are_checked_like_a_topics() {
     assert!(TopicDefaults::new(&set(&[("retention.hours", "1")])).is_err());
     assert!(TopicDefaults::new(&set(&[("retention.ms", "x")])).is_err());
-    assert!(TopicDefaults::new(&set(&[("cleanup.policy", "compact")])).is_err());
+    assert!(TopicDefaults::new(&set(&[("remote.storage.enable", "true")])).is_err());
     assert!(TopicDefaults::new(&set(&[("segment.bytes", "1048576")])).is_err());
 }
 

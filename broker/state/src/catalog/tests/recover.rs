@@ -26,6 +26,7 @@ fn report(replica: u64, condition: Condition, last: (u64, u64), next_offset: i64
         last_term: Term(last.0),
         log_start: Offset(3),
         next_offset: Offset(next_offset),
+        missing_offsets: 0,
         missing_entries: 0,
         voters: Voters { voters: vec![5, 6, 7], ..Voters::default() },
     }

@@ -1,0 +1,195 @@
+//! Which clean file, or else which segment, holds each offset of a log.
+
+use std::sync::Arc;
+
+use caudal_broker_base::ids::Offset;
+
+use super::file::CleanFile;
+use crate::OffsetRange;
+
+/// The part of a clean file that no newer file covers.
+#[derive(Debug, Clone)]
+pub(crate) struct Piece {
+    pub(crate) first: Offset,
+    pub(crate) next: Offset,
+    pub(crate) file: Arc<CleanFile>,
+}
+
+impl Piece {
+    pub(super) fn is_whole(&self) -> bool {
+        (self.first.0, self.next.0) == (self.file.summary.first, self.file.summary.next)
+    }
+}
+
+/// The clean files of a log. Readers get a new one with each change.
+#[derive(Debug, Clone)]
+pub(crate) struct Layout {
+    /// In ascending order, without overlaps.
+    pub(crate) pieces: Vec<Piece>,
+    pub(crate) log_start: Offset,
+    /// The segments hold the offsets from here on. Those between the log start and this one must be in clean files.
+    pub(crate) segments_start: Offset,
+}
+
+/// Where the records from an offset on are.
+pub(crate) enum Source<'a> {
+    File(&'a Piece),
+    Segments {
+        until: Offset,
+    },
+    /// In a clean file that this replica does not have.
+    Missing(OffsetRange),
+}
+
+impl Layout {
+    pub(crate) fn source(&self, offset: Offset) -> Source<'_> {
+        let later = self.pieces.get(self.pieces.partition_point(|piece| piece.next <= offset));
+        let until = later.map_or(Offset(i64::MAX), |piece| piece.first);
+        match later {
+            Some(piece) if piece.first <= offset => Source::File(piece),
+            _ if offset >= self.segments_start => Source::Segments { until },
+            _ => Source::Missing(OffsetRange {
+                first: offset,
+                last: Offset(until.min(self.segments_start).0 - 1),
+            }),
+        }
+    }
+
+    /// Adds a file that is newer than all others. Returns the files that it hides completely.
+    pub(super) fn cover(&mut self, file: Arc<CleanFile>) -> Vec<Arc<CleanFile>> {
+        let (first, next) = (Offset(file.summary.first), Offset(file.summary.next));
+        let from = self.pieces.partition_point(|piece| piece.next <= first);
+        let to = self.pieces.partition_point(|piece| piece.first < next);
+        let touched = &self.pieces[from..to];
+        let before = touched
+            .first()
+            .filter(|piece| piece.first < first)
+            .map(|piece| Piece { next: first, ..piece.clone() });
+        let after = touched
+            .last()
+            .filter(|piece| piece.next > next)
+            .map(|piece| Piece { first: next, ..piece.clone() });
+        let new = before.into_iter().chain([Piece { first, next, file }]).chain(after);
+        let replaced = self.pieces.splice(from..to, new).collect();
+        self.unused(replaced)
+    }
+
+    /// Forgets what lies below the log start. Returns the files of which nothing is left.
+    pub(super) fn trim(&mut self) -> Vec<Arc<CleanFile>> {
+        let count = self.pieces.partition_point(|piece| piece.next <= self.log_start);
+        let removed = self.pieces.drain(..count).collect();
+        self.unused(removed)
+    }
+
+    fn unused(&self, removed: Vec<Piece>) -> Vec<Arc<CleanFile>> {
+        let mut files: Vec<Arc<CleanFile>> = Vec::new();
+        for Piece { file, .. } in removed {
+            if !self.uses(&file) && !files.iter().any(|other| Arc::ptr_eq(other, &file)) {
+                files.push(file);
+            }
+        }
+        files
+    }
+
+    /// The pieces that are left of a file.
+    pub(super) fn pieces_of<'a>(&'a self, file: &'a Arc<CleanFile>) -> impl Iterator<Item = &'a Piece> {
+        let from = self.pieces.partition_point(|piece| piece.next.0 <= file.summary.first);
+        let inside = self.pieces[from..].iter().take_while(|piece| piece.first.0 < file.summary.next);
+        inside.filter(|piece| Arc::ptr_eq(&piece.file, file))
+    }
+
+    pub(super) fn uses(&self, file: &Arc<CleanFile>) -> bool {
+        self.pieces_of(file).next().is_some()
+    }
+
+    /// The offset after the last one that a clean file covers.
+    pub(crate) fn end(&self) -> Offset {
+        self.pieces.last().map_or(Offset(i64::MIN), |piece| piece.next)
+    }
+
+    /// Below this offset, clean files cover everything and hold only the newest record of each key.
+    pub(crate) fn clean_end(&self) -> Offset {
+        let (mut end, mut mapped_to) = (self.log_start, Offset(i64::MAX));
+        for piece in &self.pieces {
+            if piece.first > end {
+                break;
+            }
+            mapped_to = mapped_to.min(Offset(piece.file.summary.mapped_to));
+            end = end.max(piece.next.min(mapped_to));
+        }
+        end
+    }
+
+    /// The pieces before the first offset that is read from a segment, and that offset.
+    pub(crate) fn before_segments(&self) -> (&[Piece], Offset) {
+        let mut end = self.segments_start.max(self.log_start);
+        let is_before = |piece: &&Piece| {
+            let touches = piece.first <= end;
+            end = if touches { end.max(piece.next) } else { end };
+            touches
+        };
+        let count = self.pieces.iter().take_while(is_before).count();
+        (&self.pieces[..count], end)
+    }
+
+    /// The offsets that neither a clean file nor a segment holds.
+    pub(super) fn gaps(&self) -> Vec<OffsetRange> {
+        let (mut gaps, mut offset) = (Vec::new(), self.log_start);
+        while offset < self.segments_start {
+            match self.source(offset) {
+                Source::File(piece) => offset = piece.next,
+                Source::Segments { .. } => break,
+                Source::Missing(gap) => {
+                    gaps.push(gap);
+                    offset = gap.last.plus(1);
+                }
+            }
+        }
+        gaps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clean::Summary;
+
+    fn layout(segments_start: i64, files: &[(i64, i64, i64)]) -> (Layout, Vec<u64>) {
+        let mut layout =
+            Layout { pieces: Vec::new(), log_start: Offset(0), segments_start: Offset(segments_start) };
+        let mut hidden = Vec::new();
+        for (number, &(first, next, mapped_to)) in (1..).zip(files) {
+            let summary = Summary { number, first, next, mapped_to, ..Summary::default() };
+            let files = layout.cover(Arc::new(CleanFile::new("file".into(), summary)));
+            hidden.extend(files.iter().map(|file| file.summary.number));
+        }
+        (layout, hidden)
+    }
+
+    #[test]
+    fn a_newer_file_hides_what_it_covers() {
+        let (partly, hidden) = layout(0, &[(0, 100, 0), (40, 60, 0), (0, 50, 0)]);
+        let pieces =
+            partly.pieces.iter().map(|piece| (piece.first.0, piece.next.0, piece.file.summary.number));
+        assert_eq!(pieces.collect::<Vec<_>>(), [(0, 50, 3), (50, 60, 2), (60, 100, 1)]);
+        assert_eq!(hidden, [0; 0]);
+        assert_eq!(layout(0, &[(0, 100, 0), (40, 60, 0), (0, 100, 0)]).1, [1, 2]);
+    }
+
+    #[test]
+    fn only_offsets_below_the_segments_can_be_missing() {
+        let (layout, _) = layout(50, &[(10, 20, 20), (60, 70, 70)]);
+        let gaps: Vec<_> = layout.gaps().iter().map(|gap| (gap.first.0, gap.last.0)).collect();
+        assert_eq!(gaps, [(0, 9), (20, 49)]);
+        assert!(matches!(layout.source(Offset(50)), Source::Segments { until: Offset(60) }));
+        assert_eq!(layout.clean_end(), Offset(0));
+    }
+
+    #[test]
+    fn the_clean_end_is_no_higher_than_any_earlier_file_was_cleaned() {
+        let clean_end = |files| layout(0, files).0.clean_end().0;
+        assert_eq!(clean_end(&[(0, 10, 30), (10, 30, 30)]), 30);
+        assert_eq!(clean_end(&[(0, 10, 30), (10, 20, 0), (20, 30, 30)]), 10, "the second was fetched");
+        assert_eq!(clean_end(&[(0, 10, 25), (10, 30, 30)]), 25, "the first has not met the last keys");
+    }
+}

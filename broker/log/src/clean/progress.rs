@@ -1,0 +1,276 @@
+//! How far a log is cleaned, and what it lacks: for its replica, for the cleaner and for operators.
+
+use caudal_broker_base::ids::{Index, Offset};
+
+use super::format::{Summary, digest_of};
+use super::layout::{Layout, Piece};
+use crate::damage::Damage;
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::shared::Shared;
+use crate::{Log, OffsetRange, Reader, SegmentFacts};
+
+/// The state of one replica's clean files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CleanProgress {
+    /// Below this offset, only the newest record of each key is left.
+    pub clean_end: Offset,
+    /// The highest targets that a file records.
+    pub clean_to: Offset,
+    pub tombstones_to: Offset,
+    /// The clean end of `delete.retention.ms` ago, as far as no segment has the records below it any more.
+    pub expired_to: Offset,
+    pub log_start: Offset,
+    pub segments_start: Offset,
+    pub clean_bytes: u64,
+    /// The first tombstone that may ever be removed.
+    pub first_tombstone: Option<Offset>,
+    /// Whether a file is partly hidden or partly damaged, and should be written again.
+    pub needs_rewrite: bool,
+    /// Offsets that must be fetched from another replica, in ascending order.
+    pub missing: Vec<OffsetRange>,
+    /// Those of them that no responding replica has.
+    pub lost: Vec<OffsetRange>,
+    pub has_damaged_segments: bool,
+    pub is_stuck: bool,
+    /// `None` unless every file is intact and cleaned up to the targets.
+    pub fingerprint: Option<Fingerprint>,
+    /// The sealed segments with offsets above the clean end.
+    pub dirty: Vec<SegmentFacts>,
+}
+
+/// Replicas whose clean files have the same scope must have the same digest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fingerprint {
+    /// A hash of the range of offsets and of the target for tombstones.
+    pub scope: u64,
+    pub digest: u64,
+}
+
+/// What operators see of the cleaning of one replica.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CleanStatus {
+    pub clean_end: Offset,
+    pub clean_bytes: u64,
+    /// The size of the segments above the clean end. It is estimated for a segment that contains the clean end.
+    pub dirty_bytes: u64,
+    pub last_cleaned_ms: Option<i64>,
+    pub stuck: Option<String>,
+}
+
+/// What the cleaner needs to know about a part of a clean file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PieceFacts {
+    pub first: Offset,
+    pub next: Offset,
+    pub mapped_to: Offset,
+    pub first_tombstone: Option<Offset>,
+    pub first_undecodable: Option<Offset>,
+    pub needs_rewrite: bool,
+}
+
+impl Log {
+    /// `expired_ms` is the time `delete.retention.ms` ago; `tombstones_to` is the leader's target.
+    pub fn clean_progress(&self, expired_ms: i64, tombstones_to: Offset) -> CleanProgress {
+        let (layout, missing) = (self.shared.clean.layout(), self.shared.missing());
+        let has_damaged_segments = self.is_damaged();
+        let (state, clean_end) = (self.shared.clean.state(), layout.clean_end());
+        let highest = |field: fn(&Summary) -> i64| Offset(summaries(&layout).map(field).max().unwrap_or(0));
+        let tombstones_to = tombstones_to.max(highest(|summary| summary.tombstones_to));
+        let expired = state.checkpoints.iter().take_while(|checkpoint| checkpoint.time_ms <= expired_ms);
+        let expired_to = expired.fold(tombstones_to, |to, checkpoint| to.max(Offset(checkpoint.offset)));
+        let undecodable = summaries(&layout).find_map(|summary| summary.first_undecodable);
+        let first_tombstone = summaries(&layout).find_map(|summary| summary.first_tombstone);
+        let sealed = self.segments().into_iter().filter(|segment| segment.sealed);
+        let mut progress = CleanProgress {
+            clean_end,
+            clean_to: highest(|summary| summary.clean_to),
+            tombstones_to,
+            expired_to: expired_to.min(clean_end).min(layout.segments_start),
+            log_start: layout.log_start,
+            segments_start: layout.segments_start,
+            clean_bytes: clean_bytes(&layout),
+            first_tombstone: first_tombstone
+                .filter(|first| undecodable.is_none_or(|at| *first < at))
+                .map(Offset),
+            needs_rewrite: layout.pieces.iter().any(needs_rewrite),
+            missing,
+            lost: state.lost.ranges().to_vec(),
+            has_damaged_segments,
+            is_stuck: state.stuck.is_some(),
+            fingerprint: None,
+            dirty: sealed.filter(|segment| segment.next_offset > clean_end).collect(),
+        };
+        if progress.missing.is_empty() && !progress.has_work(Offset(0)) && layout.end() == clean_end {
+            progress.fingerprint = fingerprint(&layout, tombstones_to);
+        }
+        progress
+    }
+
+    /// The clean files and then the segments, for retention. No record counts twice.
+    pub fn retained(&self) -> Vec<SegmentFacts> {
+        let (layout, segments) = (self.shared.clean.layout(), self.segments());
+        let (pieces, end) = layout.before_segments();
+        if pieces.is_empty() {
+            return segments;
+        }
+        let files = pieces.iter().map(|piece| SegmentFacts {
+            sequence: 0,
+            first_index: Index(0),
+            last_index: Index(0),
+            base_offset: piece.first,
+            next_offset: piece.next,
+            bytes: if piece.is_whole() { piece.file.summary.file_bytes() } else { 0 },
+            first_append_time: None,
+            last_append_time: piece.file.summary.last_append_time,
+            max_timestamp: piece.file.summary.max_timestamp,
+            sealed: true,
+        });
+        let later = segments.into_iter().filter(|segment| segment.next_offset > end);
+        let later =
+            later.map(|it| SegmentFacts { bytes: if it.base_offset < end { 0 } else { it.bytes }, ..it });
+        files.chain(later).collect()
+    }
+
+    /// Whether the log has clean files, or lacks some.
+    pub fn has_clean_range(&self) -> bool {
+        let layout = self.shared.clean.layout();
+        !layout.pieces.is_empty() || layout.log_start < layout.segments_start
+    }
+
+    /// From now on, damaged segments that no replica can repair are replaced by clean files.
+    pub fn set_compacted(&self) {
+        self.shared.clean.state().is_compacted = true;
+    }
+
+    /// Sets or clears the reason why cleaning does not progress. Returns whether it has changed.
+    pub fn set_stuck(&self, why: Option<&str>) -> bool {
+        let mut state = self.shared.clean.state();
+        let changes = state.stuck.as_deref() != why;
+        state.stuck = why.map(str::to_owned);
+        changes
+    }
+
+    /// No responding replica has these missing offsets, so readers get an error. Returns whether that is new.
+    pub fn give_up_missing(&self, range: OffsetRange) -> bool {
+        let lost = &mut self.shared.clean.state().lost;
+        let is_known = lost.at(range.first).is_some_and(|known| known.last >= range.last);
+        lost.mark(range);
+        !is_known
+    }
+
+    /// Whether a clean file is damaged, or one is missing that no responding replica has.
+    pub fn has_damaged_clean_files(&self) -> bool {
+        let state = self.shared.clean.state();
+        !(state.damaged.ranges().is_empty() && state.lost.ranges().is_empty())
+    }
+
+    /// Treats all clean files as damaged, so that they are fetched again.
+    pub fn distrust_clean_files(&self) {
+        for piece in &self.shared.clean.layout().pieces {
+            self.shared.clean.mark(piece, OffsetRange { first: piece.first, last: Offset(piece.next.0 - 1) });
+        }
+    }
+}
+
+impl CleanProgress {
+    /// Whether the cleaner has something to do, given the leader's target.
+    pub fn has_work(&self, clean_to: Offset) -> bool {
+        self.clean_end < clean_to.max(self.clean_to)
+            || self.first_tombstone.is_some_and(|first| first < self.tombstones_to)
+            || self.needs_rewrite
+    }
+}
+
+impl Reader {
+    /// The offsets that cannot be read because of damage, and those of them that no responding replica has.
+    pub fn damaged_and_lost(&self) -> (Vec<OffsetRange>, Vec<OffsetRange>) {
+        let shared = self.shared();
+        let mut damaged = shared.damage().clone();
+        let lost_in_segments = shared.damaged_entries().lost().to_vec();
+        let state = shared.clean.state();
+        shared.clean.layout().pieces.iter().for_each(|piece| damaged.heal(piece.first, piece.next));
+        state.damaged.ranges().iter().chain(state.lost.ranges()).for_each(|range| damaged.mark(*range));
+        (
+            damaged.ranges().to_vec(),
+            if state.is_compacted { state.lost.ranges().to_vec() } else { lost_in_segments },
+        )
+    }
+
+    pub fn clean_status(&self) -> CleanStatus {
+        let (segments, layout) = (self.shared().segments(), self.shared().clean.layout());
+        let clean_end = layout.clean_end();
+        let sealed =
+            segments.sealed.iter().map(|it| (it.base.next_offset, it.tip.next_offset, it.facts.bytes));
+        let active = &segments.active;
+        let active = (active.base.next_offset, active.next_offset(), active.end() - SEGMENT_HEADER_BYTES);
+        let dirty = sealed.chain([active]).filter(|(first, next, _)| *next > clean_end.max(*first));
+        let above = |(first, next, bytes): (Offset, Offset, u64)| {
+            let share = (next.0 - first.max(clean_end).0) as f64 / (next.0 - first.0) as f64;
+            (bytes as f64 * share) as u64
+        };
+        let cleaned = summaries(&layout).filter(|summary| summary.mapped_to > 0);
+        CleanStatus {
+            clean_end,
+            clean_bytes: clean_bytes(&layout),
+            dirty_bytes: dirty.map(above).sum(),
+            last_cleaned_ms: cleaned.map(|summary| summary.written_ms).max(),
+            stuck: self.shared().clean.state().stuck.clone(),
+        }
+    }
+
+    /// The parts of the clean files that count, in ascending order.
+    pub fn clean_pieces(&self) -> Vec<PieceFacts> {
+        let layout = self.shared().clean.layout();
+        let facts = layout.pieces.iter().map(|piece| PieceFacts {
+            first: piece.first,
+            next: piece.next,
+            mapped_to: Offset(piece.file.summary.mapped_to),
+            first_tombstone: piece.file.summary.first_tombstone.map(Offset),
+            first_undecodable: piece.file.summary.first_undecodable.map(Offset),
+            needs_rewrite: needs_rewrite(piece),
+        });
+        facts.collect()
+    }
+}
+
+impl Shared {
+    /// The offsets that only another replica's clean files or segments can provide.
+    pub(crate) fn missing(&self) -> Vec<OffsetRange> {
+        let mut missing = Damage::default();
+        let beyond_repair = self.damaged_entries().lost().to_vec();
+        let (state, layout) = (self.clean.state(), self.clean.layout());
+        if state.is_compacted && !beyond_repair.is_empty() {
+            beyond_repair.into_iter().for_each(|range| missing.mark(range));
+            missing.heal(Offset(0), layout.log_start);
+            layout.pieces.iter().for_each(|piece| missing.heal(piece.first, piece.next));
+        }
+        layout.gaps().iter().chain(state.damaged.ranges()).for_each(|range| missing.mark(*range));
+        missing.heal(Offset(0), layout.log_start);
+        missing.ranges().to_vec()
+    }
+}
+
+fn summaries(layout: &Layout) -> impl Iterator<Item = &Summary> {
+    layout.pieces.iter().map(|piece| &piece.file.summary)
+}
+
+fn needs_rewrite(piece: &Piece) -> bool {
+    !piece.is_whole() || piece.file.is_degraded()
+}
+
+pub(crate) fn clean_bytes(layout: &Layout) -> u64 {
+    let mut files: Vec<(u64, u64)> =
+        summaries(layout).map(|summary| (summary.number, summary.file_bytes())).collect();
+    files.sort_unstable();
+    files.dedup();
+    files.iter().map(|(_, bytes)| bytes).sum()
+}
+
+fn fingerprint(layout: &Layout, tombstones_to: Offset) -> Option<Fingerprint> {
+    let bounds = [layout.pieces.first()?.first, layout.end(), tombstones_to];
+    let scope = bounds.into_iter().fold(0_u64, |hash, offset| digest_of(hash.cast_signed() ^ offset.0));
+    Some(Fingerprint {
+        scope,
+        digest: summaries(layout).fold(0, |sum, summary| sum.wrapping_add(summary.digest)),
+    })
+}
