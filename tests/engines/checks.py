@@ -1,0 +1,41 @@
+"""Checks and bounded waits, which print what they established."""
+
+import time
+
+from clients import PATIENCE, Broken
+
+_STARTED = time.monotonic()
+
+# The programs that must be running. If one exits, a wait fails at once.
+watched = []
+
+
+def say(text):
+    print(f"{time.monotonic() - _STARTED:5.0f} s  {text}", flush=True)
+
+
+def difference(actual, expected):
+    if not (isinstance(actual, dict) and isinstance(expected, dict)):
+        return f"got {actual!r}, expected {expected!r}"
+    missing = "no entry"
+    pairs = {key: (actual.get(key, missing), expected.get(key, missing)) for key in {**actual, **expected}}
+    wrong = [f"{key!r}: got {got!r}, expected {wanted!r}" for key, (got, wanted) in pairs.items() if got != wanted]
+    return "\n  ".join([f"{len(wrong)} of {len(pairs)} keys differ", *wrong[:10]])
+
+
+def check(what, actual, expected=True):
+    if actual != expected:
+        raise Broken(f"not true that {what}: {difference(actual, expected)}")
+    say(what)
+
+
+def wait_until(what, probe, expected=True):
+    """Calls `probe` until it returns `expected`."""
+    deadline = time.monotonic() + PATIENCE
+    while (actual := probe()) != expected:
+        for program in watched:
+            program.must_be_running()
+        if time.monotonic() > deadline:
+            raise Broken(f"not true within {PATIENCE} s that {what}: {difference(actual, expected)}")
+        time.sleep(0.5)
+    say(what)

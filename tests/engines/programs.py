@@ -1,0 +1,66 @@
+"""The processes of a scenario other than its brokers. Each has a log file, and none outlives the scenario."""
+
+import signal
+import subprocess
+
+import checks
+import lifeline
+from clients import PATIENCE, Broken
+
+
+def output(*command, **options):
+    """Runs a command to its end, and returns its standard output."""
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE, **options)
+    except subprocess.TimeoutExpired:
+        raise Broken(f"{command} did not exit within {PATIENCE} s") from None
+    if done.returncode != 0:
+        raise Broken(f"{command} exited with {done.returncode}: {done.stderr.decode(errors='replace')}")
+    return done.stdout
+
+
+class Program:
+    def __init__(self, name, process):
+        self.name, self.process = name, process
+        checks.watched.append(self)
+
+    def must_be_running(self):
+        if self.process.poll() is not None:
+            raise Broken(f"{self.name} exited with {self.process.returncode}")
+
+    def wait(self):
+        """Returns the exit code."""
+        try:
+            code = self.process.wait(PATIENCE)
+        except subprocess.TimeoutExpired:
+            raise Broken(f"{self.name} did not exit within {PATIENCE} s") from None
+        checks.watched.remove(self)
+        return code
+
+    def stop(self, how=signal.SIGTERM):
+        self.must_be_running()
+        self.process.send_signal(how)
+        self.wait()
+
+
+class Programs:
+    def __init__(self, jars, directory):
+        self.jars, self.directory = jars, directory
+
+    def start(self, name, *command, stdin=subprocess.DEVNULL, **options):
+        options = {"cwd": self.directory, "preexec_fn": lifeline.tie, **options}
+        with open(self.directory / f"{name}.log", "a") as log:
+            return Program(name, subprocess.Popen(command, stdin=stdin, stdout=log, stderr=log, **options))
+
+    def java(self, engine, main, settings, *arguments):
+        """Starts a class or a source file with the jars of `engine`. Its first argument is a file with `settings`."""
+        path = self.directory / f"{engine}.properties"
+        path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        logging = "-Dorg.slf4j.simpleLogger.showDateTime=true"
+        return self.start(engine, "java", logging, "-cp", self.jars / engine / "*", main, path, *arguments)
+
+    def close(self):
+        while checks.watched:
+            process = checks.watched.pop().process
+            process.kill()
+            process.wait()

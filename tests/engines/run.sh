@@ -1,0 +1,49 @@
+#!/usr/bin/env bash
+# Unmodified programs that keep their state in Kafka topics, each on three brokers of which one is killed midway.
+#
+#   run.sh [connect | samza | streams | mirror | registry]…
+#
+# Needs a JDK, Maven and kcat; `connect` also needs PostgreSQL, and `registry` Java 21 or later. The jars are kept in the target
+# directory. CAUDAL_BIN: see ../../examples/brokers.sh.
+set -Eeuo pipefail
+engines=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=tests/kafka/both.sh
+source "$engines/../kafka/both.sh"
+
+kept=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/engines")
+export PYTHONPATH=$root/tests/faults
+# Short runs on few cores: small heaps, and no optimizing compiler. This variable overrides the command line.
+export _JAVA_OPTIONS="-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+
+# fetch NAME: copies the dependencies of jars/NAME/pom.xml to $kept/NAME, unless they are there.
+fetch() {
+    local pom=$engines/jars/$1/pom.xml
+    if cmp -s "$pom" "$kept/$1.pom"; then return; fi
+    rm -rf "${kept:?}/$1"
+    mvn --quiet --batch-mode -f "$pom" dependency:copy-dependencies -DincludeScope=runtime "-DoutputDirectory=$kept/$1"
+    cp "$pom" "$kept/$1.pom"
+}
+
+# scenario NAME [ARGUMENT…]
+scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$1" "${@:2}"; }
+
+# `with_both` also passes the address of a single Caudal broker; the scenario starts its own three.
+mirror_from() { scenario mirror "$1"; }
+
+if [ $# -eq 0 ]; then set -- connect samza streams mirror registry; fi
+for name in "$@"; do
+    case $name in
+    connect | samza | streams | mirror | registry) ;;
+    *) echo "unknown scenario \"$name\"; choose connect, samza, streams, mirror or registry" >&2 && exit 2 ;;
+    esac
+done
+
+for name in "$@"; do
+    echo "--- $name"
+    fetch "$name"
+    case $name in
+    connect) fetch debezium; scenario connect ;;
+    mirror) fetch_kafka; with_both 3 mirror_from ;;
+    *) scenario "$name" ;;
+    esac
+done
