@@ -79,6 +79,13 @@ def wait_for_copy(brokers, database):
     return table
 
 
+def removable_tombstones(brokers):
+    """Cleaning always keeps the last record of a partition, so that consumers can reach the end offset."""
+    records = brokers.topics.read(TOPIC)
+    last = {record.partition: record.offset for record in records}
+    return sum(record.value is None and record.offset < last[record.partition] for record in records)
+
+
 def run(brokers, programs, worker_overrides=(), connector_overrides=()):
     api, statements = Api(), changes()
     settings = worker_settings(brokers, programs, api) | dict(worker_overrides)
@@ -116,7 +123,7 @@ def run(brokers, programs, worker_overrides=(), connector_overrides=()):
     operations = {json.loads(record.value)["op"] for record in added}
     check("the connector resumed from its offset, without a second snapshot", "u" in operations and "r" not in operations)
     brokers.wait_until_cleaned(TOPIC, written + load.count)
-    check("tombstones are among them", any(record.value is None for record in brokers.topics.read(TOPIC)))
+    check("tombstones are among them", removable_tombstones(brokers) > 0)
     brokers.alter(TOPIC, {"delete.retention.ms": 1000})
-    wait_until("the tombstones have expired, and each row has one record", lambda: len(brokers.topics.read(TOPIC)), len(table))
+    wait_until("the tombstones have expired", lambda: removable_tombstones(brokers), 0)
     check("the topic still equals the table", copy(brokers), table)
