@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use super::clean;
 use super::entry::{COLUMNS, EntryDocument};
-use super::files::{FoundLogs, find};
+use super::files::{CleanFiles, Found, FoundLogs, failure, find};
 use super::verify::{meta_of, surroundings};
 use super::walk::{BadRange, Step, Walk};
 use crate::context::{Context, print, tell};
@@ -19,7 +20,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A segment file, a partition directory or a data directory
+    /// A segment, a clean file, a partition directory or a data directory
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Start at the entry that contains this offset
@@ -59,14 +60,20 @@ struct Dump {
 
 impl Dump {
     fn logs(&mut self, args: &Args) -> Result<(), Failure> {
-        let FoundLogs { logs, meta } = find(&args.path)?;
-        for log in &logs {
+        let FoundLogs { parts, meta } = find(&args.path)?;
+        for part in &parts {
+            let log = match part {
+                _ if self.left == Some(0) => break,
+                Found::Clean(files) => {
+                    self.clean_files(files, args)?;
+                    continue;
+                }
+                Found::Log(log) => log,
+            };
             let meta = meta_of(log, &meta);
             let mut before = None;
             for (at, path) in log.segments.iter().enumerate() {
-                let failure = |error: std::io::Error| {
-                    Failure::refused(format!("{}: {error}", path.display())).caused_by(error)
-                };
+                let failure = |error| failure(path, error);
                 let newest = log.has_newest && at + 1 == log.segments.len();
                 let mut walk = Walk::open(path, surroundings(newest, &meta, before)).map_err(failure)?;
                 let name = path.display().to_string();
@@ -79,6 +86,50 @@ impl Dump {
                 }
                 // The damaged end was already reported.
                 before = walk.tip().filter(|_| self.bad == 0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Prints the batches of a partition's clean files, in the order of the files' first offsets.
+    fn clean_files(&mut self, files: &CleanFiles, args: &Args) -> Result<(), Failure> {
+        let mut ordered = Vec::new();
+        for path in &files.files {
+            ordered.push((clean::open(path)?.ok().map(|contents| contents.summary.first), path));
+        }
+        ordered.sort();
+        for (_, path) in ordered {
+            let name = path.display().to_string();
+            let contents = match clean::open(path)? {
+                Ok(contents) => contents,
+                Err(why) => {
+                    self.bad += 1;
+                    tell(&format!("error: {name}: {why}"));
+                    continue;
+                }
+            };
+            if !self.json {
+                let (first, next) = (contents.summary.first, contents.summary.next);
+                print(format!("{name} (clean file, offsets {first} to {next}, exclusive)\n").as_bytes())?;
+            }
+            for item in contents {
+                match item.map_err(|error| failure(path, error))? {
+                    Ok(batch) if args.from.is_some_and(|from| batch.next().0 <= from) => {}
+                    Ok(batch) => {
+                        self.left = self.left.map(|left| left - 1);
+                        self.entry(&EntryDocument::of_clean(&name, &batch, args.records))?;
+                    }
+                    Err(range) => {
+                        self.bad += 1;
+                        tell(&format!(
+                            "error: {name}: offsets {} to {} are damaged",
+                            range.first, range.last
+                        ));
+                    }
+                }
+                if self.left == Some(0) {
+                    return Ok(());
+                }
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! An entry of a log, as `caudal log dump` prints it.
 
 use bytes::Bytes;
-use caudal_broker::log::{FrameHeader, Kind};
+use caudal_broker::log::{FrameHeader, Kind, StoredBatch};
 use caudal_proto::batch::{Header, records};
 use serde::Serialize;
 
@@ -12,12 +12,12 @@ use crate::values::show_time;
 /// The largest size of a batch after decompression.
 const INFLATE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// One entry.
-#[derive(Debug, Serialize)]
+/// One entry, or one batch of a clean file, which has neither a position nor an index.
+#[derive(Debug, Default, Serialize)]
 pub(super) struct EntryDocument {
     path: String,
-    position: u64,
-    index: u64,
+    position: Option<u64>,
+    index: Option<u64>,
     term: u64,
     kind: &'static str,
     base_offset: i64,
@@ -68,19 +68,10 @@ impl EntryDocument {
         payload: &Bytes,
         with_records: bool,
     ) -> Self {
-        let batch = (header.kind == Kind::Batch).then(|| Header::parse(payload).ok()).flatten();
-        let producer = batch.filter(Header::has_producer);
-        let (mut records, mut records_error) = (None, None);
-        if with_records && header.kind == Kind::Batch {
-            match record_documents(payload) {
-                Ok(documents) => records = Some(documents),
-                Err(error) => records_error = Some(error.to_string()),
-            }
-        }
-        EntryDocument {
+        let entry = EntryDocument {
             path: path.to_owned(),
-            position,
-            index: header.index.0,
+            position: Some(position),
+            index: Some(header.index.0),
             term: header.term.0,
             kind: kind(header.kind),
             base_offset: header.base_offset.0,
@@ -88,12 +79,42 @@ impl EntryDocument {
             bytes: header.frame_bytes(),
             append_time: header.append_time,
             max_timestamp: header.max_timestamp,
+            ..EntryDocument::default()
+        };
+        if header.kind == Kind::Batch { entry.with_batch(payload, with_records) } else { entry }
+    }
+
+    /// A batch of a clean file, with its records if they are requested.
+    pub(super) fn of_clean(path: &str, batch: &StoredBatch, with_records: bool) -> Self {
+        let entry = EntryDocument {
+            path: path.to_owned(),
+            term: u64::try_from(batch.header.leader_epoch).unwrap_or(0),
+            kind: "clean",
+            base_offset: batch.header.base_offset,
+            count: batch.header.count.unsigned_abs(),
+            bytes: batch.bytes.len() as u64,
+            append_time: batch.append_time,
+            max_timestamp: batch.header.max_timestamp,
+            ..EntryDocument::default()
+        };
+        entry.with_batch(&batch.bytes, with_records)
+    }
+
+    fn with_batch(self, payload: &Bytes, with_records: bool) -> Self {
+        let batch = Header::parse(payload).ok();
+        let producer = batch.filter(Header::has_producer);
+        let (records, records_error) = match with_records.then(|| record_documents(payload)).transpose() {
+            Ok(records) => (records, None),
+            Err(error) => (None, Some(error.to_string())),
+        };
+        EntryDocument {
             codec: batch.and_then(|batch| batch.codec().ok()).map(|codec| codec.name()),
             producer_id: producer.map(|batch| batch.producer_id),
             producer_epoch: producer.map(|batch| batch.producer_epoch),
             base_sequence: producer.map(|batch| batch.base_sequence),
             records,
             records_error,
+            ..self
         }
     }
 
@@ -103,10 +124,11 @@ impl EntryDocument {
             (Some(id), Some(epoch), Some(sequence)) => format!("{id}/{epoch} from {sequence}"),
             _ => "-".to_owned(),
         };
+        let number = |number: Option<u64>| number.map_or("-".to_owned(), |number| number.to_string());
         let mut text = format!(
             "{:>12} {:>10} {:>5}  {:<11} {:>9} {:>7} {:>10}  {:<6}  {:<24}  {producer}\n",
-            self.position,
-            self.index,
+            number(self.position),
+            number(self.index),
             self.term,
             self.kind,
             self.base_offset,

@@ -1,6 +1,7 @@
-//! Finds the segment files for a path.
+//! Finds the segments and clean files for a path.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use caudal_broker::ids::PartitionId;
@@ -20,34 +21,60 @@ pub(super) struct LogFiles {
     pub(super) has_newest: bool,
 }
 
+/// The clean files of one partition.
+#[derive(Debug)]
+pub(super) struct CleanFiles {
+    /// The partition's directory; `None` if the path is a single file.
+    pub(super) home: Option<PathBuf>,
+    /// The oldest first. Empty if all are missing.
+    pub(super) files: Vec<PathBuf>,
+    /// The offsets from the log start to the first segment, which they must cover; `None` without a meta record.
+    pub(super) required: Option<Range<i64>>,
+}
+
+/// A part of a partition.
+#[derive(Debug)]
+pub(super) enum Found {
+    Clean(CleanFiles),
+    Log(LogFiles),
+}
+
 /// What was found for a path.
 #[derive(Debug)]
 pub(super) struct FoundLogs {
-    pub(super) logs: Vec<LogFiles>,
+    /// The clean files of a partition come before its segments.
+    pub(super) parts: Vec<Found>,
     /// The meta records of the partitions; empty if there is no data folder.
     pub(super) meta: BTreeMap<PartitionId, PartitionMeta>,
 }
 
-/// Finds the segments for a file, a partition's folder, or a data folder.
+/// Finds the files for a file, a partition's folder, or a data folder.
 pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
-    let meta = match data_folder(path) {
-        Some(root) => MetaLog::peek(&DiskFs, &root).map_err(|error| failure(&root, error))?,
-        None => BTreeMap::new(),
-    };
-    let mut logs = Vec::new();
+    let (mut meta, mut required) = (BTreeMap::new(), BTreeMap::new());
+    if let Some(root) = data_folder(path) {
+        meta = MetaLog::peek(&DiskFs, &root).map_err(|error| failure(&root, error))?;
+        let live = meta.iter().filter(|(_, meta)| !meta.removed);
+        required.extend(
+            live.map(|(id, meta)| (paths::partition_home(&root, *id), meta.log_start..meta.next_offset)),
+        );
+    }
+    let mut parts = Vec::new();
     if path.is_dir() {
-        search(path, DEPTH, &mut logs)?;
+        search(path, DEPTH, &required, &mut parts)?;
+    } else if path.extension().is_some_and(|extension| extension == "clean") {
+        parts.push(Found::Clean(CleanFiles { home: None, files: vec![path.to_owned()], required: None }));
     } else {
         std::fs::metadata(path).map_err(|error| failure(path, error))?;
-        logs.push(LogFiles { segments: vec![path.to_owned()], has_newest: !has_successor(path) });
+        parts
+            .push(Found::Log(LogFiles { segments: vec![path.to_owned()], has_newest: !has_successor(path) }));
     }
-    if logs.is_empty() {
+    if parts.is_empty() {
         return Err(Failure::refused(format!(
-            "{} contains no segments: specify a segment file, a partition directory or a data directory",
+            "{} contains no segments: specify a segment, a clean file, a partition directory or a data directory",
             path.display()
         )));
     }
-    Ok(FoundLogs { logs, meta })
+    Ok(FoundLogs { parts, meta })
 }
 
 /// The data folder that contains a path.
@@ -65,8 +92,14 @@ fn has_successor(segment: &Path) -> bool {
     }
 }
 
-fn search(dir: &Path, depth: usize, logs: &mut Vec<LogFiles>) -> Result<(), Failure> {
-    let (mut segments, mut folders) = (Vec::new(), Vec::new());
+/// `required` has [`CleanFiles::required`] by the canonical path of each partition's directory.
+fn search(
+    dir: &Path,
+    depth: usize,
+    required: &BTreeMap<PathBuf, Range<i64>>,
+    parts: &mut Vec<Found>,
+) -> Result<(), Failure> {
+    let (mut segments, mut clean, mut folders) = (Vec::new(), Vec::new(), Vec::new());
     for entry in std::fs::read_dir(dir).map_err(|error| failure(dir, error))? {
         let entry = entry.map_err(|error| failure(dir, error))?;
         let kind = entry.file_type().map_err(|error| failure(&entry.path(), error))?;
@@ -75,22 +108,30 @@ fn search(dir: &Path, depth: usize, logs: &mut Vec<LogFiles>) -> Result<(), Fail
             folders.push(entry.path());
         } else if let Some(sequence) = name.to_str().and_then(paths::segment_sequence) {
             segments.push((sequence, entry.path()));
+        } else if let Some(number) = name.to_str().and_then(paths::clean_number) {
+            clean.push((number, entry.path()));
         }
+    }
+    let offsets = dir.canonicalize().ok().and_then(|home| required.get(&home).cloned());
+    if !clean.is_empty() || offsets.as_ref().is_some_and(|offsets| !offsets.is_empty()) {
+        clean.sort();
+        let files = clean.into_iter().map(|(_, path)| path).collect();
+        parts.push(Found::Clean(CleanFiles { home: Some(dir.to_owned()), files, required: offsets }));
     }
     if !segments.is_empty() {
         segments.sort();
         let segments = segments.into_iter().map(|(_, path)| path).collect();
-        logs.push(LogFiles { segments, has_newest: true });
+        parts.push(Found::Log(LogFiles { segments, has_newest: true }));
     }
     if depth > 0 {
         folders.sort();
         for folder in folders {
-            search(&folder, depth - 1, logs)?;
+            search(&folder, depth - 1, required, parts)?;
         }
     }
     Ok(())
 }
 
-fn failure(path: &Path, error: std::io::Error) -> Failure {
+pub(super) fn failure(path: &Path, error: std::io::Error) -> Failure {
     Failure::refused(format!("{}: {error}", path.display())).caused_by(error)
 }

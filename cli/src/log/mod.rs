@@ -1,7 +1,9 @@
 //! `caudal log`: shows and checks a broker's files, without a broker. It changes and locks nothing.
 //!
-//! [`files`] finds the segments for a path; [`walk`] reads their frames, and reports bytes that do not validate.
+//! [`files`] finds the files for a path; [`walk`] reads the frames of segments, and reports bytes that do not validate;
+//! [`clean`] checks the clean files of compacted topics.
 
+mod clean;
 mod dump;
 mod entry;
 mod files;

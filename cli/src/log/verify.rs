@@ -6,7 +6,8 @@ use caudal_broker::ids::{Index, PartitionId};
 use caudal_broker::log::{PartitionMeta, Tip};
 use serde::Serialize;
 
-use super::files::{FoundLogs, LogFiles, find};
+use super::clean::{self, CleanFileDocument, MissingDocument};
+use super::files::{CleanFiles, Found, FoundLogs, LogFiles, find};
 use super::walk::{BadRange, Step, Surroundings, Walk};
 use crate::context::{Context, print};
 use crate::counted::counted;
@@ -22,14 +23,16 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A segment file, a partition directory or a data directory
+    /// A segment, a clean file, a partition directory or a data directory
     #[arg(value_name = "PATH")]
     path: PathBuf,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Default)]
 struct Document {
     segments: Vec<SegmentDocument>,
+    clean_files: Vec<CleanFileDocument>,
+    missing: Vec<MissingDocument>,
     bad_ranges: usize,
 }
 
@@ -47,9 +50,16 @@ struct SegmentDocument {
 }
 
 pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
-    let FoundLogs { logs, meta } = find(&args.path)?;
-    let mut document = Document { segments: Vec::new(), bad_ranges: 0 };
-    for log in &logs {
+    let FoundLogs { parts, meta } = find(&args.path)?;
+    let mut document = Document::default();
+    for (at, part) in parts.iter().enumerate() {
+        let log = match part {
+            Found::Clean(files) => {
+                check_clean(context, files, parts.get(at + 1), &mut document)?;
+                continue;
+            }
+            Found::Log(log) => log,
+        };
         let mut before = None;
         for (at, path) in log.segments.iter().enumerate() {
             let newest = log.has_newest && at + 1 == log.segments.len();
@@ -69,6 +79,40 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
         n => {
             Err(Failure::refused(format!("{}: {}", args.path.display(), counted(n as u64, "damaged range"))))
         }
+    }
+}
+
+/// Checks a partition's clean files. `next` is what was found after them: the partition's segments, if it has any.
+fn check_clean(
+    context: &Context,
+    files: &CleanFiles,
+    next: Option<&Found>,
+    document: &mut Document,
+) -> Result<(), Failure> {
+    let checked = files.files.iter().map(|path| clean::check(path)).collect::<Result<Vec<_>, _>>()?;
+    let segments_start = match (next, &files.home, &files.required) {
+        (Some(Found::Log(log)), Some(home), None) if log.segments[0].starts_with(home) => {
+            first_offset(&log.segments[0])
+        }
+        _ => None,
+    };
+    let missing = clean::missing(files, &checked, segments_start);
+    if !context.json {
+        let lines =
+            checked.iter().map(CleanFileDocument::lines).chain(missing.iter().map(MissingDocument::line));
+        print(lines.collect::<String>().as_bytes())?;
+    }
+    document.bad_ranges += missing.len() + checked.iter().map(|file| file.bad.len()).sum::<usize>();
+    document.clean_files.extend(checked);
+    document.missing.extend(missing);
+    Ok(())
+}
+
+/// The offset at which a segment begins; `None` if it is empty or begins with damage.
+fn first_offset(segment: &Path) -> Option<i64> {
+    match Walk::open(segment, surroundings(false, &None, None)).ok()?.step().ok()?? {
+        Step::Frame { header, .. } => Some(header.base_offset.0),
+        Step::Bad(_) | Step::Torn { .. } => None,
     }
 }
 

@@ -8,12 +8,24 @@ use caudal_broker_base::ids::Offset;
 
 use super::file::{Batches, CleanFile, Unreadable};
 use super::format::{StoredBatch, Summary};
-use crate::{Fs, OffsetRange, paths};
+use crate::{Fs, OffsetRange, Pace, paths};
 
 /// A clean file that is open. Its items are its batches, and the offsets that are damaged.
 pub struct CleanFileContents {
     pub summary: Summary,
+    file: Arc<CleanFile>,
     batches: Batches,
+}
+
+impl CleanFileContents {
+    /// Reads the whole file. Returns whether one of the two copies of its summary or of a block header is damaged.
+    ///
+    /// # Errors
+    /// From the disk, or from `pace`.
+    pub fn has_damaged_copy(&self, fs: &dyn Fs, pace: &Arc<dyn Pace>) -> io::Result<bool> {
+        self.file.scrub(fs, pace)?;
+        Ok(self.file.is_degraded())
+    }
 }
 
 /// Opens a clean file.
@@ -24,8 +36,9 @@ pub fn inspect_clean_file(fs: &dyn Fs, path: &Path) -> io::Result<CleanFileConte
     let file =
         CleanFile::open(fs, path)?.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     let (summary, loaded) = (file.summary.clone(), Arc::new(file.load(fs)?));
-    let batches = Batches::new(Arc::new(file), loaded, Offset(summary.first), Offset(summary.next));
-    Ok(CleanFileContents { summary, batches })
+    let file = Arc::new(file);
+    let batches = Batches::new(Arc::clone(&file), loaded, Offset(summary.first), Offset(summary.next));
+    Ok(CleanFileContents { summary, file, batches })
 }
 
 impl Iterator for CleanFileContents {
