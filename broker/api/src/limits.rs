@@ -43,6 +43,16 @@ pub const CREATE_WAIT_MS: u64 = 5_000;
 /// How long a change of topics waits for the cluster to use the command level that it needs.
 pub const LEVEL_WAIT_MS: u64 = 1_000;
 
+/// A response names at most one more invalid record for this many bytes of a batch, so that a small compressed batch cannot cause
+/// a large response.
+pub const BATCH_BYTES_PER_RECORD_ERROR: usize = 16;
+
+/// How long `SkipLostOffsets` waits for its result, which takes a synced file for each range. The SDK waits for 30 s.
+pub const SKIP_LOST_WAIT_MS: u64 = 25_000;
+
+/// How often it checks meanwhile.
+pub const SKIP_LOST_CHECK_MS: u64 = 50;
+
 /// Threads of the reader pool that may inflate at a time: the others stay free for reads.
 pub const INFLATING_AT_ONCE: usize = READER_THREADS / 2;
 

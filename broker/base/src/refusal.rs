@@ -182,14 +182,15 @@ pub enum Refusal {
         /// The broker's time.
         now_ms: i64,
     },
-    /// Control and transactional batches.
+    /// `further` has the indexes of later records without a key; it may be incomplete.
     #[error("topic {topic} is compacted, so every record needs a key; record {record} of the batch has none")]
-    KeyRequired { topic: String, record: u32 },
+    KeyRequired { topic: String, record: u32, further: Vec<u32> },
     #[error(
         "cannot delete records of topic {topic}, because its cleanup.policy is compact: set it to compact,delete, or \
          write tombstones"
     )]
     DeleteNotInPolicy { topic: String },
+    /// Control and transactional batches.
     #[error("transactions are not supported yet: control batches and transactional batches are rejected")]
     TransactionsUnsupported,
     /// The sequence is not 0, and the partition does not know the producer.

@@ -32,12 +32,15 @@ def varint(number):
     return encoded + bytes([number])
 
 
-def batch(times, value=b"value", producer=(-1, -1, -1), attributes=0, deltas=None, **header):
+def nullable(data):
+    return varint(-1) if data is None else varint(len(data)) + data
+
+
+def batch(times, value=b"value", producer=(-1, -1, -1), attributes=0, deltas=None, keys=None, **header):
     """One record for each timestamp. `producer` is id, epoch and sequence; `header` overrides computed fields."""
     records = b""
-    for delta, time in zip(deltas or range(len(times)), times):
-        payload = varint(-1) if value is None else varint(len(value)) + value
-        record = b"\0" + varint(time - times[0]) + varint(delta) + varint(-1) + payload + varint(0)
+    for delta, time, key in zip(deltas or range(len(times)), times, keys or [None] * len(times)):
+        record = b"\0" + varint(time - times[0]) + varint(delta) + nullable(key) + nullable(value) + varint(0)
         records += varint(len(record)) + record
     if attributes & 7 == GZIP:
         records = gzip.compress(records, mtime=0)

@@ -163,7 +163,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::MessageTooLarge { topic, size, limit } => {
             values([("topic", topic as &dyn ToString), ("size", size), ("limit", limit)])
         }
-        Refusal::KeyRequired { topic, record } => {
+        Refusal::KeyRequired { topic, record, .. } => {
             values([("topic", topic as &dyn ToString), ("record", record)])
         }
         Refusal::DeleteNotInPolicy { topic } => values([("topic", topic)]),

@@ -69,10 +69,12 @@ fn must_inflate(config: &TopicConfig, header: &Header) -> bool {
 
 /// Checks that every record of a batch for a compacted topic has a key.
 fn check_keys(topic: &str, batch: &Bytes) -> Result<(), Refusal> {
-    match Unpacked::new(batch, limits::INFLATE_BYTES_MAX)?.keys().position(|record| record.key.is_none()) {
-        Some(record) => Err(Refusal::KeyRequired { topic: topic.to_owned(), record: record as u32 }),
-        None => Ok(()),
-    }
+    let records = Unpacked::new(batch, limits::INFLATE_BYTES_MAX)?;
+    let mut keyless =
+        (0..).zip(records.keys()).filter(|(_, record)| record.key.is_none()).map(|(index, _)| index);
+    let Some(record) = keyless.next() else { return Ok(()) };
+    let further = keyless.take(batch.len() / limits::BATCH_BYTES_PER_RECORD_ERROR).collect();
+    Err(Refusal::KeyRequired { topic: topic.to_owned(), record, further })
 }
 
 fn limits_age(config: &TopicConfig) -> bool {

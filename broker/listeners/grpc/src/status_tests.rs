@@ -47,7 +47,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::MessageTooLarge { topic: topic(), size: 2, limit: 1 },
         Refusal::InvalidTimestamp { timestamp_ms: 2, now_ms: 1 },
         Refusal::TransactionsUnsupported,
-        Refusal::KeyRequired { topic: "t".into(), record: 0 },
+        Refusal::KeyRequired { topic: "t".into(), record: 0, further: Vec::new() },
         Refusal::DeleteNotInPolicy { topic: "t".into() },
         Refusal::ProducerUnknown { producer_id },
         Refusal::ProducerFenced { producer_id, epoch: 0, current_epoch: 1 },

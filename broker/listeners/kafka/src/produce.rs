@@ -10,7 +10,9 @@ use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::records::{Acks, Appended, Appender, FirstSequence, PartitionHandle};
 use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::leader::NodeEndpoint;
-use caudal_kafka::messages::produce::{Partition, PartitionResult, Request, Response, Topic, TopicResult};
+use caudal_kafka::messages::produce::{
+    Partition, PartitionResult, RecordError, Request, Response, Topic, TopicResult,
+};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
 use tokio::time::timeout;
@@ -372,6 +374,12 @@ fn refuse(
         }
         refusal => refusal.to_string().into(),
     });
+    if let Refusal::KeyRequired { record, further, .. } = refusal {
+        // Clients report another error for the valid records of the batch.
+        let error =
+            |index: &u32| RecordError { batch_index: index.cast_signed(), batch_index_error_message: None };
+        result.record_errors = [record].into_iter().chain(further).map(error).collect();
+    }
     result.current_leader = topic_lookup::leader(kafka, result.error_code, id, endpoints);
 }
 

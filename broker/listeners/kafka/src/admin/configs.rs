@@ -183,9 +183,15 @@ pub(crate) fn of_new_topic(values: &TopicValues) -> Vec<create_topics::ConfigRes
 pub(crate) fn canonical(key: &str, value: &str) -> String {
     match key {
         "retention.bytes" if value.trim().parse::<i64>().is_ok_and(i64::is_negative) => "-1".to_owned(),
-        "cleanup.policy" if value.split(',').all(|policy| policy.trim() == "delete") => "delete".to_owned(),
+        "cleanup.policy" => without_repeats(value.split(',').map(str::trim)),
         _ => value.to_owned(),
     }
+}
+
+/// A list with the first occurrence of each element, in order.
+fn without_repeats<'a>(elements: impl Iterator<Item = &'a str>) -> String {
+    let mut seen = BTreeSet::new();
+    elements.filter(|element| seen.insert(*element)).collect::<Vec<_>>().join(",")
 }
 
 /// Checks the permission for the configuration of something other than a topic.
@@ -405,14 +411,15 @@ fn edited(topic: &Topic, name: &str, operation: Operation, elements: &str) -> Re
         return Err(Refusal::InvalidConfigValue { key: shown(name), value: shown(elements), why });
     };
     let before = topic.values.get(name).map_or(key.default, |value| &value.value);
-    let split = |text: &str| -> BTreeSet<String> {
-        let elements = text.split(',').map(str::trim).filter(|element| !element.is_empty());
-        elements.map(str::to_owned).collect()
-    };
-    let (mut list, changed) = (split(before), split(elements));
-    match operation {
-        Operation::Subtract => list.retain(|element| !changed.contains(element)),
-        _ => list.extend(changed),
-    }
-    Ok(list.into_iter().collect::<Vec<_>>().join(","))
+    Ok(match operation {
+        Operation::Subtract => {
+            let removed: BTreeSet<&str> = split(elements).collect();
+            without_repeats(split(before).filter(|element| !removed.contains(element)))
+        }
+        _ => without_repeats(split(before).chain(split(elements))),
+    })
+}
+
+fn split(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|element| !element.is_empty())
 }
