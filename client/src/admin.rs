@@ -15,8 +15,8 @@ use caudal_proto::v1 as wire;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 
 pub use cluster::{
-    ClusterState, NodeScrub, NodeState, PartitionState, Problem, Recovery, RecoveryPlan, ReplicaRemains,
-    ReplicaState,
+    ClusterState, NodeScrub, NodeState, PartitionState, Problem, Recovery, RecoveryDetails, RecoveryPlan,
+    ReplicaRemains, ReplicaState,
 };
 pub use group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember,
@@ -34,8 +34,8 @@ use crate::error::Error;
 use crate::offsets;
 use crate::topic::{
     BrokerDescription, ClusterDescription, ConfigChange, CreateOptions, CreatedTopic, DeletedTopic, Each,
-    EachPartition, ListedOffset, NewTopic, OffsetSpec, TopicAlteration, TopicDescription, TopicSummary,
-    TrimBefore, TrimmedPartition,
+    EachPartition, ListedOffset, NewTopic, OffsetSpec, TopicAlteration, TopicDescription, TopicDetails,
+    TopicSummary, TrimBefore, TrimmedPartition,
 };
 use crate::topic_wire as convert;
 
@@ -137,12 +137,24 @@ impl Admin {
     /// # Errors
     /// Inner: `NotFound`. Outer: the entire call failed.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Each<TopicDescription>, Error> {
+        Ok(self.describe(names).await?.into_iter().map(convert::description).collect())
+    }
+
+    /// As [`Admin::describe_topics`], with the progress of compaction.
+    ///
+    /// # Errors
+    /// Inner: `NotFound`. Outer: the entire call failed.
+    pub async fn topic_details(&self, names: &[&str]) -> Result<Each<TopicDetails>, Error> {
+        Ok(self.describe(names).await?.into_iter().map(convert::details).collect())
+    }
+
+    async fn describe(&self, names: &[&str]) -> Result<Vec<wire::TopicDescription>, Error> {
         let request = wire::DescribeTopicsRequest { names: owned(names) };
         let call = self.client.call(Repeat::Safe, |channel| {
             let request = request.clone();
             async move { topics(channel).describe_topics(request).await }
         });
-        Ok(call.await?.topics.into_iter().map(convert::description).collect())
+        Ok(call.await?.topics)
     }
 
     /// Changes the configuration of topics, and returns the changes. With `validate_only`, returns what would change.

@@ -201,6 +201,10 @@ impl Batcher {
     ) -> Result<T, PushError> {
         let topic = self.slot(record.topic)?;
         let slot = &mut self.slots[topic];
+        if record.key.is_none() && slot.topic.compacted {
+            // The broker would reject the other records of its batch too.
+            return Err(PushError::Refused(key_required(&slot.topic)));
+        }
         let limit = self.batch_bytes.min(slot.topic.max_message_bytes);
         let timestamp = record.timestamp_ms.unwrap_or(now_ms);
         let is_ahead = timestamp.saturating_sub(now_ms) > AHEAD_MS_MAX;
@@ -445,6 +449,13 @@ pub(crate) fn too_large(topic: &Topic, partition: i32, size: usize) -> Error {
         .with("partition", partition)
         .with("size", size)
         .with("limit", limit)
+}
+
+#[cold]
+fn key_required(topic: &Topic) -> Error {
+    let message = format!("topic {:?} is compacted, so every record needs a key", topic.name);
+    let reason = Reason::KeyRequired as i32;
+    Error::refused(PartitionError { reason, message, ..PartitionError::default() }).with("topic", &topic.name)
 }
 
 fn refused(topic: &Topic, partition: i32, error: batch::Error) -> Error {

@@ -56,9 +56,9 @@ mod unreached;
 pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
-    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, Problem, Quota, Recovery, RecoveryPlan,
-    ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition, ToleratedClient, TopicBuilder,
-    TopicPartitions, User, UserBuilder,
+    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, Problem, Quota, Recovery, RecoveryDetails,
+    RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition, ToleratedClient,
+    TopicBuilder, TopicPartitions, User, UserBuilder,
 };
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
@@ -73,7 +73,7 @@ pub use record::{Header, NewHeader, NewRecord, Record};
 pub use security::Profile;
 pub use topic::{
     BrokerDescription, ClusterDescription, ConfigChange, ConfigEntry, ConfigSource, CreateOptions,
-    CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic, OffsetSpec,
-    PartitionDescription, TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimBefore,
+    CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction,
+    PartitionDescription, TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary, TrimBefore,
     TrimmedPartition,
 };

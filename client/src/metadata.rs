@@ -39,6 +39,8 @@ pub(crate) struct Topic {
     pub(crate) name: Arc<str>,
     pub(crate) id: TopicId,
     pub(crate) max_message_bytes: usize,
+    /// Every record needs a key.
+    pub(crate) compacted: bool,
     /// Ordered by number, beginning with 0.
     pub(crate) partitions: Vec<Partition>,
 }
@@ -210,6 +212,7 @@ fn parse(name: &Arc<str>, topic: wire::TopicMetadata) -> Result<Topic, Error> {
         name: name.clone(),
         id: topic_wire::topic_id(&topic.topic_id)?,
         max_message_bytes: usize::try_from(topic.max_message_bytes).unwrap_or(usize::MAX),
+        compacted: topic.compacted,
         partitions,
     })
 }

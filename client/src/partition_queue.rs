@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use caudal_proto::batch::Producer;
+use caudal_proto::v1::Reason;
 
 use crate::delivery::{BatchReceipt, Outcome};
 use crate::error::{Error, ErrorKind};
@@ -208,7 +209,9 @@ impl PartitionQueue {
     ) -> bool {
         let Some(at) = self.sent_at(number) else { return false };
         let verdict = retry::judge(&error);
-        let topic_gone = error.kind() == ErrorKind::NotFound;
+        // The topic was deleted, or has become compacted.
+        let topic_changed =
+            error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::KeyRequired);
         // After a batch has failed, even if it was given up already, all later ones are refused as out of order. Such an error
         // does not tell the cause.
         let follows = verdict == Verdict::Sequence && (at > 0 || self.repair.is_some());
@@ -238,7 +241,7 @@ impl PartitionQueue {
         }
         self.settle(done);
         matches!(verdict, Verdict::Retry { refresh: true } | Verdict::InDoubt | Verdict::TooLarge)
-            || topic_gone
+            || topic_changed
     }
 
     /// The stream with its batches has ended, so their answers will not arrive.

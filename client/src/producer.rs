@@ -154,8 +154,9 @@ impl Producer {
     /// record will be sent in the background; await the [`Delivery`] for the receipt.
     ///
     /// # Errors
-    /// `NotFound` for an unknown topic or partition; `Invalid` for a record above the topic's limit; `TimedOut` if there is no
-    /// space, or no metadata, within the delivery timeout; `Closed` after [`Producer::close`].
+    /// `NotFound` for an unknown topic or partition; `Invalid` for a record above the topic's limit, or without a key in a
+    /// compacted topic; `TimedOut` if there is no space, or no metadata, within the delivery timeout; `Closed` after
+    /// [`Producer::close`].
     pub async fn send(&self, record: NewRecord<'_>) -> Result<Delivery, Error> {
         // Without this, a sender that never has to wait would block the producer's task on a runtime with one thread.
         tokio::task::consume_budget().await;

@@ -41,6 +41,21 @@ impl<'a> NewRecord<'a> {
         NewRecord { topic, partition: None, key: None, value: None, headers: &[], timestamp_ms: None }
     }
 
+    /// A tombstone: a record with a key and a null value, which deletes its key from a compacted topic.
+    ///
+    /// ```
+    /// let record = caudal_client::NewRecord::tombstone("users", "alice");
+    /// assert!(record.is_tombstone() && !record.value("").is_tombstone());
+    /// ```
+    pub fn tombstone(topic: &'a str, key: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
+        NewRecord::to(topic).key(key)
+    }
+
+    /// Whether it has a key and a null value. An empty value is not null.
+    pub fn is_tombstone(&self) -> bool {
+        self.key.is_some() && self.value.is_none()
+    }
+
     /// Sets the key.
     pub fn key(self, key: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
         NewRecord { key: Some(key.as_ref()), ..self }
@@ -95,4 +110,11 @@ pub struct Record {
     pub value: Option<Bytes>,
     /// In order.
     pub headers: Vec<Header>,
+}
+
+impl Record {
+    /// Whether it has a key and a null value: in a compacted topic, the key was deleted. An empty value is not null.
+    pub fn is_tombstone(&self) -> bool {
+        self.key.is_some() && self.value.is_none()
+    }
 }

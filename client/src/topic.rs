@@ -110,6 +110,32 @@ pub struct TopicDescription {
     pub partitions: Vec<PartitionDescription>,
 }
 
+/// A topic's description, with the progress of its compaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopicDetails {
+    /// Its configuration and partitions.
+    pub description: TopicDescription,
+    /// By partition. Contains only the partitions of a compacted topic that have a replica on the broker that responded.
+    pub compaction: BTreeMap<i32, PartitionCompaction>,
+}
+
+/// The progress of compaction on one replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionCompaction {
+    /// Below this offset, only the latest record of each key is left.
+    pub clean_end: i64,
+    /// The size of what cleaning has kept.
+    pub clean_bytes: u64,
+    /// The size of the records that are not cleaned yet, including the active segment. An estimate.
+    pub dirty_bytes: u64,
+    /// In milliseconds since the epoch; `None` before the first cleaning.
+    pub last_cleaned_ms: Option<i64>,
+    /// Why cleaning does not progress; `None` if it does.
+    pub stuck: Option<String>,
+}
+
 /// The source of a configuration value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigSource {

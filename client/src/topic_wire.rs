@@ -4,8 +4,9 @@ use caudal_proto::v1 as wire;
 
 use crate::error::{Error, ErrorKind};
 use crate::topic::{
-    ConfigChange, ConfigEntry, ConfigSource, CreatedTopic, DeletedTopic, NewTopic, PartitionDescription,
-    TopicAlteration, TopicDescription, TopicId, TopicSummary, TrimmedPartition,
+    ConfigChange, ConfigEntry, ConfigSource, CreatedTopic, DeletedTopic, NewTopic, PartitionCompaction,
+    PartitionDescription, TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary,
+    TrimmedPartition,
 };
 
 /// The error for an answer that breaks the API's contract.
@@ -91,6 +92,20 @@ pub(crate) fn description(topic: wire::TopicDescription) -> (String, Result<Topi
         partitions: topic.partitions.into_iter().map(partition).collect(),
     });
     (name, answer)
+}
+
+pub(crate) fn details(mut topic: wire::TopicDescription) -> (String, Result<TopicDetails, Error>) {
+    let compacted = topic.partitions.iter_mut().filter_map(|p| {
+        let wire::PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck } =
+            p.compaction.take()?;
+        Some((
+            p.partition,
+            PartitionCompaction { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck },
+        ))
+    });
+    let compaction = compacted.collect();
+    let (name, description) = description(topic);
+    (name, description.map(|description| TopicDetails { description, compaction }))
 }
 
 fn config_entry(entry: wire::ConfigEntry) -> ConfigEntry {

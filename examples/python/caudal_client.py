@@ -48,6 +48,16 @@ def partition_of(key, partitions):
     return ((h ^ (h >> 15)) & 0x7FFFFFFF) % partitions
 
 
+def tombstone(key: bytes) -> record_pb2.Record:
+    """A record that deletes its key from a compacted topic."""
+    return record_pb2.Record(key=key)
+
+
+def is_tombstone(record: record_pb2.Record) -> bool:
+    """Whether a record has a key and a null value. `record.value` is b"" for both null and empty values."""
+    return record.HasField("key") and not record.HasField("value")
+
+
 class Cluster:
     """The brokers of a cluster, by the addresses of some of them. A cluster with a key needs a Login of caudal_login.py."""
 
@@ -97,9 +107,9 @@ class Cluster:
 
         return self.until(attempt)
 
-    def create(self, topic, partitions=1):
+    def create(self, topic, partitions=1, configs=None):
         """Makes a topic; one that is there already stays as it is. Answers with its id."""
-        new = topic_pb2.NewTopic(name=topic, partitions=partitions)
+        new = topic_pb2.NewTopic(name=topic, partitions=partitions, configs=configs)
         request = topic_pb2.CreateTopicsRequest(topics=[new], if_not_exists=True)
         result = self.ask(topic_pb2_grpc.TopicServiceStub, "CreateTopics", request).results[0]
         if result.error.reason:
@@ -162,7 +172,8 @@ class Cluster:
     def fetch(self, positions, wait=0.5):
         """The records from `positions` on, {(topic, partition): offset}, of each partition that has some.
 
-        Where retention has removed a position, that is moved on to the first record that is left.
+        Where retention has removed a position, that is moved on to the first record that is left. Offsets may have gaps,
+        for example after compaction: continue at the offset of the last record plus 1.
         """
         by_leader = {}
         for place, offset in positions.items():

@@ -12,7 +12,7 @@ from caudal.v1 import error_pb2, fetch_pb2, produce_pb2, record_pb2
 from caudal.v1 import fetch_pb2_grpc, produce_pb2_grpc
 
 import record_batch
-from caudal_client import Cluster, Refused, partition_of, reference
+from caudal_client import Cluster, Refused, is_tombstone, partition_of, reference, tombstone
 from caudal_login import Login
 
 TIMEOUT = 30  # seconds, for each call
@@ -158,6 +158,23 @@ def refusals(client, topic):
     check("where the log begins and ends", (metadata["log_start"], metadata["high_watermark"]), ("0", "6"))
 
 
+def compacted_topic(client: Client, topic: str) -> None:
+    """Compaction keeps the latest record of each key, including tombstones, at its original offset."""
+    eager = {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0"}
+    client.cluster.create(topic, configs=eager)
+    values = [(b"a", b"old"), (b"b", b""), (b"c", b"old"), (b"a", b"new")]
+    client.cluster.produce(topic, 0, [record_pb2.Record(key=k, value=v) for k, v in values] + [tombstone(b"c")])
+
+    def cleaned() -> list[fetch_pb2.FetchedRecord] | None:
+        records = client.cluster.fetch({(topic, 0): 0}).get((topic, 0), [])
+        return records if len(records) == 3 else None
+
+    kept = [(r.offset, is_tombstone(r.record)) for r in client.cluster.until(cleaned)]
+    check("offsets and tombstones after compaction", kept, [(1, False), (3, False), (4, True)])
+    batch = client.fetch(topic, 0, 0, fetch_pb2.FETCH_FORMAT_BATCHES).batches[0]
+    check("a batch with gaps", list(record_batch.records(batch)), [(1, b"b", b""), (3, b"a", b"new"), (4, b"c", None)])
+
+
 def connections():
     """How many sockets this process has open."""
     folder = "/proc/self/fd"
@@ -176,6 +193,7 @@ def main():
     raw_batch(client, by_id)
     idempotent_stream(client, by_id)
     refusals(client, name)
+    compacted_topic(client, f"{name}-compacted")
     before = connections()
     other = Cluster(*sys.argv[1:], login=Login())  # kept: its connections end with it
     other.create(name, partitions=2)

@@ -1,8 +1,9 @@
-"""Kafka's record batch, format v2, as far as this example needs it: a header to read, small batches to make."""
+"""Kafka's record batch, format v2, as far as this example needs it: it reads and builds uncompressed batches."""
 
 import struct
 import time
 from collections import namedtuple
+from collections.abc import Iterator
 
 # Big-endian: base offset, length of what follows it, leader epoch, magic, CRC32C of everything after itself,
 # attributes, last offset delta, first and largest timestamp, producer id, producer epoch, first sequence, count.
@@ -17,6 +18,40 @@ CRC_FROM = 21  # the first byte that the checksum covers
 
 def parse_header(batch):
     return Header(*HEADER.unpack_from(batch))
+
+
+def _read_varint(data: bytes, at: int) -> tuple[int, int]:
+    """The number at a position, and the position after it."""
+    n = shift = 0
+    while True:
+        n |= (data[at] & 0x7F) << shift
+        at, shift = at + 1, shift + 7
+        if data[at - 1] < 0x80:
+            return (n >> 1) ^ -(n & 1), at
+
+
+def _read_nullable(data: bytes, at: int) -> tuple[bytes | None, int]:
+    length, at = _read_varint(data, at)
+    return (None, at) if length < 0 else (data[at : at + length], at + length)
+
+
+def records(batch: bytes) -> Iterator[tuple[int, bytes | None, bytes | None]]:
+    """The offset, key and value of each record of an uncompressed batch. The value of a tombstone is None.
+
+    Compaction leaves gaps, so each record has its own offset, and the next fetch begins at `base_offset + last_offset_delta + 1`.
+    """
+    header, at = parse_header(batch), HEADER.size
+    if header.attributes & 7:
+        raise ValueError("the batch is compressed: fetch with FETCH_FORMAT_RECORDS instead")
+    for _ in range(header.count):
+        length, at = _read_varint(batch, at)
+        end = at + length
+        _, at = _read_varint(batch, at + 1)  # the timestamp delta, after one byte of attributes
+        delta, at = _read_varint(batch, at)
+        key, at = _read_nullable(batch, at)
+        value, _ = _read_nullable(batch, at)
+        yield header.base_offset + delta, key, value
+        at = end
 
 
 def _crc_table():

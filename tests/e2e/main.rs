@@ -12,6 +12,7 @@ mod batches;
 mod beside;
 mod board;
 mod cluster;
+mod compaction;
 mod damage;
 mod deleted_files;
 mod elections;

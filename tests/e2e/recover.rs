@@ -12,7 +12,7 @@ use crate::load::pause;
 pub(crate) const TOPIC: &str = "precious";
 
 /// Runs a command line; exit code, stdout, stderr.
-fn run(cluster: &Cluster, words: &[&str], stdin: &str) -> (i32, String, String) {
+pub(crate) fn run(cluster: &Cluster, words: &[&str], stdin: &str) -> (i32, String, String) {
     let out = caudal(&cluster.addresses(), words, stdin.as_bytes()).expect("it runs");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (out.status.code().unwrap_or(-1), text(&out.stdout), text(&out.stderr))
@@ -211,7 +211,7 @@ fn a_replica_that_lost_its_log_is_replaced_by_itself() {
 }
 
 /// The id of the replica on a broker, in a document of partitions.
-fn replica_on(document: &str, node: &str) -> String {
+pub(crate) fn replica_on(document: &str, node: &str) -> String {
     let at = document.find(&format!("\"node_id\":{node},\"replica_id\":")).expect("it has a replica");
     let rest = &document[at..];
     let from = rest.find("replica_id\":").expect("it is there") + "replica_id\":".len();

@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod health;
 mod info;
+mod lost_offsets;
 mod nodes;
 mod partitions;
 mod recover;

@@ -1,8 +1,11 @@
 //! `caudal cluster recover`.
 
-use caudal_client::{Recovery, ReplicaRemains};
+use std::collections::BTreeMap;
+
+use caudal_client::{Reason, Recovery, ReplicaRemains};
 use serde::Serialize;
 
+use super::lost_offsets;
 use super::topic_partition::{TopicPartition, numbers};
 use crate::confirm::confirm;
 use crate::context::Context;
@@ -14,22 +17,22 @@ const EXAMPLES: &str = "Examples:
   caudal cluster recover flights:3 --accept-loss --dry-run
   caudal cluster recover flights:3 --accept-loss --yes";
 
-/// Force a partition back online after it has lost a majority of its replicas; this can lose data
+/// Force a partition back online after it has lost a majority of its replicas, or every copy of compacted records; this can lose data
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The partition
     #[arg(value_name = "TOPIC:P")]
-    place: TopicPartition,
+    pub(super) place: TopicPartition,
     /// Confirm that acknowledged records may be lost (required)
     #[arg(long, required = true)]
     accept_loss: bool,
     /// Show what would be lost without changing anything
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Do not ask for confirmation
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 #[derive(Serialize)]
@@ -50,9 +53,15 @@ struct Document {
 }
 
 #[derive(Serialize)]
-struct RangeDocument {
+pub(super) struct RangeDocument {
     first_offset: i64,
     last_offset: i64,
+}
+
+impl From<(i64, i64)> for RangeDocument {
+    fn from((first_offset, last_offset): (i64, i64)) -> RangeDocument {
+        RangeDocument { first_offset, last_offset }
+    }
 }
 
 #[derive(Serialize)]
@@ -62,7 +71,11 @@ struct ReplicaDocument {
     condition: String,
     next_offset: Option<i64>,
     missing_entries: u64,
+    missing_offsets: u64,
 }
+
+/// By replica id: how many offsets of compacted records the replica lacks.
+type Missing = BTreeMap<u64, u64>;
 
 /// The damaged offsets among the records that are kept, each as first and last offset; `None` if they are not known.
 type Damaged = Option<Vec<(i64, i64)>>;
@@ -91,17 +104,21 @@ fn facts(recovery: &Recovery, damaged: &Damaged) -> Vec<(&'static str, String)> 
 /// Which of the kept records are damaged; `None` if none is known to be.
 fn damage(node: i32, damaged: &Damaged) -> Option<String> {
     let Some(damaged) = damaged else { return Some(format!("unknown: not reported by node {node}")) };
+    (!damaged.is_empty()).then(|| format!("{} (also lost)", show_ranges(damaged)))
+}
+
+pub(super) fn show_ranges(ranges: &[(i64, i64)]) -> String {
     let named = |(first, last): &(i64, i64)| match first == last {
         true => format!("offset {first}"),
         false => format!("offsets {first} to {last}"),
     };
-    let named: Vec<String> = damaged.iter().map(named).collect();
-    (!named.is_empty()).then(|| format!("{} (also lost)", named.join(", ")))
+    ranges.iter().map(named).collect::<Vec<_>>().join(", ")
 }
 
 /// The state of a replica, for people.
-fn remains(remains: &ReplicaRemains) -> String {
-    match (remains.condition.as_str(), remains.next_offset) {
+fn remains(remains: &ReplicaRemains, missing: &Missing) -> String {
+    let missing = missing.get(&remains.replica_id).copied().filter(|count| *count > 0);
+    let state = match (remains.condition.as_str(), remains.next_offset) {
         ("silent", _) => {
             "not responding: if this broker can be restarted, restart it instead of recovering".to_owned()
         }
@@ -116,19 +133,30 @@ fn remains(remains: &ReplicaRemains) -> String {
         ("closed", _) => {
             "the replica cannot start (see the broker's log); recovery sets its files aside".to_owned()
         }
+        (_, Some(end)) if missing.is_some() => format!("up to offset {end}"),
         (_, Some(end)) => format!("intact, up to offset {end}"),
         (other, None) => other.to_owned(),
+    };
+    match missing {
+        Some(count) => format!("{state}; lacks the compacted records of {}", counted(count, "offset")),
+        None => state,
     }
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let TopicPartition { topic, partition } = &args.place;
-    let plan = admin.plan_recovery(topic, *partition).await?;
-    let (mut recovery, damaged) = (plan.recovery, plan.damaged);
+    let details = match admin.recovery_details(topic, *partition).await {
+        Err(error) if error.reason() == Some(Reason::MajorityIntact) => {
+            return lost_offsets::run(context, &admin, &args, error).await;
+        }
+        details => details?,
+    };
+    let (mut recovery, damaged, missing) =
+        (details.plan.recovery, details.plan.damaged, details.missing_offsets);
     if !args.dry_run {
         if !args.yes {
-            show(context, &recovery, &damaged);
+            show(context, &recovery, &damaged, &missing);
         }
         confirm(
             &format!("recover {topic}:{partition} and accept the data loss"),
@@ -137,11 +165,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         recovery = admin.recover_partition(topic, *partition, false).await?;
     }
     if context.json {
-        return context.print_json(&document(args, recovery, damaged));
+        return context.print_json(&document(args, recovery, damaged, &missing));
     }
     let mut table = Table::facts();
     for replica in &recovery.replicas {
-        table.row([format!("node {}", replica.node_id), remains(replica)]);
+        table.row([format!("node {}", replica.node_id), remains(replica, &missing)]);
     }
     for (name, text) in facts(&recovery, &damaged) {
         table.row([name.to_owned(), text]);
@@ -154,24 +182,24 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 }
 
 /// Prints on stderr what the user must know to answer the question.
-fn show(context: &Context, recovery: &Recovery, damaged: &Damaged) {
+fn show(context: &Context, recovery: &Recovery, damaged: &Damaged, missing: &Missing) {
     for replica in &recovery.replicas {
-        context.note(&format!("node {}: {}", replica.node_id, remains(replica)));
+        context.note(&format!("node {}: {}", replica.node_id, remains(replica, missing)));
     }
     for (name, text) in facts(recovery, damaged) {
         context.note(&format!("{name}: {text}"));
     }
 }
 
-fn document(args: Args, recovery: Recovery, damaged: Damaged) -> Document {
+fn document(args: Args, recovery: Recovery, damaged: Damaged, missing: &Missing) -> Document {
     let replica = |replica: ReplicaRemains| ReplicaDocument {
         node_id: replica.node_id,
         replica_id: replica.replica_id,
         condition: replica.condition,
         next_offset: replica.next_offset,
         missing_entries: replica.missing_entries,
+        missing_offsets: missing.get(&replica.replica_id).copied().unwrap_or(0),
     };
-    let range = |(first_offset, last_offset)| RangeDocument { first_offset, last_offset };
     Document {
         topic: args.place.topic,
         partition: args.place.partition,
@@ -184,7 +212,7 @@ fn document(args: Args, recovery: Recovery, damaged: Damaged) -> Document {
         resume_at: recovery.resume_at,
         replicas: recovery.replicas.into_iter().map(replica).collect(),
         to: recovery.to,
-        damaged: damaged.map(|damaged| damaged.into_iter().map(range).collect()),
+        damaged: damaged.map(|damaged| damaged.into_iter().map(RangeDocument::from).collect()),
     }
 }
 

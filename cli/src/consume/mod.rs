@@ -26,6 +26,7 @@ const EXAMPLES: &str = r"Examples:
   caudal consume flights -p 3 -o 1000:2000 -f '%o %k=%v\n'
   caudal consume orders payments -o @-1h -f json | jq .value
   caudal consume flights -o -10 -n 10 -f '%d{strftime[%F %T]} %v\n'
+  caudal consume users -e -f '%k=%v\n' --null '(deleted)'
   caudal consume orders returns -g billing
   caudal consume 'orders-.*' --regex -g billing -e
 
@@ -68,6 +69,9 @@ pub(crate) struct Args {
     /// Output format string, or json
     #[arg(short, long, value_name = "FORMAT", value_parser = RecordForm::from_str, allow_hyphen_values = true)]
     format: Option<RecordForm>,
+    /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    null: Option<String>,
     /// Isolation level; transactions are not supported, so both levels return all records
     #[arg(long, value_enum, value_name = "LEVEL", default_value_t = Isolation::Committed)]
     isolation: Isolation,
@@ -84,6 +88,10 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         Some(form) => form,
         None if context.json => RecordForm::Json,
         None => RecordForm::Letters(Printer::new(r"%v\n").map_err(Failure::usage)?),
+    };
+    let form = match (form, &args.null) {
+        (RecordForm::Letters(printer), Some(text)) => RecordForm::Letters(printer.with_null(text)),
+        (form, _) => form,
     };
     if args.count == Some(0) {
         return Ok(());

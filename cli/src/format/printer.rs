@@ -30,6 +30,8 @@ pub(crate) struct View<'a> {
 pub(crate) struct Printer {
     pieces: Vec<Piece>,
     printed: i64,
+    /// What is printed for a null key or value, without encoding.
+    null: Vec<u8>,
 }
 
 #[derive(Debug, Clone)]
@@ -64,13 +66,18 @@ enum Number {
 impl Printer {
     /// Parses a format. The error is one line.
     pub(crate) fn new(layout: &str) -> Result<Printer, String> {
-        Ok(Printer { pieces: pieces(layout, false)?, printed: 0 })
+        Ok(Printer { pieces: pieces(layout, false)?, printed: 0, null: Vec::new() })
     }
 
-    /// Appends a record. Null prints nothing.
+    /// Prints this text for a null key or value, instead of nothing.
+    pub(crate) fn with_null(self, text: &str) -> Printer {
+        Printer { null: text.into(), ..self }
+    }
+
+    /// Appends a record.
     pub(crate) fn print(&mut self, record: &View<'_>, out: &mut Vec<u8>) {
         self.printed += 1;
-        write(&self.pieces, record, self.printed, out);
+        write(&self.pieces, record, self.printed, &self.null, out);
     }
 }
 
@@ -152,17 +159,19 @@ fn number_of(letter: char) -> Option<Number> {
     })
 }
 
-fn write(pieces: &[Piece], record: &View<'_>, printed: i64, out: &mut Vec<u8>) {
+fn write(pieces: &[Piece], record: &View<'_>, printed: i64, null: &[u8], out: &mut Vec<u8>) {
     for piece in pieces {
         match piece {
             Piece::Literal(bytes) => out.extend_from_slice(bytes),
+            Piece::Text(Text::Key, _) if record.key.is_none() => out.extend_from_slice(null),
+            Piece::Text(Text::Value, _) if record.value.is_none() => out.extend_from_slice(null),
             Piece::Text(text, coding) => coding.write(text.of(record), out),
             Piece::Number(number, form) => form.write(number.of(record, printed), out),
             Piece::Time(layout) => write_time(layout, record.timestamp, out),
             Piece::Headers(inner) => {
                 for (key, value) in &record.headers {
                     let header = View { key: Some(key), value: *value, ..View::default() };
-                    write(inner, &header, printed, out);
+                    write(inner, &header, printed, null, out);
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! `caudal topic describe`.
 
-use caudal_client::{ConfigSource, PartitionDescription, Problem, TopicDescription};
+use caudal_client::{ConfigSource, PartitionCompaction, PartitionDescription, Problem, TopicDetails};
 use serde::Serialize;
 
 use super::borrowed;
@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
 use crate::tally::{ErrorDocument, Tally};
-use crate::values::show_size;
+use crate::values::{show_size, show_time};
 
 const EXAMPLES: &str = "Examples:
   caudal topic describe flights
@@ -68,6 +68,16 @@ struct PartitionDocument {
     high_watermark: i64,
     bytes: u64,
     damaged: Vec<RangeDocument>,
+    compaction: Option<CompactionDocument>,
+}
+
+#[derive(Serialize)]
+struct CompactionDocument {
+    clean_end: i64,
+    clean_bytes: u64,
+    dirty_bytes: u64,
+    last_cleaned_ms: Option<i64>,
+    stuck: Option<String>,
 }
 
 /// A problem that a broker has found with its replica of a partition.
@@ -87,7 +97,7 @@ struct RangeDocument {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let answers = admin.describe_topics(&borrowed(&args.names)).await?;
+    let answers = admin.topic_details(&borrowed(&args.names)).await?;
     let problems = match told(&admin).await {
         Err(error) if error.kind() == caudal_client::ErrorKind::Denied => {
             context
@@ -112,7 +122,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     tally.finish("topics", "described")
 }
 
-fn found(topic: TopicDescription, problems: &[Problem]) -> TopicDocument {
+fn found(details: TopicDetails, problems: &[Problem]) -> TopicDocument {
+    let TopicDetails { description: topic, mut compaction, .. } = details;
     let of_partition = |problem: &Problem| {
         let (name, partition) = problem.subject.rsplit_once(':')?;
         Some(ProblemDocument {
@@ -140,7 +151,11 @@ fn found(topic: TopicDescription, problems: &[Problem]) -> TopicDocument {
                 source: source(config.source),
             })
             .collect(),
-        partitions: topic.partitions.into_iter().map(partition).collect(),
+        partitions: topic
+            .partitions
+            .into_iter()
+            .map(|p| partition(compaction.remove(&p.partition), p))
+            .collect(),
         problems,
         error: None,
     }
@@ -154,7 +169,7 @@ fn source(source: ConfigSource) -> &'static str {
     }
 }
 
-fn partition(p: PartitionDescription) -> PartitionDocument {
+fn partition(compaction: Option<PartitionCompaction>, p: PartitionDescription) -> PartitionDocument {
     let damaged = p.damaged.into_iter();
     PartitionDocument {
         partition: p.partition,
@@ -167,6 +182,13 @@ fn partition(p: PartitionDescription) -> PartitionDocument {
         damaged: damaged
             .map(|(first_offset, last_offset)| RangeDocument { first_offset, last_offset })
             .collect(),
+        compaction: compaction.map(|it| CompactionDocument {
+            clean_end: it.clean_end,
+            clean_bytes: it.clean_bytes,
+            dirty_bytes: it.dirty_bytes,
+            last_cleaned_ms: it.last_cleaned_ms,
+            stuck: it.stuck,
+        }),
     }
 }
 
@@ -206,12 +228,32 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         context.print_table(&table)?;
         crate::context::print(b"\n")?;
         context.print_table(&partition_table(partitions))?;
+        if partitions.iter().any(|p| p.compaction.is_some()) {
+            crate::context::print(b"\n")?;
+            context.print_table(&compaction_table(partitions))?;
+        }
         if !problems.is_empty() {
             crate::context::print(b"\n")?;
             context.print_table(&problem_table(problems))?;
         }
     }
     Ok(())
+}
+
+fn compaction_table(partitions: &[PartitionDocument]) -> Table {
+    let columns = ["partition", "clean-end", "clean-bytes", "dirty-bytes", "last-cleaned", "cleaner"];
+    let mut table = Table::new(&columns).right(&[0, 1, 2, 3]);
+    for (partition, it) in partitions.iter().filter_map(|p| Some((p.partition, p.compaction.as_ref()?))) {
+        table.row([
+            partition.to_string(),
+            it.clean_end.to_string(),
+            it.clean_bytes.to_string(),
+            it.dirty_bytes.to_string(),
+            it.last_cleaned_ms.map_or("never".to_owned(), show_time),
+            it.stuck.as_ref().map_or("ok".to_owned(), |why| format!("stuck: {why}")),
+        ]);
+    }
+    table
 }
 
 fn problem_table(problems: &[ProblemDocument]) -> Table {

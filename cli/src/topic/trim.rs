@@ -1,6 +1,6 @@
 //! `caudal topic trim`.
 
-use caudal_client::{EachPartition, TrimBefore, TrimmedPartition};
+use caudal_client::{EachPartition, Reason, TrimBefore, TrimmedPartition};
 use serde::Serialize;
 
 use crate::clock;
@@ -66,9 +66,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     if !args.dry_run && !args.yes {
         let plan = admin.trim_topic(&args.name, args.partition, before, true).await?;
+        check_policy(&plan)?;
         confirm(&question(&args.name, &plan), false)?;
     }
     let answers = admin.trim_topic(&args.name, args.partition, before, args.dry_run).await?;
+    check_policy(&answers)?;
 
     let mut tally = Tally::default();
     let partitions = answers.into_iter().map(|(partition, answer)| match tally.take(answer) {
@@ -89,6 +91,17 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         context.print_table(&table(&document))?;
     }
     tally.finish("partitions", "trimmed")
+}
+
+/// Fails with one error if the topic's cleanup policy made every partition reject the trim.
+fn check_policy(results: &EachPartition<TrimmedPartition>) -> Result<(), Failure> {
+    let mut reasons = results.iter().map(|(_, result)| result.as_ref().err()?.reason());
+    match results.first() {
+        Some((_, Err(error))) if reasons.all(|reason| reason == Some(Reason::DeleteNotInPolicy)) => {
+            Err(error.clone().into())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn question(name: &str, plan: &EachPartition<TrimmedPartition>) -> String {

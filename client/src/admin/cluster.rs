@@ -1,5 +1,7 @@
 //! Administration of a cluster: its brokers, and where its partitions are.
 
+use std::collections::BTreeMap;
+
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 
@@ -158,6 +160,16 @@ pub struct RecoveryPlan {
     /// Damaged records among those that would be kept: first and last offset. `None` if the broker that has them does not
     /// report this.
     pub damaged: Option<Vec<(i64, i64)>>,
+}
+
+/// The effect that a recovery would have, with what the replicas of a compacted partition lack.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecoveryDetails {
+    /// What would be kept, and what would be lost.
+    pub plan: RecoveryPlan,
+    /// By replica id: how many offsets of compacted records the replica has yet to fetch from another one.
+    pub missing_offsets: BTreeMap<u64, u64>,
 }
 
 fn cluster(channel: Channel) -> ClusterServiceClient<Channel> {
@@ -328,11 +340,43 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `Invalid` if a majority is intact.
     pub async fn plan_recovery(&self, topic: &str, partition: i32) -> Result<RecoveryPlan, Error> {
+        Ok(self.recovery_details(topic, partition).await?.plan)
+    }
+
+    /// As [`Admin::plan_recovery`], with what the replicas of a compacted partition lack.
+    ///
+    /// # Errors
+    /// `NotFound`; `Invalid` if a majority is intact.
+    pub async fn recovery_details(&self, topic: &str, partition: i32) -> Result<RecoveryDetails, Error> {
         let mut answer = self.recover(topic, partition, true).await?;
+        let missing_offsets = answer.replicas.iter().map(|it| (it.replica_id, it.missing_offsets)).collect();
         let damaged = answer.damaged.take().map(|damaged| damaged.ranges.into_iter());
         let damaged =
             damaged.map(|ranges| ranges.map(|range| (range.first_offset, range.last_offset)).collect());
-        Ok(RecoveryPlan { recovery: recovery(answer), damaged })
+        Ok(RecoveryDetails { plan: RecoveryPlan { recovery: recovery(answer), damaged }, missing_offsets })
+    }
+
+    /// Gives up the records of a compacted partition that no replica has, so that reading and cleaning continue. Afterwards,
+    /// deleted keys may reappear, and other keys may have an older value or none. Returns the first and last offset of each
+    /// range; none if nothing is lost. With `validate_only`, only returns them.
+    ///
+    /// # Errors
+    /// `NotFound`; `Invalid` if a broker that may have the records is down; `Unsupported` before release 0.3.0;
+    /// `UnknownOutcome` if the broker was lost during the call.
+    pub async fn skip_lost_offsets(
+        &self,
+        topic: &str,
+        partition: i32,
+        validate_only: bool,
+    ) -> Result<Vec<(i64, i64)>, Error> {
+        let topic = topic.to_owned();
+        let request = wire::SkipLostOffsetsRequest { topic, partition, accept_loss: true, validate_only };
+        let repeat = if validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
+        let call = self.client().call(repeat, |channel| {
+            let request = request.clone();
+            async move { cluster(channel).skip_lost_offsets(request).await }
+        });
+        Ok(call.await?.skipped.into_iter().map(|range| (range.first_offset, range.last_offset)).collect())
     }
 
     async fn recover(

@@ -13,6 +13,7 @@ fn topic(partitions: i32, max_message_bytes: usize) -> Arc<Topic> {
         name: "t".into(),
         id: uuid::Uuid::nil(),
         max_message_bytes,
+        compacted: false,
         partitions: (0..partitions).map(partition).collect(),
     })
 }

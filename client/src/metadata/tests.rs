@@ -21,6 +21,7 @@ fn response(id: u8, leaders: &[(Option<i32>, i32)]) -> wire::GetMetadataResponse
             topic_id: vec![id; 16].into(),
             partitions: partitions.collect(),
             max_message_bytes: 1000,
+            compacted: false,
             error: None,
         }],
         ..Default::default()

@@ -190,8 +190,9 @@ impl Entry {
                 TrySendError::TopicNotReady
             }
             PushError::Refused(error) => {
-                // The topic may have more partitions or a higher limit by now.
-                if (error.kind() == ErrorKind::NotFound || error.reason() == Some(Reason::MessageTooLarge))
+                // The topic may have more partitions, a higher limit or another cleanup policy by now.
+                if (error.kind() == ErrorKind::NotFound
+                    || matches!(error.reason(), Some(Reason::MessageTooLarge | Reason::KeyRequired)))
                     && state.recheck_until <= clock::now()
                     && state.wanted.insert(Arc::from(topic))
                 {

@@ -164,7 +164,7 @@ fn grpc_on_groups() -> Vec<GrpcCall> {
 fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let looks = "ListProblems Scrub ListUsers ListRules ExplainAccess DescribeSecurity".split(' ');
     let changes = "DrainNode RemoveNode CreateUser AlterUser DeleteUser AlterRules".split(' ');
-    let moves = "MovePartition CancelMove TransferLeader RecoverPartition".split(' ');
+    let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),

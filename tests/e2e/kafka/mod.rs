@@ -6,6 +6,7 @@ mod both_protocols;
 mod catch_up;
 pub(crate) mod client;
 mod commits;
+mod compaction;
 mod consumer_groups;
 mod fetch_limits;
 mod first_sequences;

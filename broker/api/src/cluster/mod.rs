@@ -4,6 +4,7 @@ pub(crate) mod channels;
 pub(crate) mod control;
 mod describe;
 pub(crate) mod forward;
+mod lost_offsets;
 pub(crate) mod members;
 mod moves;
 mod problems;

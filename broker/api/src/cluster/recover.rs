@@ -91,6 +91,7 @@ fn answer(recovery: Recovery) -> v1::RecoverPartitionResponse {
         condition: survivor.condition.map_or("silent", Condition::word).to_owned(),
         next_offset: survivor.next_offset.map(|offset| offset.0),
         missing_entries: survivor.missing_entries,
+        missing_offsets: survivor.missing_offsets,
     };
     v1::RecoverPartitionResponse {
         node_id: recovery.node.0,

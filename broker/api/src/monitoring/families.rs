@@ -102,6 +102,13 @@ families! {
     REPLICA_LAG Gauge "caudal_replica_lag_entries" "Log entries (a batch is one entry) that the follower is not known to have synced; reported by the leader";
     REPLICA_IN_STEP Gauge "caudal_replica_in_step" "1 if the follower is reachable and has everything that was committed a second ago; reported by the leader";
 
+    DIRTY_BYTES Gauge "caudal_compaction_dirty_bytes" "Size of the records of a compacted topic's local replicas that are not cleaned yet";
+    CLEAN_BYTES Gauge "caudal_compaction_clean_bytes" "Size of the clean files of a compacted topic's local replicas";
+    LAST_CLEANING Gauge "caudal_compaction_last_cleaning_timestamp_seconds" "Time of the latest cleaning of any of a compacted topic's local replicas, as Unix time";
+    STUCK_PARTITIONS Gauge "caudal_compaction_stuck_partitions" "Local replicas that cannot be cleaned; caudal cluster health gives the reasons";
+    CLEANER_READ Counter "caudal_compaction_read_bytes_total" "Bytes of batches that the cleaner has read";
+    CLEANER_REMOVED Counter "caudal_compaction_removed_records_total" "Records that the cleaner has removed";
+
     GROUPS Gauge "caudal_groups" "Consumer groups that this broker coordinates";
     GROUP_MEMBERS Gauge "caudal_group_members" "Members of a consumer group that this broker coordinates";
     GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Consumer lag: records in the partition that the group has not committed";

@@ -22,6 +22,7 @@ use crate::limits::HTTP_WAIT_MS;
 
 mod budgets;
 mod cluster;
+mod compaction;
 mod expected;
 mod groups;
 mod partitions;
@@ -98,6 +99,7 @@ impl Collector for MetricsInput {
             cluster::write(broker, &self.stats, &mut writer)?;
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
+            compaction::write(broker, &mut writer)?;
             groups::write(broker, &self.state.meters.groups, &mut writer)?;
         }
         Ok(())

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_log::CleanStatus;
 use caudal_broker_state::{ConfigSource, PartitionPlacement, Topic};
 use caudal_proto::v1;
 
@@ -83,8 +84,8 @@ async fn describe_topic(
     topic: &Topic,
     steps: &mut Steps<'_>,
 ) -> v1::TopicDescription {
-    let partitions =
-        steps.map(topic.placements(), |(id, placement)| describe_partition(context, id, placement)).await;
+    let describe = |(id, placement)| describe_partition(context, id, placement, topic.config.compacts);
+    let partitions = steps.map(topic.placements(), describe).await;
     let shows_configs = context.may(Right::topic(Operation::DescribeConfigs, &topic.name));
     let configs = topic.describe().into_iter().filter(|_| shows_configs).map(|(key, value)| {
         v1::ConfigEntry { key: key.to_owned(), value: value.value, source: source(value.source).into() }
@@ -112,6 +113,7 @@ fn describe_partition(
     context: &RequestContext,
     id: PartitionId,
     placement: &PartitionPlacement,
+    is_compacted: bool,
 ) -> v1::PartitionDescription {
     let replicas = placement.replicas.iter().map(|(node, _)| node.0).collect();
     let described = v1::PartitionDescription { partition: id.partition, replicas, ..Default::default() };
@@ -124,6 +126,7 @@ fn describe_partition(
         leader_epoch: locate::epoch(state.epoch),
         log_start: view.log_start().0,
         high_watermark: view.high_watermark().0,
+        compaction: reader.as_ref().filter(|_| is_compacted).map(|reader| compaction(reader.clean_status())),
         bytes: reader.map_or(0, |reader| reader.bytes()),
         damaged: damage
             .iter()
@@ -131,4 +134,9 @@ fn describe_partition(
             .collect(),
         ..described
     }
+}
+
+fn compaction(status: CleanStatus) -> v1::PartitionCompaction {
+    let CleanStatus { clean_end, clean_bytes, dirty_bytes, last_cleaned_ms, stuck } = status;
+    v1::PartitionCompaction { clean_end: clean_end.0, clean_bytes, dirty_bytes, last_cleaned_ms, stuck }
 }

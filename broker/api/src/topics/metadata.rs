@@ -71,6 +71,7 @@ async fn known(context: &RequestContext, topic: &Topic, steps: &mut Steps<'_>) -
         topic_id: locate::topic_id(topic.id),
         partitions: steps.map(topic.placements(), |(id, placement)| partition(context, id, placement)).await,
         max_message_bytes: u32::try_from(topic.config.max_message_bytes).unwrap_or(u32::MAX),
+        compacted: topic.config.compacts,
         error: None,
     }
 }

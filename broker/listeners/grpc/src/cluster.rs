@@ -68,6 +68,14 @@ impl ClusterService for Cluster {
         reply(context.recover_partition(request).await)
     }
 
+    async fn skip_lost_offsets(
+        &self,
+        request: Request<v1::SkipLostOffsetsRequest>,
+    ) -> Reply<v1::SkipLostOffsetsResponse> {
+        let (context, request) = split(request);
+        reply(context.skip_lost_offsets(request).await)
+    }
+
     async fn drain_node(&self, request: Request<v1::DrainNodeRequest>) -> Reply<v1::DrainNodeResponse> {
         let (context, request) = split(request);
         reply(context.drain_node(request).await.map(|()| v1::DrainNodeResponse {}))

@@ -33,7 +33,7 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
         "DeleteGroups" | "DeleteOffsets" => Needs::Group(Delete, Read),
         "ListProblems" | "Scrub" => Needs::Cluster(Describe),
         "MovePartition" | "CancelMove" | "TransferLeader" | "DrainNode" | "RemoveNode"
-        | "RecoverPartition" => Needs::Cluster(Alter),
+        | "RecoverPartition" | "SkipLostOffsets" => Needs::Cluster(Alter),
         "ListUsers" | "ListRules" | "ExplainAccess" | "DescribeSecurity" => Needs::Access(Describe),
         "CreateUser" | "AlterUser" | "DeleteUser" | "AlterRules" => Needs::Access(Alter),
         _ => return None,

@@ -58,6 +58,7 @@ fn metadata(state: &State, reference: &wire::TopicRef) -> wire::TopicMetadata {
         topic_id: topic.id.as_bytes().to_vec().into(),
         partitions: partitions.collect(),
         max_message_bytes: topic.max_message_bytes,
+        compacted: false,
         name,
         error: None,
     }

@@ -14,11 +14,11 @@ const OWN: [(&str, Reasons); 5] = [
     ("FetchService", 50..=51),
     ("GroupService", 80..=93),
     ("ProduceService", 30..=31),
-    ("TopicService", 6..=12),
+    ("TopicService", 6..=13),
 ];
 
 /// Reasons for which a producer's batch may be refused.
-const BATCH: [Reasons; 6] = [3..=5, 12..=12, 20..=27, 30..=33, 40..=44, 60..=65];
+const BATCH: [Reasons; 6] = [3..=5, 12..=12, 20..=28, 30..=33, 40..=44, 60..=65];
 
 /// Whether a request to a service can be expected to have this outcome.
 pub(super) fn of_request(service: &str, outcome: usize) -> bool {

@@ -1,0 +1,71 @@
+//! `SkipLostOffsets`, on a partition's leader: gives up the compacted records that no replica has.
+
+use std::time::Duration;
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::OffsetRange;
+use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_proto::v1;
+use tokio::time::{sleep, timeout};
+
+use super::forward::{self, answered};
+use crate::RequestContext;
+use crate::errors::{Failed, invalid};
+use crate::limits::{SKIP_LOST_CHECK_MS, SKIP_LOST_WAIT_MS};
+use crate::topics::locate;
+
+impl RequestContext {
+    /// Turns the lost offsets into an ordinary gap and waits until readers can pass it, or only returns them.
+    ///
+    /// # Errors
+    /// The loss is not accepted, the partition has no leader, or a broker that may have the records is down.
+    pub async fn skip_lost_offsets(
+        &self,
+        request: v1::SkipLostOffsetsRequest,
+    ) -> Result<v1::SkipLostOffsetsResponse, Failed> {
+        let (allowed, validate_only) = (self.on_cluster()?, request.validate_only);
+        if !request.accept_loss && !validate_only {
+            let why = "skipping offsets loses acknowledged records: you must accept the loss explicitly";
+            return Err(invalid("accept_loss", why).into());
+        }
+        let (views, name) = (&self.views, &request.topic);
+        let topic = locate::found(|| views.topic_by_name(name), || locate::unknown_topic(views, name))?;
+        let id = locate::partition(&topic, Some(request.partition))?;
+        if let Some(leader) = self.leader_elsewhere(id)? {
+            return answered(forward::cluster(leader).skip_lost_offsets(self.forward(request))).await;
+        }
+        let view = locate::view(views, id)?;
+        let place = view.place();
+        let skipping = self.audited(|context| async move {
+            let lost = context.shards.with(allowed).skip_lost(id, validate_only).await?;
+            let ranges = lost.iter().map(|range| format!("{} to {}", range.first, range.last));
+            let change = (!validate_only && !lost.is_empty()).then(|| {
+                let ranges = ranges.collect::<Vec<_>>().join(", ");
+                format!("recovered {place}, accepting the loss of records at offsets {ranges}")
+            });
+            Ok((change, lost))
+        });
+        let lost = skipping.await?;
+        if !validate_only {
+            let waiting = timeout(Duration::from_millis(SKIP_LOST_WAIT_MS), until_skipped(&view, &lost));
+            waiting.await.unwrap_or(Err(Refusal::UnknownOutcome))?;
+        }
+        let range =
+            |range: &OffsetRange| v1::OffsetRange { first_offset: range.first.0, last_offset: range.last.0 };
+        Ok(v1::SkipLostOffsetsResponse { skipped: lost.iter().map(range).collect() })
+    }
+}
+
+/// Waits until none of these ranges is lost on this replica.
+async fn until_skipped(view: &PartitionView, ranges: &[OffsetRange]) -> Result<(), Refusal> {
+    loop {
+        let reader = view.reader().filter(|_| !view.is_gone()).ok_or(Refusal::UnknownOutcome)?;
+        let (_, lost) = reader.damaged_and_lost();
+        let is_lost =
+            |range: &OffsetRange| lost.iter().any(|it| it.first <= range.last && range.first <= it.last);
+        if !ranges.iter().any(is_lost) {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(SKIP_LOST_CHECK_MS)).await;
+    }
+}

@@ -1,0 +1,87 @@
+//! Compacted topics through Kafka's protocol: keys are required, and `cleanup.policy` is a list.
+
+use bytes::Bytes;
+use caudal_harness::wait::polls;
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::delete_records;
+use caudal_proto::batch::{Builder, Codec, batches, records};
+use caudal_proto::v1::{OffsetAnchor, Reason};
+
+use super::LISTEN;
+use super::admin::{TOPIC, alter_some, configs, value};
+use super::client::Client;
+use crate::api::Stage;
+use crate::batches::WHEN;
+use crate::compaction::EAGER;
+
+const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
+
+/// A batch with a record for each key. The values are long, so that the batch is really compressed.
+fn batch(keys: &[Option<&str>], codec: Codec) -> Bytes {
+    let mut builder = Builder::new();
+    for key in keys {
+        builder.push(WHEN, key.map(str::as_bytes), Some(&[b'x'; 500]), []).unwrap();
+    }
+    builder.finish(codec, None).unwrap()
+}
+
+#[tokio::test]
+async fn both_listeners_reject_a_record_without_a_key_in_every_codec() {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", 1, &EAGER).await;
+    let mut client = Client::connect(&stage.broker).await;
+    for codec in CODECS {
+        let keyless = batch(&[Some(""), Some("k"), None, Some("k"), None], codec);
+        let result = client.produce("t", 0, keyless.clone()).await;
+        let invalid: Vec<i32> = result.record_errors.iter().map(|error| error.batch_index).collect();
+        assert_eq!((result.error_code, invalid), (ErrorCode::INVALID_RECORD, vec![2, 4]), "{codec:?}");
+        let rejected = stage.api.send_batch("t", 0, keyless).await.unwrap_err();
+        assert_eq!((rejected.reason, &*rejected.metadata["record"]), (Reason::KeyRequired, "2"), "{codec:?}");
+    }
+    assert_eq!(stage.api.offset("t", 0, OffsetAnchor::End).await, 0);
+}
+
+#[tokio::test]
+async fn cleaned_batches_of_every_codec_keep_their_offsets() {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", 1, &EAGER).await;
+    let mut client = Client::connect(&stage.broker).await;
+    for codec in CODECS {
+        let sent = batch(&[Some("shared"), Some(codec.name())], codec);
+        assert_eq!(client.produce("t", 0, sent).await.error_code, ErrorCode::NONE);
+    }
+    let (kept, mut found) = ([1, 3, 5, 7, 8, 9], Vec::new());
+    for () in polls() {
+        let fetched = Bytes::from(client.fetch("t", 0, 0, 0).await.records.0.concat());
+        let decoded = batches(&fetched).flat_map(|batch| records(&batch.unwrap(), 1 << 20).unwrap());
+        found = decoded.map(|record| record.unwrap().offset).collect();
+        if found == kept {
+            break;
+        }
+    }
+    assert_eq!(found, kept);
+}
+
+#[tokio::test]
+async fn the_cleanup_policy_is_edited_as_a_list_and_decides_whether_records_can_be_deleted() {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", 1, &[]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    for (operation, element, policy, deletion) in [
+        (APPEND, "compact", "delete,compact", ErrorCode::NONE),
+        (APPEND, "compact", "delete,compact", ErrorCode::NONE),
+        (SUBTRACT, "delete", "compact", ErrorCode::POLICY_VIOLATION),
+        (APPEND, "delete", "compact,delete", ErrorCode::NONE),
+        (SUBTRACT, "compact", "delete", ErrorCode::NONE),
+    ] {
+        let code = alter_some(&mut client, "t", &[(operation, "cleanup.policy", Some(element))]).await;
+        assert_eq!(code, ErrorCode::NONE);
+        assert_eq!(value(&configs(&mut client, TOPIC, "t").await, "cleanup.policy").0, policy);
+        let partitions = vec![delete_records::Partition { partition_index: 0, offset: 0 }];
+        let topics = vec![delete_records::Topic { name: "t".into(), partitions }];
+        let response = client.ask(2, &delete_records::Request { topics, timeout_ms: 30_000 }).await;
+        assert_eq!(response.topics[0].partitions[0].error_code, deletion, "{policy}");
+    }
+}
