@@ -91,11 +91,11 @@ class Cluster(clients.Door):
     def create_topic(self, partitions, *options):
         self.must("topic", "create", clients.TOPIC, "-p", str(partitions), "-r", "3", *options)
 
-    def leader(self, partition, asked=None):
+    def leader(self, partition, asked=None, topic=clients.TOPIC):
         """The broker that leads a partition, as the broker `asked` knows."""
         until = time.monotonic() + clients.PATIENCE
         while time.monotonic() < until:
-            partitions = (asked or self).json("cluster", "partitions", clients.TOPIC)["partitions"]
+            partitions = (asked or self).json("cluster", "partitions", topic)["partitions"]
             node = next(one["leader_node"] for one in partitions if one["partition"] == partition)
             for broker in self.brokers:
                 if broker.node == node:

@@ -12,8 +12,12 @@ cut short, deleted, loses its header, or changes names with another. Most trials
 index, the meta log, the identity, or a log of the cluster's own. Then that broker is made to lead, a consumer reads everything,
 alone or in a group, and the broker must say that nothing is damaged any more. A scrub looks for what the consumer did not meet.
 Producers write, and a consumer follows, through all of it. Needs no root.
+
+Then as many trials hit the clean files of a compacted topic. A consumer must receive exactly the same records as before, the broker
+must replace what was damaged, and a scrub must then find nothing.
 """
 
+import contextlib
 import glob
 import os
 import random
@@ -25,6 +29,7 @@ import time
 import zlib
 
 import clients
+import keyed
 import lifeline
 import seeded
 from cluster import finish, in_folder
@@ -99,9 +104,9 @@ def header(path):
         file.write(random.randbytes(random.choice((1, 60, HEADER))))
 
 
-def swap(path):
+def swap(path, pattern="*.log"):
     """Exchanges the names of a segment and another one of its log."""
-    others = sorted(set(glob.glob(os.path.join(os.path.dirname(path), "*.log"))) - {path})
+    others = sorted(set(glob.glob(os.path.join(os.path.dirname(path), pattern))) - {path})
     other, between = random.choice(others), f"{path}.between"
     for old, new in ((path, between), (other, path), (between, other)):
         os.rename(old, new)
@@ -141,10 +146,10 @@ def fill(cluster, history):
     return [producer.acked for producer in producers]
 
 
-def lead(cluster, broker, partition):
+def lead(cluster, broker, partition, topic=clients.TOPIC):
     until = time.monotonic() + clients.PATIENCE
-    while cluster.leader(partition) is not broker:
-        cluster.run("cluster", "transfer-leader", f"{clients.TOPIC}:{partition}", "--to", str(broker.node))
+    while cluster.leader(partition, topic=topic) is not broker:
+        cluster.run("cluster", "transfer-leader", f"{topic}:{partition}", "--to", str(broker.node))
         if time.monotonic() > until:
             raise clients.Broken(f"node {broker.node} does not come to lead {partition}:\n{cluster.tail()}")
         time.sleep(0.05)
@@ -249,6 +254,88 @@ def run(cluster, history, numbers, seed, found):
     return number
 
 
+def contents(path):
+    with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+        return file.read()
+
+
+def swap_clean(path):
+    """Exchanges the names of a clean file and another one of its partition."""
+    swap(path, "*.clean")
+
+
+def foreign(path):
+    """Replaces a clean file with one of another partition."""
+    home = os.path.dirname(path)
+    others = [other for other in sorted(glob.glob(f"{os.path.dirname(home)}/*/*.clean")) if os.path.dirname(other) != home]
+    shutil.copyfile(random.choice(others), path)
+
+
+# `foreign` is the first of a broker's four, so that the file which it copies is still there and intact.
+CLEAN_KINDS = (foreign, flip, cut, os.remove, swap_clean, zeros, noise, header)
+
+
+def fill_compacted(cluster):
+    """Returns the records of a topic that every replica has only in clean files, several for each partition."""
+    table = keyed.Table()
+    keyed.create(cluster, "-p", str(PARTITIONS), "-r", "3")
+    keyed.Producer(cluster, table, 3000 * PARTITIONS, hot_share=0.1).finish()
+
+    def has_dirty_segments(broker):
+        return any(keyed.PADDING.encode() in (contents(path) or b"") for path in keyed.files(broker, "*/*.log"))
+
+    keyed.wait_until(cluster, "all segments are cleaned and removed", lambda: not any(map(has_dirty_segments, cluster.brokers)), 0.3)
+    records = keyed.read(cluster)
+    table.check(records)
+    if table.superseded:
+        raise clients.Broken(f"{table.superseded} superseded records remain after cleaning")
+    # This also waits for the removal of replaced clean files.
+    cluster.must("cluster", "scrub")
+    return sorted(records)
+
+
+def clean_trials(cluster, broker, records, number):
+    """Damages a clean file of each partition on one broker."""
+    state = random.choice(STATES)
+    if state != "runs":
+        (broker.stop if state == "stopped" else broker.kill)()
+    before, done = keyed.files(broker, "*.clean"), {}
+    for partition in range(PARTITIONS):
+        path, kind = random.choice(sorted(keyed.files(broker, "*.clean", partition))), CLEAN_KINDS[(number + partition) % len(CLEAN_KINDS)]
+        intact = contents(path)
+        # Zeros may hit zeros.
+        while contents(path) == intact:
+            kind(path)
+        done[partition] = kind
+    what = f"node {broker.node} {state}: clean files: {', '.join(kind.__name__ for kind in done.values())}"
+    print(f"{number}: {what}", flush=True)
+    if state != "runs":
+        cluster.start([broker])
+    for partition in done:
+        lead(cluster, broker, partition, keyed.TOPIC)
+    if sorted(keyed.read(cluster)) != records:
+        raise clients.Broken(f"a consumer received other records after {what}\n{cluster.tail()}")
+    keyed.wait_until(cluster, "a scrub finds nothing", lambda: cluster.run("cluster", "scrub")[0] == 0)
+    # The names of a partition's files mean nothing to a broker that starts.
+    damaged = [partition for partition, kind in done.items() if kind is not swap_clean]
+    keyed.wait_until(broker, "each damage has led to a new file", lambda: all(keyed.files(broker, "*.clean", at) - before for at in damaged))
+
+
+def run_compacted(binary, numbers, seed):
+    """Each replica is damaged once, so that no trial hits a file that is being replaced."""
+    with tempfile.TemporaryDirectory(prefix="caudal-damage-") as directory:
+        cluster = in_folder(binary, directory, 3)
+        try:
+            cluster.start()
+            random.seed(f"{seed} clean {numbers.start}")
+            records = fill_compacted(cluster)
+            for broker, number in zip(cluster.brokers, numbers[::PARTITIONS]):
+                clean_trials(cluster, broker, records, number - number % PARTITIONS)
+            cluster.stop()
+        finally:
+            cluster.close()
+
+
 def main():
     binary, checker, count, seed = seeded.arguments(30)
     first = int(sys.argv[5]) if len(sys.argv) > 5 else 0
@@ -268,6 +355,8 @@ def main():
             print(said)
             if code != 0:
                 sys.exit(f"FAILED: the brokers broke their word (seed {seed})")
+            for start in numbers[:: 3 * PARTITIONS]:
+                run_compacted(binary, range(start, min(start + 3 * PARTITIONS, numbers.stop)), seed)
             number = ended
             print(f"trials {first} to {number - 1}: {found}", flush=True)
     finally:

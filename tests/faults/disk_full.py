@@ -8,7 +8,7 @@ A producer tries for its delivery timeout before it gives up: here for some seco
 The disk is filled twice: by the broker's own records beside a filler file, and, while the broker is down, to the last
 byte. The broker says that it is full, and makes room by deletion and retention. btrfs is filled while a snapshot
 shares all blocks, so that nothing can be written in its place. XFS is filled while a copy shares the blocks, and
-then frozen. In the end every acknowledged record must be there.
+then frozen. On another ext4 a compacted topic fills the disk, and cleaning frees it. In the end every acknowledged record must be there.
 """
 
 import contextlib
@@ -23,10 +23,11 @@ import urllib.request
 
 import clients
 import image
+import keyed
 import lifeline
 
 PARTITIONS = 3
-IMAGE, LEFT = 512, 24  # MiB
+IMAGE, LEFT, COMPACTED_LEFT = 512, 24, 12  # MiB
 DELIVERY_TIMEOUT = "15s"
 
 
@@ -177,6 +178,33 @@ def run_with_backups(broker, disk, history):
     broker.stop()
 
 
+def run_compacted(broker, disk, history):
+    """The minimum lag keeps the cleaner away until the disk is full."""
+    broker.start()
+    broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
+    after(broker, history, "another topic")
+    table = keyed.Table()
+    keyed.create(broker)
+    keyed.Producer(broker, table, 1000).finish()
+    wait_until("the first cleaning", lambda: keyed.files(broker, "*.clean"))
+    broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=1d")
+    fill(disk, COMPACTED_LEFT)
+    producer = keyed.Producer(broker, table, COMPACTED_LEFT * 1500, hot_share=0.98)
+    try:
+        wait_until("a compacted topic fills the disk", lambda: "the disk is full" in why_not_ready(broker))
+        fill(disk, 0)
+        print(f"full after {table.acknowledged} keyed records; reads of another topic go on: {clients.scan(broker, history)} read")
+        broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
+        producer.finish()
+    finally:
+        producer.kill()
+    records = keyed.read(broker)
+    table.check(records)
+    print(f"cleaning has freed the disk: {table.acknowledged} acknowledged, {len(records)} remain")
+    after(broker, history, "another topic after the cleaning")
+    broker.stop()
+
+
 def wait_until_made(broker, topic):
     deadline = time.monotonic() + clients.PATIENCE
     while True:
@@ -202,11 +230,11 @@ def main():
     why = image.unusable()
     if why:
         sys.exit(f"disk_full: {why}")
-    scenes = {"ext4": run, "btrfs": run_without_room_in_place, "xfs": run_with_backups}
+    scenes = {"ext4": [run, run_compacted], "btrfs": [run_without_room_in_place], "xfs": [run_with_backups]}
     kinds = sys.argv[3:] or ["ext4", "xfs"]
     if not set(kinds) <= set(scenes):
         sys.exit(__doc__)
-    for kind in kinds:
+    for kind, scene in ((kind, scene) for kind in kinds for scene in scenes[kind]):
         if shutil.which(f"mkfs.{kind}") is None:
             print(f"!!! SKIPPED: disk_full on {kind}: needs mkfs.{kind}")
             continue
@@ -215,7 +243,7 @@ def main():
             with image.Image(IMAGE, kind=kind) as disk:
                 broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
                 try:
-                    scenes[kind](broker, disk, history)
+                    scene(broker, disk, history)
                 finally:
                     broker.close()
             code, said = history.check(checker)

@@ -8,6 +8,9 @@ both releases, and live through all rounds. In a round each broker is stopped, o
 binary, until all are new, and then until all are old. Between two of them topics are made, changed and removed, and a member
 is killed. Nobody gets an error, and nothing is lost. Needs no root.
 
+On another cluster, compaction is rejected while a broker of the release remains, and that attempt does not prevent a downgrade. After
+compaction was used, the release rejects the data directory and leaves it unchanged.
+
 Releases are built from the history of this clone. `CAUDAL_FROM=COMMIT` selects one of them, and `CAUDAL_RELEASED` names a
 prebuilt binary of it.
 """
@@ -16,10 +19,13 @@ import itertools
 import os
 import random
 import re
+import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import clients
+import keyed
 import lifeline
 import released
 import seeded
@@ -134,12 +140,84 @@ def upgrade(commit, new, checker, count):
     print(f"upgrade: {count} times from {commit} to today's and back, {acked} records acknowledged, none lost, no error")
 
 
+def compaction_is_rejected(cluster, old_broker):
+    """Whichever broker receives the request. Returns whether each error names the old broker."""
+    are_named = []
+    commands = (("create", keyed.TOPIC, "-c", "cleanup.policy=compact"), ("alter", clients.TOPIC, "--set", "cleanup.policy=compact"))
+    for broker, command in itertools.product(cluster.brokers, commands):
+        code, _, error = broker.run("topic", *command)
+        are_named.append(f"node {old_broker.node} runs an older release" in error)
+        # An old controller responds with its own message.
+        if code == 0 or not (are_named[-1] or "not supported yet" in error):
+            raise clients.Broken(f"compaction with an old broker: `topic {command[0]}` exited with {code}: {error}")
+    return all(are_named)
+
+
+def rejects_directory(broker, old):
+    def contents():
+        return {path: path.read_bytes() for path in Path(broker.data).rglob("*") if path.is_file()}
+
+    before = contents()
+    command = [old, "serve", "--data-dir", broker.data, *clients.without_kafka(old), *(f"--set={setting}" for setting in broker.settings)]
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=clients.PATIENCE, preexec_fn=lifeline.tie)
+    print(f"after compaction, the release exits with {done.returncode}: {done.stderr.strip()}")
+    after = contents()
+    changed = [path for path in before.keys() | after.keys() if before.get(path) != after.get(path)]
+    if done.returncode <= 0 or "format" not in done.stderr or changed:
+        raise clients.Broken(f"the release must reject the format and change nothing; it changed {changed}")
+
+
+def compact(cluster, old, new):
+    cluster.start()
+    cluster.create_topic(1)
+    first, *others = cluster.brokers
+
+    def restart(broker, binary):
+        replace(cluster, broker, binary)
+        cluster.wait_until_well()
+
+    def is_named_after_downgrade():
+        restart(first, old)
+        return compaction_is_rejected(cluster, first)
+
+    for broker in others:
+        restart(broker, new)
+        compaction_is_rejected(cluster, first)
+    restart(first, new)
+    keyed.wait_until(cluster, "a new controller names the old broker", is_named_after_downgrade)
+    restart(first, new)
+    # The controller learns of the new version a moment later.
+    create = ("topic", "create", keyed.TOPIC, "-r", "3", *(f"--config={name}={value}" for name, value in keyed.SETTINGS.items()))
+    keyed.wait_until(cluster, "a compacted topic is accepted", lambda: cluster.run(*create)[0] == 0)
+    table = keyed.Table()
+    keyed.Producer(cluster, table, 1000).finish()
+    keyed.wait_until(cluster, "the topic is cleaned", lambda: keyed.files(first, "*.clean"))
+    first.stop()
+    rejects_directory(first, old)
+    cluster.start([first])
+    cluster.wait_until_well()
+    table.check(keyed.read(cluster))
+    cluster.stop()
+
+
+def compact_after_upgrade(commit, new):
+    old = released.binary(commit)
+    with tempfile.TemporaryDirectory(prefix="caudal-upgrade-") as directory:
+        cluster = in_folder(old, directory, 3)
+        cluster.binary = new
+        try:
+            compact(cluster, old, new)
+        finally:
+            cluster.close()
+
+
 def main():
     binary, checker, count, seed = seeded.arguments(1)
     for commit in released.releases():
         # Each alone can be repeated.
         random.seed(seed)
         upgrade(commit, binary, checker, count)
+        compact_after_upgrade(commit, binary)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""Cuts the power of a broker while it cleans a compacted topic: no key loses its newest value, and no deleted key returns.
+
+usage: compaction_powercut.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+
+The power fails as in powercut.py, while a producer writes. The rounds take turns in what they wait for:
+  removed  a segment that clean files replace is gone
+  writing  an unfinished clean file exists
+  renamed  a new clean file has its name
+Before some cuts the journal is committed, so that names and removals reach the disk without the data that was not synced. There are
+more rounds until tombstones have expired. A broker whose syncs do nothing must lose records that were on disk before it cleaned
+them; otherwise the run is rejected.
+"""
+
+import os
+import random
+import sys
+import tempfile
+
+import clients
+import image
+import keyed
+import lifeline
+import seeded
+
+KINDS = ("removed", "writing", "renamed")
+EXTRA_ROUNDS_MAX = 20
+FIRST_RECORDS = 4000
+# The cleaner pauses after each mebibyte, so that its unfinished files can be seen.
+SETTINGS = [*(f"{listener}.listen=127.0.0.1:0" for listener in clients.Broker.LISTENERS), "compaction.bytes_per_second=16MiB"]
+
+
+def wait_for(broker, kind):
+    pattern = {"removed": "*/*.log", "writing": "*.clean.tmp", "renamed": "*.clean"}[kind]
+    before = keyed.files(broker, pattern)
+
+    def has_happened():
+        now = keyed.files(broker, pattern)
+        return before - now if kind == "removed" else now - before
+
+    keyed.wait_until(broker, f'the cleaner reaches the step "{kind}"', has_happened, interval=0.001)
+
+
+def commit_journal(disk):
+    with open(os.path.join(disk.mount, "unrelated"), "ab", buffering=0) as file:
+        file.write(b"x")
+        os.fsync(file.fileno())
+
+
+def cut(broker, disk, is_journal_committed):
+    if is_journal_committed:
+        commit_journal(disk)
+    disk.cut_power()
+    broker.kill()
+
+
+def rounds(broker, disk, count):
+    table = keyed.Table()
+    broker.start()
+    keyed.create(broker, delete_retention_ms=0)
+    keyed.Producer(broker, table, FIRST_RECORDS).finish()
+    for number in range(count + EXTRA_ROUNDS_MAX):
+        kind = KINDS[number % len(KINDS)]
+        producer = keyed.Producer(broker, table, sys.maxsize, pause=0.25)
+        try:
+            wait_for(broker, kind)
+            cut(broker, disk, kind == "removed" or random.random() < 0.5)
+        finally:
+            producer.kill()
+        disk.power_on()
+        broker.start()
+        records = keyed.read(broker)
+        table.check(records)
+        print(f"round {number + 1} {kind}: {table.acknowledged} acknowledged, {len(records)} read, {table.expired} keys expired", flush=True)
+        if number + 1 >= count and table.expired:
+            return broker.stop()
+    sys.exit("REJECTED: no tombstone was removed, so no deleted key could have returned")
+
+
+def control(broker, disk):
+    """How a broker without syncs loses records by cleaning them, or nothing."""
+    table = keyed.Table()
+    broker.start()
+    keyed.create(broker, min_compaction_lag_ms="1d")
+    keyed.Producer(broker, table, FIRST_RECORDS // 4).finish()
+    disk.sync()
+    written = min(keyed.files(broker, "*/*.log"))
+    broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
+    keyed.wait_until(broker, "the first segment is removed", lambda: not os.path.exists(written), interval=0.01)
+    cut(broker, disk, True)
+    disk.power_on()
+    try:
+        broker.start()
+        table.check(keyed.read(broker))
+    except clients.Broken as loss:
+        return str(loss).splitlines()[0]
+    return None
+
+
+def on_new_disk(binary, wrap, scene, *arguments):
+    with tempfile.TemporaryDirectory(prefix="caudal-powercut-") as directory, image.Image(1024) as disk:
+        broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(directory, "broker.log"), wrap, SETTINGS)
+        try:
+            return scene(broker, disk, *arguments)
+        finally:
+            broker.close()
+
+
+def main():
+    if why := image.unusable():
+        sys.exit(f"compaction_powercut: {why}")
+    binary, _, count, _ = seeded.arguments(20)
+    on_new_disk(binary, (), rounds, count)
+    # The kernel may write the clean file back by itself before the cut.
+    loss = next(filter(None, (on_new_disk(binary, clients.WITHOUT_SYNC, control) for _ in range(5))), None)
+    if not loss:
+        sys.exit("REJECTED: a cleaner without syncs lost nothing, so these cuts prove nothing")
+    print(f"the same without syncs: {loss}")
+    print("compaction_powercut: no newest value was lost, and no deleted key returned")
+
+
+if __name__ == "__main__":
+    lifeline.main(main)
