@@ -32,13 +32,13 @@ class JavaLoad:
 
     def create(self, servers: Servers, topic: str, synced: bool) -> None:
         settings = " ".join(f"topic:{setting}" for setting in servers.topic_settings(synced))
-        self._ask(f"create protocol={servers.protocol} port={servers.ports[0]} replicas={len(servers.ports)} topic={topic} {settings}")
+        self.ask(f"create protocol={servers.protocol} port={servers.ports[0]} replicas={len(servers.ports)} topic={topic} {settings}")
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
-        return self._ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={END_TO_END_RATE} {settings}")
+        return self.ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={END_TO_END_RATE} {settings}")
 
     def delete(self) -> None:
-        self._ask("delete")
+        self.ask("delete")
 
     def cpu_seconds(self) -> float:
         return machine.cpu_seconds([self.process.pid])
@@ -47,7 +47,7 @@ class JavaLoad:
         self.process.kill()
         self.process.wait()
 
-    def _ask(self, order: str) -> Report:
+    def ask(self, order: str) -> Report:
         assert self.process.stdout
         print(order, file=self.process.stdin, flush=True)
         answered, _, _ = select.select([self.process.stdout], [], [], PATIENCE)

@@ -36,7 +36,7 @@ def version(text: str) -> str:
 class Packages:
     """The programs in one folder. `versions` and `missing` say by system what is there, and why not."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, only_kafka: bool = False) -> None:
         self.folder = folder
         self.classpath = f"{folder}/classes:{folder}/jars/*"
         self.nats = folder / "nats-server"
@@ -46,8 +46,9 @@ class Packages:
         # The load program needs Kafka's client, so no comparison runs without it.
         self.versions["Kafka"] = self._kafka()
         self.versions["Java"] = version(output("java", "--version"))
-        self._optional("NATS", self._nats)
-        self._optional("Redis", self._redis)
+        if not only_kafka:
+            self._optional("NATS", self._nats)
+            self._optional("Redis", self._redis)
 
     def _optional(self, system: str, fetch: Callable[[], str]) -> None:
         try:

@@ -36,6 +36,8 @@ replica.fetch.backoff.ms=20
 # A run's files go before the next run begins.
 log.segment.delete.delay.ms=50
 log.initial.task.delay.ms=0
+# An idle cleaner would wait for 15 s.
+log.cleaner.backoff.ms=200
 """
 
 # Any 16 bytes in Base64.

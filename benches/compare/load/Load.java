@@ -46,6 +46,9 @@ public final class Load {
             case "end-to-end" -> endToEnd(order);
             case "catch-up" -> catchUp(order);
             case "idle" -> connectAndIdle(order);
+            case "keyed" -> json(((KafkaTopic) topic).writeKeyed(order), 0, new long[0]);
+            case "compact" -> compact();
+            case "count" -> json(((KafkaTopic) topic).count(), 0, new long[0]);
             case "delete" -> delete();
             default -> throw new IllegalArgumentException("unknown verb " + order.verb());
         };
@@ -60,6 +63,11 @@ public final class Load {
         };
         // The garbage of one system's client must not pause the run of the next.
         System.gc();
+        return "{}";
+    }
+
+    private String compact() throws Exception {
+        ((KafkaTopic) topic).compact();
         return "{}";
     }
 
