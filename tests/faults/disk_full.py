@@ -234,7 +234,7 @@ def main():
     kinds = sys.argv[3:] or ["ext4", "xfs"]
     if not set(kinds) <= set(scenes):
         sys.exit(__doc__)
-    for kind, scene in ((kind, scene) for kind in kinds for scene in scenes[kind]):
+    for kind, scene in [(name, scene) for name in kinds for scene in scenes[name]]:
         if shutil.which(f"mkfs.{kind}") is None:
             print(f"!!! SKIPPED: disk_full on {kind}: needs mkfs.{kind}")
             continue
