@@ -4,18 +4,19 @@
 usage: compaction_powercut.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 The power fails as in powercut.py, while a producer writes. The rounds take turns in what they wait for:
-  removed  a segment that clean files replace is gone
   writing  an unfinished clean file exists
   renamed  a new clean file has its name
-Before some cuts the journal is committed, so that names and removals reach the disk without the data that was not synced. There are
-more rounds until tombstones have expired. A broker whose syncs do nothing must lose records that were on disk before it cleaned
-them; otherwise the run is rejected.
+  removed  a segment that clean files replace is gone
+  expired  a tombstone is gone
+Before some cuts the journal is committed, so that names and removals reach the disk without the data that was not synced. A broker
+whose syncs do nothing must lose records that were on disk before it cleaned them; otherwise the run is rejected.
 """
 
 import os
 import random
 import sys
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import clients
 import image
@@ -23,14 +24,17 @@ import keyed
 import lifeline
 import seeded
 
-KINDS = ("removed", "writing", "renamed")
-EXTRA_ROUNDS_MAX = 20
+KINDS = ("writing", "renamed", "removed", "expired")
+CONTROL_ATTEMPTS = 5
 FIRST_RECORDS = 4000
 # The cleaner pauses after each mebibyte, so that its unfinished files can be seen.
 SETTINGS = [*(f"{listener}.listen=127.0.0.1:0" for listener in clients.Broker.LISTENERS), "compaction.bytes_per_second=16MiB"]
 
 
-def wait_for(broker, kind):
+def wait_for(broker, kind, table):
+    if kind == "expired":
+        deleted = table.tombstones()
+        return keyed.wait_until(broker, "a tombstone expires", lambda: deleted - {key for _, _, key, _ in keyed.read(broker)})
     pattern = {"removed": "*/*.log", "writing": "*.clean.tmp", "renamed": "*.clean"}[kind]
     before = keyed.files(broker, pattern)
 
@@ -38,7 +42,7 @@ def wait_for(broker, kind):
         now = keyed.files(broker, pattern)
         return before - now if kind == "removed" else now - before
 
-    keyed.wait_until(broker, f'the cleaner reaches the step "{kind}"', has_happened, interval=0.001)
+    return keyed.wait_until(broker, f'the cleaner reaches the step "{kind}"', has_happened, interval=0.001)
 
 
 def commit_journal(disk):
@@ -59,12 +63,12 @@ def rounds(broker, disk, count):
     broker.start()
     keyed.create(broker, delete_retention_ms=0)
     keyed.Producer(broker, table, FIRST_RECORDS).finish()
-    for number in range(count + EXTRA_ROUNDS_MAX):
+    for number in range(count):
         kind = KINDS[number % len(KINDS)]
         producer = keyed.Producer(broker, table, sys.maxsize, pause=0.25)
         try:
-            wait_for(broker, kind)
-            cut(broker, disk, kind == "removed" or random.random() < 0.5)
+            wait_for(broker, kind, table)
+            cut(broker, disk, kind in ("removed", "expired") or random.random() < 0.5)
         finally:
             producer.kill()
         disk.power_on()
@@ -72,9 +76,7 @@ def rounds(broker, disk, count):
         records = keyed.read(broker)
         table.check(records)
         print(f"round {number + 1} {kind}: {table.acknowledged} acknowledged, {len(records)} read, {table.expired} keys expired", flush=True)
-        if number + 1 >= count and table.expired:
-            return broker.stop()
-    sys.exit("REJECTED: no tombstone was removed, so no deleted key could have returned")
+    broker.stop()
 
 
 def control(broker, disk):
@@ -110,10 +112,12 @@ def main():
     if why := image.unusable():
         sys.exit(f"compaction_powercut: {why}")
     binary, _, count, _ = seeded.arguments(20)
-    on_new_disk(binary, (), rounds, count)
     # The kernel may write the clean file back by itself before the cut.
-    loss = next(filter(None, (on_new_disk(binary, clients.WITHOUT_SYNC, control) for _ in range(5))), None)
-    if not loss:
+    attempts = (on_new_disk(binary, clients.WITHOUT_SYNC, control) for _ in range(CONTROL_ATTEMPTS))
+    with ThreadPoolExecutor(1) as pool:
+        first_loss = pool.submit(next, filter(None, attempts), None)
+        on_new_disk(binary, (), rounds, count)
+    if not (loss := first_loss.result()):
         sys.exit("REJECTED: a cleaner without syncs lost nothing, so these cuts prove nothing")
     print(f"the same without syncs: {loss}")
     print("compaction_powercut: no newest value was lost, and no deleted key returned")

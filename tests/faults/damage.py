@@ -14,7 +14,7 @@ alone or in a group, and the broker must say that nothing is damaged any more. A
 Producers write, and a consumer follows, through all of it. Needs no root.
 
 Then as many trials hit the clean files of a compacted topic. A consumer must receive exactly the same records as before, the broker
-must replace what was damaged, and a scrub must then find nothing.
+must replace what was damaged, and a scrub must leave no damage.
 """
 
 import contextlib
@@ -265,10 +265,11 @@ def swap_clean(path):
 
 
 def foreign(path):
-    """Replaces a clean file with one of another partition."""
+    """Replaces a clean file with one of another partition, if possible with one of the same number."""
     home = os.path.dirname(path)
     others = [other for other in sorted(glob.glob(f"{os.path.dirname(home)}/*/*.clean")) if os.path.dirname(other) != home]
-    shutil.copyfile(random.choice(others), path)
+    namesakes = [other for other in others if os.path.basename(other) == os.path.basename(path)]
+    shutil.copyfile(random.choice(namesakes or others), path)
 
 
 # `foreign` is the first of a broker's four, so that the file which it copies is still there and intact.
@@ -294,6 +295,13 @@ def fill_compacted(cluster):
     return sorted(records)
 
 
+def read_from(cluster, broker, records, what):
+    for partition in range(PARTITIONS):
+        lead(cluster, broker, partition, keyed.TOPIC)
+    if sorted(keyed.read(cluster)) != records:
+        raise clients.Broken(f"a consumer received other records after {what}\n{cluster.tail()}")
+
+
 def clean_trials(cluster, broker, records, number):
     """Damages a clean file of each partition on one broker."""
     state = random.choice(STATES)
@@ -311,14 +319,13 @@ def clean_trials(cluster, broker, records, number):
     print(f"{number}: {what}", flush=True)
     if state != "runs":
         cluster.start([broker])
-    for partition in done:
-        lead(cluster, broker, partition, keyed.TOPIC)
-    if sorted(keyed.read(cluster)) != records:
-        raise clients.Broken(f"a consumer received other records after {what}\n{cluster.tail()}")
-    keyed.wait_until(cluster, "a scrub finds nothing", lambda: cluster.run("cluster", "scrub")[0] == 0)
+    read_from(cluster, broker, records, what)
+    keyed.wait_until(cluster, "a scrub leaves no damage", lambda: cluster.run("cluster", "scrub")[0] == 0)
     # The names of a partition's files mean nothing to a broker that starts.
     damaged = [partition for partition, kind in done.items() if kind is not swap_clean]
     keyed.wait_until(broker, "each damage has led to a new file", lambda: all(keyed.files(broker, "*.clean", at) - before for at in damaged))
+    # A leader that finds damage may hand over, so the first read need not have come from this broker.
+    read_from(cluster, broker, records, f"the repair of {what}")
 
 
 def run_compacted(binary, numbers, seed):
@@ -331,7 +338,6 @@ def run_compacted(binary, numbers, seed):
             records = fill_compacted(cluster)
             for broker, number in zip(cluster.brokers, numbers[::PARTITIONS]):
                 clean_trials(cluster, broker, records, number - number % PARTITIONS)
-            cluster.stop()
         finally:
             cluster.close()
 

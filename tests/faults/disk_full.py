@@ -179,15 +179,13 @@ def run_with_backups(broker, disk, history):
 
 
 def run_compacted(broker, disk, history):
-    """The minimum lag keeps the cleaner away until the disk is full."""
+    """The minimum lag keeps the cleaner away until the disk is full, so its first run begins without free space."""
     broker.start()
     broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
     after(broker, history, "another topic")
     table = keyed.Table()
-    keyed.create(broker)
+    keyed.create(broker, min_compaction_lag_ms="1d")
     keyed.Producer(broker, table, 1000).finish()
-    wait_until("the first cleaning", lambda: keyed.files(broker, "*.clean"))
-    broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=1d")
     fill(disk, COMPACTED_LEFT)
     producer = keyed.Producer(broker, table, COMPACTED_LEFT * 1500, hot_share=0.98)
     try:

@@ -79,6 +79,10 @@ class Table:
         self.newest[key] = (self.unacknowledged[key].popleft(), offset)
         self.acknowledged += 1
 
+    def tombstones(self):
+        """The deleted keys whose tombstones were still there at the last check."""
+        return {key for key, (value, offset) in self.newest.copy().items() if not value and offset >= 0}
+
     def check(self, records):
         """Checks a read of the whole topic while no producer runs. Whatever was read must stay from then on."""
         found, positions = {}, {}

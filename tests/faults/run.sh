@@ -41,7 +41,7 @@ done
 
 # The defaults are the numbers of kinds of each fault.
 fault powercut image "${rounds:-3}"
-fault compaction_powercut image "${rounds:-3}"
+fault compaction_powercut image "${rounds:-4}"
 fault fsyncgate image
 fault disk_full image
 fault netcuts network "${rounds:-8}"
