@@ -33,8 +33,7 @@ SETTINGS = [*(f"{listener}.listen=127.0.0.1:0" for listener in clients.Broker.LI
 
 def wait_for(broker, kind, table):
     if kind == "expired":
-        deleted = table.tombstones()
-        return keyed.wait_until(broker, "a tombstone expires", lambda: deleted - {key for _, _, key, _ in keyed.read(broker)})
+        return keyed.wait_until(broker, "a tombstone expires", lambda: table.tombstones() - {key for _, _, key, _ in keyed.read(broker)})
     pattern = {"removed": "*/*.log", "writing": "*.clean.tmp", "renamed": "*.clean"}[kind]
     before = keyed.files(broker, pattern)
 

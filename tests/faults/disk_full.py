@@ -49,6 +49,12 @@ def fill(disk, leave):
                 return path
 
 
+def fill_last_blocks(filler):
+    with open(filler, "ab", buffering=0) as rest, contextlib.suppress(OSError):
+        while True:
+            rest.write(bytes(4096))
+
+
 def alive(broker):
     if broker.process.poll() is not None:
         raise clients.Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
@@ -157,9 +163,7 @@ def run_with_backups(broker, disk, history):
     image.run("cp", "-a", "--reflink=always", broker.data, os.path.join(disk.mount, "copy"))
     broker.start()
     filler = fill(disk, 0)
-    with open(filler, "ab", buffering=0) as rest, contextlib.suppress(OSError):
-        while True:
-            rest.write(bytes(4096))
+    fill_last_blocks(filler)
     # It fits into the room that the log had taken before the copy.
     broker.must("produce", "shared", "--delivery-timeout", DELIVERY_TIMEOUT, stdin=b"y\n")
     os.remove(filler)
@@ -186,11 +190,13 @@ def run_compacted(broker, disk, history):
     table = keyed.Table()
     keyed.create(broker, min_compaction_lag_ms="1d")
     keyed.Producer(broker, table, 1000).finish()
-    fill(disk, COMPACTED_LEFT)
+    filler = fill(disk, COMPACTED_LEFT)
     producer = keyed.Producer(broker, table, COMPACTED_LEFT * 1500, hot_share=0.98)
     try:
         wait_until("a compacted topic fills the disk", lambda: "the disk is full" in why_not_ready(broker))
-        fill(disk, 0)
+        fill_last_blocks(filler)
+        if producer.child.poll() is not None:
+            raise clients.Broken("the full disk did not hold the producer back, so cleaning has nothing to prove")
         print(f"full after {table.acknowledged} keyed records; reads of another topic go on: {clients.scan(broker, history)} read")
         broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
         producer.finish()

@@ -80,7 +80,7 @@ class Table:
         self.acknowledged += 1
 
     def tombstones(self):
-        """The deleted keys whose tombstones were still there at the last check."""
+        """The deleted keys, except those whose tombstones were already gone at the last check."""
         return {key for key, (value, offset) in self.newest.copy().items() if not value and offset >= 0}
 
     def check(self, records):
