@@ -140,15 +140,15 @@ def upgrade(commit, new, checker, count):
     print(f"upgrade: {count} times from {commit} to today's and back, {acked} records acknowledged, none lost, no error")
 
 
-def compaction_is_rejected(cluster, old_broker):
-    """Whichever broker receives the request. Returns whether each error names the old broker."""
+def compaction_is_rejected(cluster, old):
+    """Whichever broker receives the request. Returns whether each error names an old broker."""
     are_named = []
     commands = (("create", keyed.TOPIC, "-c", "cleanup.policy=compact"), ("alter", clients.TOPIC, "--set", "cleanup.policy=compact"))
     for broker, command in itertools.product(cluster.brokers, commands):
         code, _, error = broker.run("topic", *command)
-        are_named.append(f"node {old_broker.node} runs an older release" in error)
-        # An old controller responds with its own message.
-        if code == 0 or not (are_named[-1] or "not supported yet" in error):
+        are_named.append(any(f"node {one.node} runs an older release" in error for one in cluster.brokers if one.binary == old))
+        # An old controller responds with its own message. A new one may still name a broker that was just upgraded.
+        if code == 0 or not ("runs an older release" in error or "not supported yet" in error):
             raise clients.Broken(f"compaction with an old broker: `topic {command[0]}` exited with {code}: {error}")
     return all(are_named)
 
@@ -178,11 +178,11 @@ def compact(cluster, old, new):
 
     def is_named_after_downgrade():
         restart(first, old)
-        return compaction_is_rejected(cluster, first)
+        return compaction_is_rejected(cluster, old)
 
     for broker in others:
         restart(broker, new)
-        compaction_is_rejected(cluster, first)
+        compaction_is_rejected(cluster, old)
     restart(first, new)
     keyed.wait_until(cluster, "a new controller names the old broker", is_named_after_downgrade)
     restart(first, new)
