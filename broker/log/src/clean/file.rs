@@ -69,6 +69,10 @@ impl CleanFile {
         file_length: u64,
         mut read: impl FnMut(u64, usize) -> io::Result<Vec<u8>>,
     ) -> io::Result<Vec<Block>> {
+        if Summary::parse(&read(0, SUMMARY_BYTES)?).is_ok_and(|summary| summary != self.summary) {
+            // Another file has taken its name since the log was opened.
+            return Ok(Vec::new());
+        }
         let Summary { number, blocks: count, index_position, .. } = self.summary;
         let index_bytes = (u64::from(count) * BLOCK_HEADER_BYTES as u64).min(file_length);
         let index = read(index_position.min(file_length), index_bytes as usize)?;
@@ -156,6 +160,22 @@ impl Batches {
         Batches { min_timestamp, ..self }
     }
 
+    /// Adds the damaged blocks that follow directly, so that one repair replaces them all.
+    fn widen(&mut self, mut range: OffsetRange) -> OffsetRange {
+        loop {
+            let at = self.next_block;
+            match self.next_payload() {
+                Some(Err(Unreadable::Damaged(next))) if next.first == range.last.plus(1) => {
+                    range.last = next.last
+                }
+                _ => {
+                    self.next_block = at;
+                    return range;
+                }
+            }
+        }
+    }
+
     /// The payload of the next block in the range; `None` if there is none.
     fn next_payload(&mut self) -> Option<Result<Bytes, Unreadable>> {
         let Loaded { map, length, blocks } = &*self.loaded;
@@ -191,6 +211,9 @@ impl Iterator for Batches {
                 Some(batch) => return (batch.first() < self.until).then_some(Ok(batch)),
                 None => match self.next_payload()? {
                     Ok(payload) => self.payload = payload,
+                    Err(Unreadable::Damaged(range)) => {
+                        return Some(Err(Unreadable::Damaged(self.widen(range))));
+                    }
                     Err(error) => return Some(Err(error)),
                 },
             }
