@@ -71,7 +71,7 @@ pub const SMALL_SYNCS_IN_A_ROW: u32 = 32;
 pub const CLEAN_BLOCK_BYTES: usize = 64 * 1024;
 
 /// A clean file is synced after this many bytes, so that no sync of a producer's batch waits for more.
-pub const CLEAN_SYNC_BYTES: u64 = 8 * 1024 * 1024;
+pub const CLEAN_SYNC_BYTES: u64 = 1024 * 1024;
 
 /// How many times of past cleanings a replica remembers. Tombstones stay up to about a sixth longer than `delete.retention.ms`.
 pub const CLEAN_CHECKPOINTS_MAX: usize = 16;
