@@ -35,6 +35,8 @@ pub struct CleanTask {
 }
 
 enum Phase {
+    /// The task only takes the reserve of disk space.
+    Reserving,
     Waiting,
     Mapping {
         map: KeyMap,
@@ -81,6 +83,11 @@ impl CleanTask {
         }
     }
 
+    /// Turns the run into a task that only takes the reserve, because the disk may be full by the time of the first run.
+    pub(crate) fn only_reserving(self) -> CleanTask {
+        CleanTask { phase: Phase::Reserving, ..self }
+    }
+
     /// The most urgent task runs first. One that has waited long is more urgent than any other, so none starves.
     pub(super) fn urgency(&self, waited_ms: u64) -> u64 {
         if waited_ms > CLEANER_WAIT_MS_MAX { waited_ms } else { self.dirty_percent }
@@ -111,6 +118,10 @@ impl CleanTask {
             return Err(CleanError::Cancelled);
         }
         self.phase = match std::mem::replace(&mut self.phase, Phase::Waiting) {
+            Phase::Reserving => {
+                self.writer.take_reserve();
+                return Ok(true);
+            }
             Phase::Waiting => {
                 self.writer.take_reserve();
                 let map = KeyMap::new(key_map, self.clean_end, self.writer.plan.clean_to);

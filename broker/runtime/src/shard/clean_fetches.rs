@@ -84,7 +84,7 @@ impl Shard {
     pub(super) fn begin_fetch(&mut self, now: Now, partition: PartitionId, progress: &CleanProgress) {
         let (ticks, has_turn) = (self.ticks, self.compacted.fetching.len() < CLEAN_FETCHES_AT_ONCE);
         let Some(cleaning) = self.cleaning(partition) else { return };
-        let is_paused = cleaning.failure.as_ref().is_some_and(|(_, until)| ticks < *until);
+        let is_paused = ticks < cleaning.retry_fetch_at;
         if matches!(cleaning.activity, Activity::Fetch(_)) || is_paused || !has_turn {
             return;
         }

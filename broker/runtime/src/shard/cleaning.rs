@@ -48,7 +48,11 @@ pub(super) struct Cleaning {
     /// The same for an entry that is not synced yet.
     unsynced: Option<(Index, Offset)>,
     pub(super) activity: Activity,
-    /// Why the last activity failed, and the tick until which no other begins.
+    /// Whether the cleaner was told to take its reserve of disk space.
+    has_reserved: bool,
+    /// The tick until which no fetch begins.
+    pub(super) retry_fetch_at: u64,
+    /// Why the last activity failed, and the tick until which no run begins.
     pub(super) failure: Option<(String, u64)>,
     /// The tick at which offsets that no replica had are requested again.
     pub(super) retry_lost_at: u64,
@@ -162,13 +166,16 @@ impl Shard {
             return;
         };
         let clean_to = cleaning.order.clean_to.max(progress.clean_to).max(progress.clean_end);
-        if !progress.has_work(clean_to) {
+        let has_work = progress.has_work(clean_to);
+        if !has_work {
             cleaning.failure = None;
-            return;
+            if std::mem::replace(&mut cleaning.has_reserved, true) {
+                return;
+            }
         }
         let is_paused = cleaning.failure.as_ref().is_some_and(|(_, until)| self.ticks < *until);
         // A power failure must not take a record after it has replaced older ones.
-        if is_paused || clean_to > cleaning.durable_end.max(progress.clean_end) {
+        if has_work && (is_paused || clean_to > cleaning.durable_end.max(progress.clean_end)) {
             return;
         }
         self.compacted.activities += 1;
@@ -180,6 +187,7 @@ impl Shard {
             dirty_percent(&open.config, progress, now) + 100 * u64::from(self.full.contains_key(&partition));
         let task =
             CleanTask::new((partition, self.compacted.activities), parts, progress.clean_end, dirty_percent);
+        let task = if has_work { task } else { task.only_reserving() };
         self.effects.push_back(ShardEffect::Clean(Box::new(task)));
     }
 
@@ -215,6 +223,9 @@ impl Shard {
         self.compacted.fetching.remove(&partition);
         if let Some(cleaning) = self.cleaning(partition) {
             cleaning.activity = Activity::None;
+            // A fetch is what repairs the damage that a run has met.
+            cleaning.retry_fetch_at =
+                if matches!(result, Ok(()) | Err(CleanError::Read(_))) { 0 } else { until };
             cleaning.failure = result.err().map(|error| (error.to_string(), until));
         }
     }
