@@ -267,7 +267,9 @@ pub(crate) fn clean_bytes(layout: &Layout) -> u64 {
 }
 
 fn fingerprint(layout: &Layout, tombstones_to: Offset) -> Option<Fingerprint> {
-    let bounds = [layout.pieces.first()?.first, layout.end(), tombstones_to];
+    // What a file has below the log start depends on whether it was written before the log start moved.
+    let first = layout.pieces.first().filter(|piece| piece.first >= layout.log_start)?.first;
+    let bounds = [first, layout.end(), tombstones_to];
     let scope = bounds.into_iter().fold(0_u64, |hash, offset| digest_of(hash.cast_signed() ^ offset.0));
     Some(Fingerprint {
         scope,
