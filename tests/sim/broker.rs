@@ -13,6 +13,7 @@ use caudal_broker::node::{
     Effect, Identity, Input, NO_ROOM_FOR_LOG, Now, Options, Probe, Published, Reply, ShardMessage, Ticket,
     shard_of,
 };
+use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
 use caudal_broker::runtime::shard::{LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions};
 use caudal_broker::state::{Catalog, TopicDefaults};
@@ -57,6 +58,8 @@ pub(crate) struct Broker {
     /// What it says of the partitions that it leads.
     pub(crate) statuses: Vec<Vec<peer::PartitionStatus>>,
     reads: Vec<LogRead>,
+    /// The runs that wait for the cleaner. Only the first one may have begun.
+    pub(crate) clean_tasks: VecDeque<CleanTask>,
     /// Messages with entries that went apart from those for followers in step.
     pub(crate) fed: usize,
     /// How many logs each round makes, and removes.
@@ -200,6 +203,7 @@ impl Broker {
             closed: Vec::new(),
             statuses: Vec::new(),
             reads: Vec::new(),
+            clean_tasks: VecDeque::new(),
             fed: 0,
             made: Vec::new(),
             removed: Vec::new(),
@@ -311,8 +315,8 @@ impl Broker {
             ShardEffect::Opened { partition, reader, .. } => {
                 self.views.insert(partition, View { reader, published: None });
             }
-            ShardEffect::Clean(_)
-            | ShardEffect::CleanerStuck { .. }
+            ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
+            ShardEffect::CleanerStuck { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. }
             | ShardEffect::Damage { .. } => {}
@@ -354,6 +358,17 @@ impl Broker {
 
     fn note(&mut self, line: &str) {
         self.trace.update(line.as_bytes());
+    }
+
+    /// One step of the cleaner. Returns the partition and whether its run goes on; `None` if there is no run.
+    pub(crate) fn clean(&mut self, now: Now, key_map: &KeyMapConfig) -> Option<(PartitionId, bool)> {
+        let task = self.clean_tasks.pop_front()?;
+        let (partition, stepped) = (task.partition, task.step(key_map, now.wall_ms));
+        let goes_on = stepped.rest.map(|rest| self.clean_tasks.push_front(rest)).is_some();
+        if let Some(input) = stepped.input {
+            self.input(now, partition, input);
+        }
+        Some((partition, goes_on))
     }
 
     /// The paced syncs that wait are done.

@@ -9,6 +9,7 @@ mod agreement;
 mod broker;
 mod classic;
 mod clocks;
+mod compaction;
 mod coordinators;
 mod coverage;
 mod frames;

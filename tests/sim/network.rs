@@ -47,6 +47,8 @@ pub(crate) struct Network {
     cuts: BTreeSet<(usize, usize)>,
     /// Messages are lost, doubled and delayed.
     pub(crate) faulty: bool,
+    /// Messages for which this returns `true` are lost.
+    pub(crate) drops: Box<dyn Fn(&Letter) -> bool>,
 }
 
 /// Messages on their way at a time; further ones are lost, as from a full queue.
@@ -60,6 +62,7 @@ impl Network {
             flights: Vec::new(),
             cuts: BTreeSet::new(),
             faulty: true,
+            drops: Box::new(|_| false),
         }
     }
 
@@ -69,6 +72,7 @@ impl Network {
             return false;
         }
         let copies = match self.faulty {
+            _ if (self.drops)(&letter) => 0,
             true if self.rng.once_in(40) => 0,
             true if self.rng.once_in(60) => 2,
             _ => 1,

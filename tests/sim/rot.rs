@@ -25,7 +25,7 @@ fn root() -> &'static Path {
 }
 
 /// A scrub without pauses.
-struct AtOnce;
+pub(crate) struct AtOnce;
 
 impl Pace for AtOnce {
     fn before(&self, _: usize) -> std::io::Result<()> {
@@ -273,7 +273,7 @@ impl World {
 }
 
 /// The segment files of a log.
-fn segments(fs: &dyn Fs, home: &Path) -> std::io::Result<Vec<PathBuf>> {
+pub(crate) fn segments(fs: &dyn Fs, home: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut segments = Vec::new();
     for generation in fs.list(home)?.into_iter().filter(|name| name.parse::<u64>().is_ok()) {
         let folder = home.join(generation);

@@ -360,7 +360,7 @@ impl World {
         self.ask_control(Waiting::Producer, Request::InitProducer { continue_from: None });
     }
 
-    fn trim(&mut self) {
+    pub(crate) fn trim(&mut self) {
         let partition = self.rng.below(PARTITIONS as u64) as u32;
         let host = self.guesses[partition as usize];
         let id = partition_id(partition);

@@ -30,6 +30,8 @@ pub(crate) struct Writer {
     pub(crate) idempotent: bool,
     pub(crate) acks: Acks,
     pub(crate) outstanding: VecDeque<Outstanding>,
+    /// Builds a batch from records, a timestamp and the padding of each value.
+    pub(crate) build: fn(&[RecordId], i64, usize) -> (Builder, Codec),
     producer: i64,
     sequence: i32,
     made: u64,
@@ -45,6 +47,7 @@ impl Writer {
             idempotent,
             acks,
             outstanding: VecDeque::new(),
+            build: without_keys,
             producer: 1000 + i64::from(number),
             sequence: 0,
             made: 0,
@@ -86,21 +89,26 @@ impl Writer {
 
     /// Makes the next batch, of the records given.
     pub(crate) fn make(&mut self, records: Vec<RecordId>, timestamp: i64, padding: usize) -> Outstanding {
-        let mut builder = Builder::new();
-        for record in &records {
-            let mut value = record.to_le_bytes().to_vec();
-            value.resize(8 + padding, padding_of(*record));
-            // The header keeps the last byte of a batch from being a zero, which a lost sector would imitate.
-            builder.push(timestamp, None, Some(&value), [("end", Some(&b"!"[..]))]).expect("a small record");
-        }
+        let (builder, codec) = (self.build)(&records, timestamp, padding);
         let producer =
             self.idempotent.then_some(Producer { id: self.producer, epoch: 0, sequence: self.sequence });
         self.sequence += records.len() as i32;
-        let bytes = builder.finish(Codec::None, producer).expect("a small batch");
+        let bytes = builder.finish(codec, producer).expect("a small batch");
         let header = batch::check(&bytes).expect("a whole batch");
         self.made += 1;
         Outstanding { number: self.made, records, batch: Batch::new(header, bytes), ticket: None }
     }
+}
+
+fn without_keys(records: &[RecordId], timestamp: i64, padding: usize) -> (Builder, Codec) {
+    let mut builder = Builder::new();
+    for record in records {
+        let mut value = record.to_le_bytes().to_vec();
+        value.resize(8 + padding, padding_of(*record));
+        // The header keeps the last byte of a batch from being a zero, which a lost sector would imitate.
+        builder.push(timestamp, None, Some(&value), [("end", Some(&b"!"[..]))]).expect("a small record");
+    }
+    (builder, Codec::None)
 }
 
 impl World {

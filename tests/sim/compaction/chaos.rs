@@ -1,0 +1,233 @@
+//! One seeded run: writers with keys, cleaners in short steps, and all faults of the simulator.
+
+use std::sync::Arc;
+
+use caudal_broker::ids::PartitionId;
+use caudal_broker::log::{Fs, OpenMode, Pace, ReadError};
+use caudal_broker::state::Catalog;
+use caudal_harness::history::RecordId;
+use caudal_proto::batch::{Builder, Codec};
+
+use super::cluster::{Cluster, EAGER, home, partitions};
+use super::model::read;
+use crate::agreement::catalog;
+use crate::broker::SHARDS;
+use crate::rng::Rng;
+use crate::rot::AtOnce;
+use crate::world::{PARTITIONS, World, partition_id};
+
+/// Few keys are frequent, many are rare, and some records have none.
+fn with_keys(records: &[RecordId], timestamp: i64, padding: usize) -> (Builder, Codec) {
+    let (mut builder, mut rng) = (Builder::new(), Rng::new(records[0], "keys"));
+    for record in records {
+        let keys = if rng.once_in(2) { 4 } else { 100 };
+        let key = Some(format!("key-{}", rng.below(keys))).filter(|_| !rng.once_in(50));
+        let value = Some(vec![*record as u8 | 1; 8 + padding]).filter(|_| !rng.once_in(4));
+        // The last byte of a batch must not be a zero, which a lost sector would imitate.
+        let id = record.to_le_bytes();
+        let headers = [("id", Some(&id[..])), ("end", Some(&b"!"[..]))];
+        let timestamp = timestamp - rng.below(3000) as i64;
+        builder
+            .push(timestamp, key.as_deref().map(str::as_bytes), value.as_deref(), headers)
+            .expect("a record");
+    }
+    let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+    (builder, codecs.get(rng.below(12) as usize).copied().unwrap_or_default())
+}
+
+struct Chaos {
+    cluster: Cluster,
+    rng: Rng,
+    /// Whether the policy may contain `delete`. Otherwise the log start must stay, although the retention is short.
+    deletes: bool,
+}
+
+/// Returns the cluster after healing. Its world lists what went wrong.
+pub(super) fn run(seed: u64, brokers: usize, steps: u64) -> Cluster {
+    let (mut world, mut rng) = (World::new(seed, brokers), Rng::new(seed, "compaction"));
+    world.memory |= seed % 8 == 7;
+    world.writers.iter_mut().for_each(|writer| writer.build = with_keys);
+    let deletes = rng.once_in(3);
+    let retention = ("retention.ms", if deletes { "16000" } else { "1000" });
+    let mut cluster = Cluster::new(world, &[&EAGER[..], &[retention]].concat());
+    let is_compacted = |catalog: Arc<Catalog>| catalog.topic("t").is_some_and(|topic| topic.config.compacts);
+    assert!(catalog(&cluster.world.hosts).is_some_and(is_compacted), "seed {seed}");
+    cluster.key_map.bytes = 16 * [4, 8, 16, 4096][rng.below(4) as usize];
+    cluster.world.network.faulty = true;
+    let mut chaos = Chaos { cluster, rng, deletes };
+    for _ in 0..steps {
+        if chaos.cluster.world.wrong.is_empty() {
+            chaos.step();
+        }
+    }
+    let mut cluster = chaos.cluster;
+    cluster.heal();
+    if !deletes && cluster.models.values().any(|model| model.start > 0) {
+        cluster.world.wrong.push("records were deleted without `delete` in the policy".into());
+    }
+    cluster
+}
+
+impl Chaos {
+    fn step(&mut self) {
+        let world = &mut self.cluster.world;
+        world.steps += 1;
+        let at = self.rng.below(world.hosts.len() as u64) as usize;
+        let host = &world.hosts[at];
+        if host.broker.is_none()
+            && (world.founders == 1 || (host.down_until <= world.steps && self.rng.once_in(6)))
+        {
+            world.start(at);
+        }
+        let runs = !world.hosts[at].paused;
+        match self.rng.below(200) {
+            0..50 => world.produce(),
+            50..60 => world.repeat(),
+            60..70 if runs => world.pass(at, self.rng.below(u64::from(SHARDS)) as usize),
+            70..76 if runs => world.sync(at),
+            76..106 if runs => self.clean(at),
+            106..120 => self.read(),
+            120 => self.alter(),
+            121 if self.deletes => world.trim(),
+            129..135 if world.founders > 3 => world.operate(),
+            129..135 if world.founders == 3 => self.damage(at),
+            122 if world.may_lose_records() && world.founders > 1 => world.cut_power_before_sync(),
+            123..129 => world.fault(),
+            _ => self.pulse(),
+        }
+        let world = &mut self.cluster.world;
+        (0..world.hosts.len()).for_each(|at| world.take_replies(at));
+        world.wrong.extend(world.agreement.check(&world.hosts).err());
+        if world.founders > 3 {
+            world.switch_off();
+        }
+        self.cluster.observe();
+        self.check_trust();
+    }
+
+    /// A replica treats its clean files as damaged if they differ from the majority's. Without damage they never may.
+    fn check_trust(&mut self) {
+        let world = &mut self.cluster.world;
+        for id in partitions().filter(|id| !world.rotten.contains_key(id)) {
+            for at in 0..world.hosts.len() {
+                let (damaged, lost) =
+                    world.reader_at(at, id).map(|it| it.damaged_and_lost()).unwrap_or_default();
+                if damaged.iter().any(|range| !lost.contains(range)) {
+                    world.wrong.push(format!("broker {at} distrusts intact records of {id}: {damaged:?}"));
+                }
+            }
+        }
+    }
+
+    /// A tenth of a second for the brokers that are not paused, with one step of each cleaner.
+    fn pulse(&mut self) {
+        let world = &mut self.cluster.world;
+        world.now.mono_ms += 100;
+        world.now.wall_ms += 100;
+        let running: Vec<usize> = (0..world.hosts.len()).filter(|at| !world.hosts[*at].paused).collect();
+        running.iter().for_each(|at| world.tick(*at));
+        for _ in 0..2 {
+            running.iter().for_each(|at| world.round_trip(*at));
+            world.deliver();
+            world.deliver();
+        }
+        for at in running {
+            self.cluster.clean(at);
+        }
+    }
+
+    /// Some steps of a cleaner. Sometimes the broker crashes after them, or the power fails at one of the next calls.
+    fn clean(&mut self, at: usize) {
+        if !(0..=self.rng.below(6)).all(|_| self.cluster.clean(at)) || !self.rng.once_in(6) {
+            return;
+        }
+        let world = &mut self.cluster.world;
+        if self.rng.once_in(2) || !world.power_cuts {
+            return world.crash(at);
+        }
+        world.hosts[at].fs.cut_after(self.rng.below(8));
+        world.hosts[at].planned = true;
+    }
+
+    fn some_partition(&mut self) -> PartitionId {
+        partition_id(if self.cluster.world.heavy { 0 } else { self.rng.below(PARTITIONS as u64) as u32 })
+    }
+
+    /// Reads to the end on every broker that considers itself the leader, mostly from the start.
+    fn read(&mut self) {
+        let id = self.some_partition();
+        let (cluster, rng) = (&mut self.cluster, &mut self.rng);
+        cluster.observe();
+        let replicas = cluster.replicas(id);
+        let term =
+            replicas.iter().filter_map(|at| cluster.world.probe(*at, id)).map(|probe| probe.term).max();
+        for at in replicas {
+            let view = cluster.published(at, id).filter(|view| view.ready);
+            let (Some(view), Some(reader)) = (view, cluster.world.reader_at(at, id)) else { continue };
+            let model = &cluster.models[&id];
+            let end = view.committed.0.min(model.end);
+            let skipped = if rng.once_in(3) { rng.below(model.records.len() as u64 + 1) as i64 } else { 0 };
+            let from = view.log_start.0 + skipped;
+            let checked = match read(&reader, from, end, 1 << rng.below(18)) {
+                Ok(records) => model.check(&records, (from, end), Some(view.epoch) < term),
+                // The records are being fetched; after healing all must be there.
+                Err(ReadError::Damaged { .. }) if cluster.world.founders > 1 => continue,
+                Err(_) if cluster.world.hosts[at].planned => continue,
+                Err(error) => Err(error.to_string()),
+            };
+            cluster.counts.complete_reads += 1;
+            let failure = checked.err().map(|why| format!("broker {at}, {id}, read of {from}..{end}: {why}"));
+            cluster.world.wrong.extend(failure);
+        }
+    }
+
+    fn alter(&mut self) {
+        let policies: &[&str] =
+            if self.deletes { &["compact", "compact,delete", "delete"] } else { &["compact"] };
+        let (key, values): (&str, &[&str]) = match self.rng.below(6) {
+            0 => ("min.cleanable.dirty.ratio", &["0", "0.3", "0.9"]),
+            1 => ("segment.ms", &["300", "1000", "4000"]),
+            2 => ("delete.retention.ms", &["0", "1000", "5000"]),
+            _ => ("cleanup.policy", policies),
+        };
+        let value = values[self.rng.below(values.len() as u64) as usize];
+        self.cluster.alter(&[(key, value)]);
+    }
+
+    /// A clean file changes or vanishes. Only one replica of a partition ever suffers damage.
+    fn damage(&mut self, at: usize) {
+        let id = self.some_partition();
+        let files = self.cluster.clean_files(at, id);
+        let world = &mut self.cluster.world;
+        let is_spared = world.rotten.get(&id).is_some_and(|(host, _)| *host != at);
+        if files.is_empty() || is_spared || world.hosts[at].planned {
+            return;
+        }
+        let (fs, path) =
+            (Arc::clone(&world.hosts[at].fs), &files[self.rng.below(files.len() as u64) as usize]);
+        let damaged = match self.rng.below(4) {
+            0 => fs.remove_file(path).and_then(|()| fs.sync_dir(&home(id))),
+            _ => (fs.open(path, OpenMode::Read).and_then(|file| file.len()))
+                .and_then(|length| fs.flip(path, self.rng.below(length), 1 << self.rng.below(8))),
+        };
+        damaged.expect("a file that can be damaged");
+        if !world.rotten.contains_key(&id) {
+            world.rotten.insert(id, (at, world.newest_replica(at)));
+        }
+        self.cluster.counts.damaged += 1;
+        if self.rng.once_in(2) {
+            self.cluster.scrub(at, id);
+        }
+    }
+}
+
+impl Cluster {
+    /// Verifies the clean files of a replica, as its scrub does from time to time.
+    pub(super) fn scrub(&self, at: usize, partition: PartitionId) {
+        let Some(reader) = self.world.reader_at(at, partition) else { return };
+        let (pace, mut after) = (Arc::new(AtOnce) as Arc<dyn Pace>, Default::default());
+        while let Some((next, _)) = reader.scrub_clean(after, &pace).expect("a disk that works") {
+            after = next;
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Clean files and segments that change or vanish.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
+use caudal_broker::log::{CleanPlan, Fs, Log, LogConfig, MetaLog, OpenMode, Pace};
+use caudal_harness::lying_fs::ROOT;
+use caudal_harness::suite::size;
+
+use super::*;
+use crate::compaction::cluster::home;
+use crate::rot::{AtOnce, segments};
+
+impl Cluster {
+    /// Opens the log of a broker that is down.
+    fn open_log(&self, at: usize) -> Log {
+        let (fs, root) = (self.world.hosts[at].fs.clone(), Path::new(ROOT));
+        let meta = &MetaLog::peek(&*fs, root).expect("a meta log")[&partition()];
+        let config = LogConfig { segment_bytes: 1 << 20, segment_ms: i64::MAX };
+        Log::open(fs, root, partition(), meta, config).expect("a log").log
+    }
+
+    /// Changes the first value in the segments of a log.
+    fn damage_first_batch(&self, at: usize) {
+        let fs = &self.world.hosts[at].fs;
+        let found = segments(&**fs, &home(partition())).expect("a log").into_iter().find_map(|path| {
+            let mut bytes = [0; 2000];
+            let file = fs.open(&path, OpenMode::Read).expect("a segment");
+            file.read_at(&mut bytes, SEGMENT_HEADER_BYTES).expect("a segment");
+            Some((path, bytes.windows(10).position(|window| window == [b'v'; 10])? as u64))
+        });
+        let (path, position) = found.expect("a batch");
+        fs.flip(&path, SEGMENT_HEADER_BYTES + position, 1).expect("a segment");
+    }
+}
+
+fn range(first: i64, last: i64) -> OffsetRange {
+    OffsetRange { first: Offset(first), last: Offset(last) }
+}
+
+#[test]
+fn a_missing_clean_file_is_an_error_until_an_operator_accepts_the_loss() {
+    let mut cluster = cluster(3, &[]);
+    cluster.put_large(20);
+    cluster.await_cleaning();
+    let first_left = cluster.reader(0).clean_pieces()[1].first.0;
+    for at in 0..3 {
+        cluster.stop(at);
+        cluster.world.hosts[at].fs.remove_file(&cluster.clean_files(at, partition())[0]).expect("a file");
+    }
+    (0..3).for_each(|at| cluster.world.start(at));
+    let [leader, follower, _] = cluster.roles();
+    cluster.pulses(50);
+    assert!((0..3).all(|at| cluster.is_damaged(at)));
+    cluster.stop(follower);
+    assert!(cluster.skip_lost(false).is_err_and(|why| why.contains("is down")));
+    cluster.world.start(follower);
+    cluster.pulses(50);
+    assert_eq!(cluster.skip_lost(true), Ok(vec![range(0, first_left - 1)]));
+    cluster.pulses(10);
+    assert!(cluster.is_damaged(leader), "a dry run changes nothing");
+    assert_eq!(cluster.skip_lost(false), Ok(vec![range(0, first_left - 1)]));
+    let left: Vec<i64> = (first_left..20).collect();
+    cluster.until("all replicas have the rest", |cluster| (0..3).all(|at| cluster.has(at, &left)));
+    cluster.models.entry(partition()).or_default().records.retain(|offset, _| *offset >= first_left);
+    cluster.put("19");
+    cluster.finish();
+}
+
+#[test]
+fn cleaning_does_not_hide_a_damaged_segment() {
+    let mut cluster = cluster(1, &[]);
+    cluster.held.insert(0);
+    let [lost, _, kept] = ["lost", "key", "key"].map(|key| cluster.put(key));
+    cluster.until("a run is due", |cluster| cluster.has_task(0));
+    cluster.damage_first_batch(0);
+    cluster.held.clear();
+    cluster.pulses(100);
+    assert!(cluster.is_damaged(0));
+    assert!(cluster.reader(0).clean_status().stuck.is_some_and(|why| why.contains("--accept-loss")));
+    assert_eq!(cluster.skip_lost(false), Ok(vec![range(lost, lost)]));
+    cluster.until("cleaning goes on", |cluster| cluster.has(0, &[kept]));
+    cluster.models.entry(partition()).or_default().records.remove(&lost);
+    cluster.finish();
+}
+
+#[test]
+fn a_damaged_segment_that_the_others_have_removed_is_fetched_as_clean_records() {
+    let mut cluster = cluster(3, &[]);
+    let [leader, damaged, _] = cluster.roles();
+    let first = cluster.probe(damaged).first;
+    cluster.held.insert(damaged);
+    let kept = cluster.put("kept");
+    cluster.clean_twice();
+    assert!(cluster.probe(leader).first > first);
+    cluster.damage_first_batch(damaged);
+    cluster.reader(damaged).scrub(0, &(Arc::new(AtOnce) as Arc<dyn Pace>)).expect("a disk that works");
+    assert!(cluster.is_damaged(damaged));
+    cluster.held.clear();
+    cluster.until("the segment is removed", |cluster| cluster.probe(damaged).first > first);
+    assert!(cluster.counts.fetched > 0 && cluster.offsets(damaged).expect("records").contains(&kept));
+    cluster.finish();
+}
+
+#[test]
+fn a_replica_whose_records_differ_from_the_majority_fetches_them_again() {
+    let mut cluster = cluster(3, &[]);
+    let [_, odd, _] = cluster.roles();
+    let all = ["a", "b", "c"].map(|key| cluster.put(key));
+    cluster.await_cleaning();
+    cluster.stop(odd);
+    let (log, end) = (cluster.open_log(odd), Offset(3));
+    let plan = CleanPlan {
+        file_bytes: 1 << 20,
+        file_ms: i64::MAX,
+        mapped_to: end,
+        clean_to: end,
+        ..CleanPlan::default()
+    };
+    let mut writer = log.clean_writer(Offset(0), plan);
+    for batch in log.reader().scan(Offset(0), end, 1 << 20).expect("records").batches {
+        writer.push(&batch, end, 0, |record| record.offset != 1).expect("a disk that works");
+    }
+    writer.finish(0).expect("a disk that works");
+    drop((writer, log));
+    cluster.world.start(odd);
+    cluster.until("it starts with its own records", |cluster| cluster.has(odd, &[0, 2]));
+    cluster.until("it has those of the others", |cluster| cluster.has(odd, &all));
+    cluster.finish();
+}
+
+#[test]
+fn replicas_that_cleaned_before_and_after_a_trim_do_not_differ() {
+    let mut cluster = cluster(3, &[("cleanup.policy", "compact,delete")]);
+    let [leader, late, _] = cluster.roles();
+    cluster.held.insert(late);
+    let [_, kept] = ["trimmed", "kept"].map(|key| cluster.put(key));
+    cluster.await_cleaning();
+    // Its run began at the old log start, and finds the first record deleted.
+    assert!(cluster.has_task(late));
+    let trim = Call::Trim { partition: partition(), before: Offset(kept), validate_only: false };
+    assert!(matches!(cluster.call(leader, partition(), trim), Reply::Trimmed(Ok(_))));
+    cluster.pulses(10);
+    cluster.held.clear();
+    cluster.pulses(80);
+    assert_eq!((cluster.counts.fetched, cluster.offsets(late).expect("records")), (0, vec![kept]));
+    cluster.finish();
+}
+
+/// The batches that a reader gets, and the offsets that it is told to be damaged.
+fn read_around_damage(reader: &Reader, end: i64) -> (Vec<Vec<u8>>, Vec<i64>) {
+    let (mut batches, mut damaged, mut position) = (Vec::new(), Vec::new(), Offset(0));
+    while position.0 < end {
+        let next = match reader.read(position, Offset(end), 1 << 20, true) {
+            Ok(read) => {
+                batches.extend(read.batches.iter().map(|batch| batch.to_vec()));
+                read.next_offset
+            }
+            Err(ReadError::Damaged { first, last }) => {
+                damaged.extend(first.0..=last.0);
+                last.plus(1)
+            }
+            Err(error) => panic!("{error}"),
+        };
+        assert!(next > position);
+        position = next;
+    }
+    (batches, damaged)
+}
+
+#[test]
+fn a_changed_byte_of_a_clean_file_costs_at_most_its_block_and_is_never_served() {
+    let mut cluster = cluster(1, &[]);
+    cluster.put_large(3);
+    cluster.await_cleaning();
+    cluster.stop(0);
+    let (fs, files) = (cluster.world.hosts[0].fs.clone(), cluster.clean_files(0, partition()));
+    let [path] = &files[..] else { panic!("{files:?}") };
+    let mut bytes = vec![0; 4 * LARGE];
+    let length = fs.open(path, OpenMode::Read).and_then(|file| file.read_at(&mut bytes, 0)).expect("a file");
+    let (intact, _) = read_around_damage(&cluster.open_log(0).reader(), 3);
+    // Every byte of the structure, and samples of the values and of the padding.
+    let is_filling = |at: usize| at >= 16 && bytes[at - 16..at + 16].iter().all(|byte| *byte == bytes[at]);
+    let stride = size(5, 1) as usize;
+    let mut losses = 0;
+    for at in (0..length).filter(|at| at % if is_filling(*at) { 997 * stride } else { stride } == 0) {
+        fs.flip(path, at as u64, 1 << (at % 8)).expect("a file");
+        let (batches, damaged) = read_around_damage(&cluster.open_log(0).reader(), 3);
+        let expected = (0..).zip(&intact).filter(|(offset, _)| !damaged.contains(offset));
+        assert!(
+            damaged.len() <= 1 && batches.iter().eq(expected.map(|(_, batch)| batch)),
+            "byte {at}: {damaged:?}"
+        );
+        losses += damaged.len();
+        fs.flip(path, at as u64, 1 << (at % 8)).expect("a file");
+    }
+    assert!(intact.len() == 3 && losses > 30, "{losses} bytes of blocks were changed");
+}
