@@ -47,7 +47,10 @@ impl Log {
         let from_the_future = self.appended.append_time > now_ms;
         let segments = if from_the_future { self.written_segments() } else { Vec::new() };
         self.future_dated.look(&segments, now_ms);
-        let first = self.active.contents.first_append_time;
+        let Contents { first_append_time, base, tip, .. } = self.active.contents;
+        // Skipped offsets must be cleaned too: on another replica they may share a segment with records, and keep its tombstones.
+        let skips = tip.next_offset > base.next_offset && self.has_clean_range();
+        let first = first_append_time.or(skips.then_some(tip.append_time));
         let first = first
             .map(|first| self.future_dated.since(self.active.sequence).map_or(first, |seen| seen.min(first)));
         if first.is_some_and(|first| now_ms.saturating_sub(first) >= self.config.segment_ms) {

@@ -82,3 +82,21 @@ fn a_batch_that_cannot_be_decoded_stays_and_so_do_the_tombstones_after_it() {
     assert!(cluster.has(0, &[&kept[..], &[next]].concat()));
     assert!(!cluster.has_task(0), "the cleaner does not try again and again");
 }
+
+#[test]
+fn skipped_offsets_at_the_end_of_an_idle_log_are_cleaned() {
+    let mut world = World::new(SEED, 3);
+    world.memory = true;
+    let mut cluster = Cluster::new(world, &[&EAGER[..], &[("memory.sync", "paced")]].concat());
+    let last = cluster.put("key");
+    cluster.pulses(30);
+    cluster.await_cleaning();
+    (0..3).for_each(|at| cluster.world.crash_as(at, Crash::PowerDies));
+    (0..3).for_each(|at| cluster.world.start(at));
+    let leader = cluster.leader();
+    // A follower's segment may have both records and skipped offsets. Its tombstones stay until all of it is cleaned.
+    cluster.until("the clean end passes them", |cluster| {
+        cluster.reader(leader).clean_status().clean_end.0 > last + 1
+    });
+    cluster.finish();
+}
