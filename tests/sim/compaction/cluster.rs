@@ -92,6 +92,8 @@ impl Cluster {
             cluster.alter(settings);
             cluster.pulses(4);
         }
+        // The first task of each cleaner only takes its reserve of disk space.
+        cluster.pulses(20);
         cluster
     }
 
