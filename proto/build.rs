@@ -19,8 +19,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Compiled separately, because the messages between brokers are not part of the API.
     println!("cargo:rerun-if-changed={PEER}");
     // Rare and large: without the boxes they are half of every message, which is moved several times on its way.
-    let rare =
-        ["Message.snapshot", "Message.announce", "Message.cleaning", "Message.clean_range", "Beat.cleaning"];
+    let rare = [
+        "Message.snapshot",
+        "Message.announce",
+        "Message.cleaning",
+        "Message.clean_range",
+        "Message.transaction",
+        "Beat.cleaning",
+    ];
     let rare = rare.map(|field| format!(".caudal.peer.v1.{field}"));
     let peer =
         rare.into_iter().fold(tonic_prost_build::configure().bytes("."), |peer, field| peer.boxed(field));

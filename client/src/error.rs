@@ -195,6 +195,10 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::InvalidTimestamp
         | Reason::BatchInflatesTooLarge
         | Reason::KeyRequired
+        | Reason::InvalidTransactionalId
+        | Reason::InvalidTransactionTimeout
+        | Reason::InvalidTransactionState
+        | Reason::TransactionFull
         | Reason::DeleteNotInPolicy
         | Reason::MoveUnderWay
         | Reason::NoMove
@@ -218,11 +222,13 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::UnknownPartition
         | Reason::UnknownNode
         | Reason::UnknownUser
+        | Reason::UnknownTransactionalId
         | Reason::UnknownGroup => ErrorKind::NotFound,
         Reason::TopicExists | Reason::UserExists => ErrorKind::Exists,
         Reason::TlsRequired | Reason::NotAuthenticated | Reason::NotAllowed => ErrorKind::Denied,
         Reason::ProducerUnknown
         | Reason::ProducerFenced
+        | Reason::ProducerIdMismatch
         | Reason::OutOfOrderSequence
         | Reason::DuplicateSequence
         | Reason::UnknownMember
@@ -237,6 +243,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::PartitionClosed
         | Reason::ShuttingDown
         | Reason::NotCoordinator
+        | Reason::TransactionInProgress
         | Reason::RebalanceUnderWay => ErrorKind::Busy,
         Reason::UnknownOutcome => ErrorKind::UnknownOutcome,
         Reason::TimedOut => ErrorKind::TimedOut,

@@ -69,6 +69,7 @@ fn answer(names: &Names, reply: &Reply) -> String {
         Reply::Trimmed(Ok((before, after))) => return format!("log start {before} -> {after}"),
         Reply::Control(Ok(reply)) => control(reply),
         Reply::Skipped(Ok(lost)) => format!("skipped {lost:?}"),
+        Reply::Producers(producers) => format!("producers {producers:?}"),
         Reply::Transferring(Ok(())) => "transferring".to_owned(),
         Reply::Confirmed(Ok(())) => "a majority knows of no other leader".to_owned(),
         Reply::Group(Ok(reply)) => groups::told(names, reply),
@@ -171,6 +172,9 @@ fn letter(names: &Names, message: &ShardMessage) -> String {
     match message {
         ShardMessage::Assign { partition, placement, .. } => {
             format!("assign {} replica={}", names.partition(*partition), placement.here)
+        }
+        ShardMessage::Transaction(partition, message) => {
+            format!("{:?} for {}", message.kind(), names.partition(*partition))
         }
         ShardMessage::Delete { partition, .. } => format!("delete {}", names.partition(*partition)),
         ShardMessage::Reports { reports, .. } => {

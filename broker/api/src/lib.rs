@@ -11,6 +11,7 @@
 //! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
 //! | [`access`] | authenticate, check a permission, users, ACLs |
+//! | [`transactions`] | transactional producers, their offsets, and administration |
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
@@ -34,5 +35,6 @@ pub mod monitoring;
 pub mod records;
 pub mod server;
 pub mod topics;
+pub mod transactions;
 
 pub use self::context::RequestContext;

@@ -4,9 +4,11 @@
 
 mod access;
 mod group;
+mod transaction;
 
 pub use access::AccessRefusal;
 pub use group::GroupRefusal;
+pub use transaction::TransactionRefusal;
 
 use crate::ids::{NodeId, Offset};
 use crate::limits::PRODUCERS_PER_PARTITION_MAX;
@@ -190,8 +192,10 @@ pub enum Refusal {
          write tombstones"
     )]
     DeleteNotInPolicy { topic: String },
-    /// Control and transactional batches.
-    #[error("transactions are not supported yet: control batches and transactional batches are rejected")]
+    #[error(
+        "a batch must be transactional exactly if its producer and its request have a transactional id, and only \
+         brokers write control batches"
+    )]
     TransactionsUnsupported,
     /// The sequence is not 0, and the partition does not know the producer.
     #[error(

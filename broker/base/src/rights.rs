@@ -81,6 +81,11 @@ impl<'a> Right<'a> {
         Right { operation, resource: ResourceType::Group, name }
     }
 
+    /// An operation on a transactional id.
+    pub fn transactional_id(operation: Operation, name: &'a str) -> Right<'a> {
+        Right { operation, resource: ResourceType::TransactionalId, name }
+    }
+
     pub fn cluster(operation: Operation) -> Right<'a> {
         Right { operation, resource: ResourceType::Cluster, name: "" }
     }

@@ -3,22 +3,28 @@
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Position, Term};
+use caudal_proto::batch::Marker;
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::damage::Hole;
 use super::index::{IndexEntry, SparseIndex};
+use super::outcomes::Outcomes;
 use super::producers::{ProducerFold, ProducerFrame};
 use super::segment::SEGMENT_HEADER_BYTES;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{FrameHeader, Kind, Tip};
 
-/// The two indexes of a segment. The writer adds to them while readers search them.
+/// The two indexes of a segment, and its transaction markers. The writer adds to them while readers search them.
 #[derive(Debug, Default)]
-pub(super) struct Indexes(RwLock<(SparseIndex, TimeIndex)>);
+pub(super) struct Indexes(RwLock<(SparseIndex, TimeIndex)>, RwLock<Outcomes>);
 
 impl Indexes {
-    pub(super) fn new(sparse: SparseIndex, time: TimeIndex) -> Indexes {
-        Indexes(RwLock::new((sparse, time)))
+    pub(super) fn new(sparse: SparseIndex, time: TimeIndex, outcomes: Outcomes) -> Indexes {
+        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes))
+    }
+
+    pub(super) fn outcomes(&self) -> RwLockReadGuard<'_, Outcomes> {
+        self.1.read()
     }
 
     /// Both indexes, for a search. The lock is held for one binary search.
@@ -119,12 +125,24 @@ impl Contents {
     /// Adds the frame at `end`, with its payload.
     pub(super) fn push(&mut self, header: &FrameHeader, payload: &[u8]) {
         let position = Position(self.end);
+        if header.replaces_damage() {
+            self.indexes.1.write().note_unknown(self.tip.next_offset, header.base_offset);
+        }
         self.push_header(header);
         if header.count > 0 {
             self.max_timestamp = Some(self.max_timestamp.unwrap_or(i64::MIN).max(header.max_timestamp));
         }
         match ProducerFrame::of(header, payload) {
-            Some(batch) => self.producers.push(batch),
+            Some(batch) => {
+                if let Some(marker) = batch.is_marker().then(|| Marker::parse(payload)).flatten() {
+                    self.indexes
+                        .1
+                        .write()
+                        .markers
+                        .insert((marker.producer_id, header.base_offset), marker.commit);
+                }
+                self.producers.push(batch);
+            }
             None if header.kind != Kind::Batch => {
                 self.others.push(OtherEntry { index: header.index, kind: header.kind, position });
             }
@@ -134,7 +152,7 @@ impl Contents {
 
     /// Adds the frame at `end`, whose payload is damaged.
     pub(super) fn push_damaged(&mut self, header: &FrameHeader) {
-        self.holes.push(Hole {
+        self.push_hole(Hole {
             first_index: header.index,
             last_index: header.index,
             first_offset: header.base_offset,
@@ -145,7 +163,7 @@ impl Contents {
 
     /// Skips bytes that cannot be read: the next intact frame is `next`, at `position`.
     pub(super) fn skip_to(&mut self, next: &FrameHeader, position: u64) {
-        self.holes.push(Hole {
+        self.push_hole(Hole {
             first_index: self.tip.index.next(),
             last_index: next.index.prev(),
             first_offset: self.tip.next_offset,
@@ -164,13 +182,18 @@ impl Contents {
 
     /// Marks everything up to `next` as missing or damaged; `next` is the end of the entry before the following segment.
     pub(super) fn skip_rest(&mut self, next: &Tip) {
-        self.holes.push(Hole {
+        self.push_hole(Hole {
             first_index: self.tip.index.next(),
             last_index: next.index,
             first_offset: self.tip.next_offset,
             next_offset: next.next_offset,
         });
         self.tip = *next;
+    }
+
+    fn push_hole(&mut self, hole: Hole) {
+        self.indexes.1.write().note_unknown(hole.first_offset, hole.next_offset);
+        self.holes.push(hole);
     }
 
     fn push_header(&mut self, header: &FrameHeader) {

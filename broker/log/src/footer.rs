@@ -11,9 +11,10 @@ use caudal_broker_base::ids::{Index, Offset, PartitionId, Position, Term};
 use prost::Message;
 
 use super::contents::{Contents, Indexes, OtherEntry};
-use super::damage::Hole;
+use super::damage::{Hole, OffsetRange};
 use super::index::{IndexEntry, SparseIndex};
-use super::producers::{ProducerFold, ProducerFrame};
+use super::outcomes::Outcomes;
+use super::producers::{OpenTransaction, ProducerFold, ProducerFrame};
 use super::segment::SegmentHeader;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{File, Fs, Kind, LogStart, OpenMode, Tip, is_no_space, paths};
@@ -60,6 +61,12 @@ struct ProducerRecord {
     term: u64,
     #[prost(int64, tag = "8")]
     append_time: i64,
+    #[prost(int64, optional, tag = "9")]
+    open_offset: Option<i64>,
+    #[prost(int64, tag = "10")]
+    open_ms: i64,
+    #[prost(int32, optional, tag = "11")]
+    marker: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -119,6 +126,16 @@ struct FooterRecord {
     producers: Vec<ProducerRecord>,
     #[prost(message, repeated, tag = "21")]
     holes: Vec<HoleRecord>,
+    /// The transaction markers, by producer id. The id is stored as the difference to the one before.
+    #[prost(int64, repeated, tag = "22")]
+    marker_producers: Vec<i64>,
+    #[prost(int64, repeated, tag = "23")]
+    marker_offsets: Vec<i64>,
+    #[prost(bool, repeated, tag = "24")]
+    marker_commits: Vec<bool>,
+    /// The first and the last offset of each range that may have held markers.
+    #[prost(int64, repeated, tag = "25")]
+    unknown: Vec<i64>,
 }
 
 impl From<Tip> for TipRecord {
@@ -156,6 +173,9 @@ impl From<ProducerFrame> for ProducerRecord {
             index: batch.index.0,
             term: batch.term.0,
             append_time: batch.append_time,
+            open_offset: batch.open.map(|open| open.first_offset.0),
+            open_ms: batch.open.map_or(0, |open| open.append_time),
+            marker: batch.marker,
         }
     }
 }
@@ -171,6 +191,10 @@ impl ProducerRecord {
             index: Index(self.index),
             term: Term(self.term),
             append_time: self.append_time,
+            open: self
+                .open_offset
+                .map(|offset| OpenTransaction { first_offset: Offset(offset), append_time: self.open_ms }),
+            marker: self.marker,
         })
     }
 }
@@ -178,7 +202,13 @@ impl ProducerRecord {
 fn record(header: &SegmentHeader, contents: &Contents) -> FooterRecord {
     let indexes = contents.indexes.read();
     let (sparse, time) = (indexes.0.entries(), indexes.1.entries());
+    let outcomes = contents.indexes.outcomes();
+    let difference = |before: &mut i64, (id, _): &(i64, Offset)| Some(id - std::mem::replace(before, *id));
     FooterRecord {
+        marker_producers: outcomes.markers.keys().scan(0, difference).collect(),
+        marker_offsets: outcomes.markers.keys().map(|(_, offset)| offset.0).collect(),
+        marker_commits: outcomes.markers.values().copied().collect(),
+        unknown: outcomes.unknown.iter().flat_map(|range| [range.first.0, range.last.0]).collect(),
         partition: header.partition.to_bytes().to_vec(),
         generation: header.generation,
         sequence: header.sequence,
@@ -234,6 +264,22 @@ impl FooterRecord {
         )
     }
 
+    fn outcomes(&self) -> Outcomes {
+        let ids = self.marker_producers.iter().scan(0_i64, |id, difference| {
+            *id = id.wrapping_add(*difference);
+            Some(*id)
+        });
+        let keys = ids.zip(self.marker_offsets.iter().copied().map(Offset));
+        let unknown = self
+            .unknown
+            .chunks_exact(2)
+            .map(|ends| OffsetRange { first: Offset(ends[0]), last: Offset(ends[1]) });
+        Outcomes {
+            markers: keys.zip(self.marker_commits.iter().copied()).collect(),
+            unknown: unknown.collect(),
+        }
+    }
+
     fn others(&self) -> Option<Vec<OtherEntry>> {
         let fields = self.other_indexes.iter().zip(&self.other_kinds).zip(&self.other_positions);
         fields
@@ -254,7 +300,7 @@ impl FooterRecord {
         for producer in &self.producers {
             producers.push(producer.batch()?);
         }
-        let indexes = Arc::new(Indexes::new(self.sparse(), self.time()));
+        let indexes = Arc::new(Indexes::new(self.sparse(), self.time(), self.outcomes()));
         let contents = Contents {
             tip: self.tip.clone()?.into(),
             last_position: self.last_position,
@@ -388,6 +434,8 @@ mod tests {
         let mut producers = ProducerFold::default();
         for number in 1..4 {
             producers.push(ProducerFrame {
+                open: None,
+                marker: None,
                 producer_id: number,
                 epoch: 0,
                 first_sequence: 0,
@@ -407,6 +455,7 @@ mod tests {
         let indexes = Indexes::new(
             SparseIndex::from_entries((1..9).map(entry).collect()),
             TimeIndex::from_entries((1..9).map(time).collect()),
+            Outcomes::default(),
         );
         let holes = vec![Hole {
             first_index: Index(4),

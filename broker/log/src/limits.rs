@@ -78,3 +78,6 @@ pub const CLEAN_CHECKPOINTS_MAX: usize = 16;
 
 /// Younger records are never cleaned, so that a consumer which keeps up receives every record.
 pub const CLEAN_AGE_MS_MIN: i64 = 2000;
+
+/// How many transactions that span several segments a log remembers the markers of, so that no read loads all their indexes again.
+pub const LONG_TRANSACTIONS_REMEMBERED: usize = 1024;

@@ -6,14 +6,15 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_proto::batch::Marker;
 
 use super::frame::BATCH_HEADER_BYTES;
-use super::{FrameHeader, Kind};
+use super::{Entry, FrameHeader, Kind};
 use crate::limits::{
     PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT, PRODUCERS_PER_PARTITION_MAX,
 };
 
-/// A batch of an idempotent producer.
+/// A batch or a marker of an idempotent producer, and the state of its transactions afterwards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerFrame {
     /// The producer's id, 0 or above.
@@ -22,7 +23,7 @@ pub struct ProducerFrame {
     pub epoch: i16,
     /// The sequence of the batch's first record.
     pub first_sequence: i32,
-    /// How many records the batch has.
+    /// How many sequence numbers the batch takes; none for a marker.
     pub count: u32,
     /// The offset of its first record.
     pub base_offset: Offset,
@@ -32,28 +33,70 @@ pub struct ProducerFrame {
     pub term: Term,
     /// When the leader appended it, in ms.
     pub append_time: i64,
+    pub open: Option<OpenTransaction>,
+    /// The number in the producer's last marker.
+    pub marker: Option<i32>,
+}
+
+/// Where and when a transaction began in a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OpenTransaction {
+    pub first_offset: Offset,
+    pub append_time: i64,
 }
 
 impl ProducerFrame {
     /// Reads the producer fields of a batch; `None` for other entries and for batches without a producer id.
-    pub fn of(header: &FrameHeader, payload: &[u8]) -> Option<ProducerFrame> {
-        if header.kind != Kind::Batch || payload.len() < BATCH_HEADER_BYTES {
-            return None;
-        }
-        let producer_id = i64::from_be_bytes(payload[43..51].try_into().ok()?);
-        if producer_id < 0 {
-            return None;
-        }
+    pub fn of(frame: &FrameHeader, payload: &[u8]) -> Option<ProducerFrame> {
+        let place = (frame.index, frame.term, frame.base_offset, frame.append_time);
+        ProducerFrame::read(payload, frame.count, place).filter(|_| frame.kind == Kind::Batch)
+    }
+
+    /// The same for an entry.
+    pub fn of_entry(entry: &Entry) -> Option<ProducerFrame> {
+        let place = (entry.index, entry.term, entry.base_offset, entry.append_time);
+        ProducerFrame::read(&entry.payload, entry.count, place).filter(|_| entry.kind == Kind::Batch)
+    }
+
+    fn read(
+        batch: &[u8],
+        count: u32,
+        (index, term, base_offset, append_time): (Index, Term, Offset, i64),
+    ) -> Option<ProducerFrame> {
+        let header = batch.get(..BATCH_HEADER_BYTES)?;
+        let producer_id = Some(i64::from_be_bytes(header[43..51].try_into().ok()?)).filter(|id| *id >= 0)?;
+        let is_transactional = header[22] & 0x10 != 0;
+        let marker = is_transactional.then(|| Marker::parse(batch)).flatten().map(|marker| marker.number);
+        let first_sequence = i32::from_be_bytes(header[53..57].try_into().ok()?);
         Some(ProducerFrame {
             producer_id,
-            epoch: i16::from_be_bytes(payload[51..53].try_into().ok()?),
-            first_sequence: i32::from_be_bytes(payload[53..57].try_into().ok()?),
-            count: header.count,
-            base_offset: header.base_offset,
-            index: header.index,
-            term: header.term,
-            append_time: header.append_time,
+            epoch: i16::from_be_bytes(header[51..53].try_into().ok()?),
+            first_sequence: if marker.is_some() { 0 } else { first_sequence },
+            count: if marker.is_some() { 0 } else { count },
+            base_offset,
+            index,
+            term,
+            append_time,
+            open: (is_transactional && marker.is_none())
+                .then_some(OpenTransaction { first_offset: base_offset, append_time }),
+            marker,
         })
+    }
+
+    pub fn is_marker(&self) -> bool {
+        self.count == 0 && self.marker.is_some()
+    }
+
+    /// The frame with what it inherits from the one before of its producer. A marker passes on the next sequence number if the
+    /// epoch stays.
+    pub fn following(self, before: Option<&ProducerFrame>) -> ProducerFrame {
+        let Some(before) = before else { return self };
+        let first_sequence = match self.is_marker() && self.epoch == before.epoch {
+            true => before.first_sequence.wrapping_add(before.count.cast_signed()) & i32::MAX,
+            false => self.first_sequence,
+        };
+        let open = self.open.map(|own| before.open.map_or(own, |earlier| earlier.min(own)));
+        ProducerFrame { first_sequence, open, marker: self.marker.or(before.marker), ..self }
     }
 }
 
@@ -71,6 +114,7 @@ impl ProducerFold {
         if batches.back().is_some_and(|last| last.index >= batch.index) {
             return;
         }
+        let batch = batch.following(batches.back());
         // Twice as many as are needed: the newest may still be truncated, and then those before them count.
         if batches.len() == 2 * PRODUCER_BATCHES_REMEMBERED {
             batches.pop_front();
@@ -83,9 +127,11 @@ impl ProducerFold {
     }
 
     /// Forgets producers that have expired at `now`, an append time. If there are too many, it also forgets those that have not
-    /// written for the longest time. The newest producers stay, however old they are.
+    /// written for the longest time. The newest producers stay, however old they are, and so do those with an
+    /// open transaction.
     pub(super) fn forget(&mut self, now_ms: i64) {
         let newest = self.producers.iter().filter_map(|(id, batches)| Some((batches.back()?, *id)));
+        let newest = newest.filter(|(batch, _)| batch.open.is_none());
         let mut last: Vec<(Index, i64, i64)> =
             newest.map(|(batch, id)| (batch.index, batch.append_time, id)).collect();
         last.sort_unstable();
@@ -134,6 +180,8 @@ mod tests {
             index: Index(index),
             term: Term(1),
             append_time,
+            open: None,
+            marker: None,
         }
     }
 

@@ -8,6 +8,7 @@ mod by_term;
 mod by_time;
 mod clean;
 mod entries;
+mod transactions;
 mod uncommitted;
 mod walk;
 
@@ -19,14 +20,16 @@ use caudal_broker_base::ids::{Index, Offset};
 
 pub use self::by_offset::Dates;
 pub use self::clean::Scanned;
+use self::transactions::Verdict;
+pub use self::transactions::Visibility;
 pub use self::uncommitted::UncommittedTail;
 use self::walk::{Step, Walk};
-use super::OffsetRange;
 use super::clean::{Source, clean_bytes};
 use super::damage::Damage;
 use super::scan::ScanError;
 use super::segment::Sealed;
 use super::shared::{Segments, Shared, View};
+use super::{FrameHeader, OffsetRange};
 
 /// A handle for readers. It stays valid when segments are added or removed, and is cheap to clone.
 #[derive(Clone)]
@@ -78,6 +81,7 @@ struct Request {
     until: Offset,
     limit: ReadLimit,
     cold: bool,
+    visibility: Visibility,
 }
 
 /// How many bytes a read returns.
@@ -186,11 +190,26 @@ impl Reader {
         limit: ReadLimit,
         cold: bool,
     ) -> Result<ReadBatches, ReadError> {
+        self.read_visible((from, end), limit, cold, Visibility::ALL)
+    }
+
+    /// As [`Reader::read_limited`], for only some batches. Where it leaves batches out, it reads on to the next one that it returns.
+    ///
+    /// # Errors
+    /// As [`Reader::read`]. A transactional batch counts as damaged if its marker may be.
+    pub fn read_visible(
+        &self,
+        (from, end): (Offset, Offset),
+        limit: ReadLimit,
+        cold: bool,
+        visibility: Visibility,
+    ) -> Result<ReadBatches, ReadError> {
         let (end, hold) = match self.hold(end) {
             Err(ReadError::Withdrawn { committed }) if from < committed => (committed, None),
             hold => (end, hold?),
         };
-        let mut out = self.read_range(from, Request { end, until: end, limit, cold }, &mut |_| {})?;
+        let mut out =
+            self.read_range(from, Request { end, until: end, limit, cold, visibility }, &mut |_| {})?;
         if let Some(hold) = hold {
             hold.copy(&mut out.batches);
         }
@@ -318,7 +337,7 @@ impl Reader {
         &self,
         view: &View,
         known: &Damage,
-        Request { end, until, limit, cold }: Request,
+        Request { end, until, limit, cold, visibility }: Request,
         out: &mut ReadBatches,
         appended: &mut impl FnMut(i64),
     ) -> Result<bool, ReadError> {
@@ -349,16 +368,13 @@ impl Reader {
                     if !limit.allows(out, header.payload_len as usize) || out.overlaps(header.base_offset) {
                         return Ok(false);
                     }
-                    match damaged(out.next_offset, header.next_offset()) {
-                        Some(range) => range,
-                        None => match walk.payload(&header, position) {
-                            Ok(batch) => {
-                                appended(header.append_time);
-                                out.push(header.next_offset(), batch);
-                                continue;
-                            }
-                            Err(_) => self.mark(header.index, header.base_offset, header.next_offset()),
-                        },
+                    let batch = match damaged(out.next_offset, header.next_offset()) {
+                        Some(range) => return out.stop_at(range),
+                        None => walk.payload(&header, position).ok(),
+                    };
+                    match self.add_batch(&header, batch, visibility, out, appended)? {
+                        true => continue,
+                        false => return Ok(false),
                     }
                 }
                 Step::Frame { .. } | Step::End => {
@@ -379,6 +395,30 @@ impl Reader {
                 }
             };
             return out.stop_at(bad);
+        }
+        Ok(true)
+    }
+
+    /// Adds a batch if it is visible; `None` stands for a damaged payload. Returns whether to read on.
+    fn add_batch(
+        &self,
+        header: &FrameHeader,
+        batch: Option<Bytes>,
+        visibility: Visibility,
+        out: &mut ReadBatches,
+        appended: &mut impl FnMut(i64),
+    ) -> Result<bool, ReadError> {
+        let Some(batch) = batch else {
+            return out.stop_at(self.mark(header.index, header.base_offset, header.next_offset()));
+        };
+        match self.verdict(header, &batch, visibility)? {
+            Verdict::Return => {
+                appended(header.append_time);
+                out.push(header.next_offset(), batch);
+            }
+            Verdict::Skip => out.next_offset = header.next_offset(),
+            Verdict::Stop => return Ok(false),
+            Verdict::Damaged(range) => return out.stop_at(range),
         }
         Ok(true)
     }

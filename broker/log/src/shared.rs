@@ -1,6 +1,6 @@
 //! What the writer and the readers of a log share.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -54,7 +54,11 @@ pub(super) struct Shared {
     cuts: AtomicU64,
     /// The sealed segments that were read last; the latest is at the back.
     loaded: Mutex<VecDeque<(u64, Arc<Loaded>)>>,
+    long_transactions: Mutex<LongTransactions>,
 }
+
+/// By producer id: an offset of a transaction, that of its marker in a later segment, and whether that commits.
+type LongTransactions = BTreeMap<i64, (Offset, Offset, bool)>;
 
 impl Shared {
     pub(super) fn new(
@@ -68,7 +72,18 @@ impl Shared {
         let segments = ArcSwap::from_pointee(segments);
         let (damage, damaged_entries, loaded) = (Mutex::new(damage), Mutex::default(), Mutex::default());
         let cuts = AtomicU64::new(0);
-        Shared { fs, dir, clean, segments, damage, damaged_entries, recent_from, cuts, loaded }
+        Shared {
+            fs,
+            dir,
+            clean,
+            segments,
+            damage,
+            damaged_entries,
+            recent_from,
+            cuts,
+            loaded,
+            long_transactions: Mutex::default(),
+        }
     }
 
     pub(super) fn segments(&self) -> Arc<Segments> {
@@ -86,6 +101,10 @@ impl Shared {
     /// The damaged entries. Never lock them while [`Shared::damage`] is locked.
     pub(super) fn damaged_entries(&self) -> MutexGuard<'_, DamagedEntries> {
         self.damaged_entries.lock()
+    }
+
+    pub(super) fn long_transactions(&self) -> MutexGuard<'_, LongTransactions> {
+        self.long_transactions.lock()
     }
 
     pub(super) fn recent_from(&self) -> Offset {

@@ -4,6 +4,8 @@
 //! (`rounds.rs`). Heartbeats that change nothing are answered from the applied state. Only the leader knows when it last heard
 //! from each member (`sessions.rs`), so a new leader gives every member a full session. `node/partition/groups.rs` connects the
 //! coordinator to its partition.
+//!
+//! The same leader coordinates transactions (`transactions.rs`), and takes part in them with its groups' offsets (`participant.rs`).
 
 use std::sync::Arc;
 
@@ -13,19 +15,23 @@ use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
     Catalog, Commit, GroupCommand, GroupPlan, GroupReply, GroupRequest, GroupRound, Groups, GroupsApplied,
-    GroupsContext,
+    GroupsContext, TransactionRequest,
 };
+use caudal_proto::peer;
 
 use super::event::{Effect, Output, ReplicaStart, Ticket};
 use super::replicated::{Replicated, State};
 use super::reply::Reply;
+use super::shard_state::ShardState;
 use crate::consensus::Replica;
 use crate::limits::{COMMAND_BYTES_MAX, FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
 
 #[cfg(test)]
 mod instance_tests;
+mod participant;
 mod rounds;
 mod sessions;
+mod transactions;
 
 use rounds::{CommandBatch, PendingRequest, Rounds};
 
@@ -50,6 +56,7 @@ impl State for Groups {
 
 /// The groups of one partition, and what only its leader knows.
 pub(super) struct Coordinator {
+    partition: PartitionId,
     groups: Replicated<Groups>,
     leads: Leads,
     rounds: Rounds,
@@ -61,6 +68,10 @@ pub(super) struct Coordinator {
     answers: Vec<(Ticket, Result<GroupReply, Refusal>)>,
     /// The command level that a request needs and the cluster does not use yet; 0 if there is none.
     wanted_level: u32,
+    transactions: transactions::TransactionWork,
+    joining: participant::JoiningOffsets,
+    /// Messages about transactions to be sent.
+    messages: Vec<peer::Transaction>,
 }
 
 /// Whether this broker coordinates.
@@ -78,15 +89,23 @@ impl Coordinator {
     /// # Errors
     /// The log has something that this version does not know: the reason as text.
     pub(super) fn open(replica_start: &ReplicaStart) -> Result<Coordinator, String> {
-        Ok(Coordinator {
-            groups: Replicated::open(replica_start)?,
+        Ok(Coordinator::new(replica_start.group.partition, Replicated::open(replica_start)?))
+    }
+
+    fn new(partition: PartitionId, groups: Replicated<Groups>) -> Coordinator {
+        Coordinator {
+            partition,
+            groups,
             leads: Leads::No,
             rounds: Rounds::default(),
             sessions: Sessions::default(),
             doubts: None,
             answers: Vec::new(),
             wanted_level: 0,
-        })
+            transactions: transactions::TransactionWork::default(),
+            joining: participant::JoiningOffsets::default(),
+            messages: Vec::new(),
+        }
     }
 
     /// The groups as applied so far.
@@ -152,7 +171,13 @@ impl Coordinator {
                 news => self.answer(ticket, news.map(GroupReply::Member)),
             },
             // Committed offsets must be at least as new as those that other clients have seen.
-            GroupRequest::Offsets { .. } => self.gather(PendingRequest::Question(request, ticket), ticket),
+            GroupRequest::Offsets { .. }
+            | GroupRequest::Transaction(TransactionRequest::StableOffsets { .. }) => {
+                self.gather(PendingRequest::Question(request, ticket), ticket);
+            }
+            GroupRequest::Transaction(request) => {
+                self.transaction_request(ticket, request, context.topics, tick)
+            }
             _ if self.groups.is_of_stranger(&request) => {
                 self.gather(PendingRequest::Question(request, ticket), ticket)
             }
@@ -285,8 +310,11 @@ impl Coordinator {
         context: &GroupsContext<'_>,
         tick: u64,
     ) -> Result<(), String> {
-        let Some(GroupsApplied { replies, changed }) = self.groups.apply(entry)? else { return Ok(()) };
+        let Some(GroupsApplied { replies, changed, transactions }) = self.groups.apply(entry)? else {
+            return Ok(());
+        };
         let Leads::Yes(_) = self.leads else { return Ok(()) };
+        transactions.into_iter().for_each(|event| self.transaction_event(event, tick));
         let (round, lost) = self.rounds.applied(entry);
         let lost = lost.into_iter().flat_map(CommandBatch::tickets);
         self.answers.extend(lost.map(|ticket| (ticket, Err(Refusal::UnknownOutcome))));
@@ -306,7 +334,9 @@ impl Coordinator {
         let Some(CommandBatch { changes, questions, ends, .. }) = round else { return Ok(()) };
         ends.iter().for_each(|(group, member)| self.sessions.decided(group, member));
         for (ticket, reply) in changes.into_iter().zip(replies) {
-            if let Some(ticket) = ticket {
+            if let Some(ticket) = ticket
+                && let Some(reply) = reply.map(|reply| self.hold_reply(ticket, reply, tick)).transpose()
+            {
                 self.answer(ticket, reply);
             }
         }
@@ -332,7 +362,7 @@ impl Coordinator {
     }
 
     /// Begins or ends to coordinate when the partition's replica here gains or loses the leadership.
-    pub(super) fn look(&mut self, replica: &Replica, leader: Option<NodeId>, tick: u64) {
+    pub(super) fn look(&mut self, replica: &Replica, leader: Option<NodeId>, (mono_ms, tick): (u64, u64)) {
         let term = replica.is_ready_leader().then(|| replica.term());
         self.leads = match (self.leads, term) {
             (Leads::No, None) => Leads::No,
@@ -347,6 +377,7 @@ impl Coordinator {
             && replica.applied() >= commit
         {
             self.leads = Leads::Yes(term);
+            self.resume_transactions(mono_ms, tick);
             // Members get a full session here, since only the previous coordinator knows when it last heard from them.
             for known in self.groups.members() {
                 self.sessions.note(&known, tick + FAILOVER_GRACE_TICKS);
@@ -363,7 +394,8 @@ impl Coordinator {
     pub(super) fn end(&mut self, leader: Option<NodeId>) {
         (self.leads, self.doubts, self.wanted_level) = (Leads::No, None, 0);
         let (proposed, mut never) = self.rounds.end();
-        never.extend(self.sessions.take_all_watches());
+        never.extend(self.take_waiting());
+        self.transactions = transactions::TransactionWork::default();
         self.sessions = Sessions::default();
         self.answers.extend(proposed.into_iter().map(|ticket| (ticket, Err(Refusal::UnknownOutcome))));
         let elsewhere = Refusal::from(GroupRefusal::NotCoordinator { leader, address: None });
@@ -376,6 +408,8 @@ impl Coordinator {
         if self.wanted_level <= context.topics.level_in_use() {
             self.wanted_level = 0;
         }
+        self.tick_transactions(context.topics, tick);
+        self.tick_joins(tick);
         for command in self.sessions.expired(tick) {
             self.gather_own(command, context.topics);
         }
@@ -389,8 +423,20 @@ impl Coordinator {
 
     /// Called when the broker stops: refuses requests that wait for changes.
     pub(super) fn stop(&mut self) {
-        let waiting = self.sessions.take_all_watches();
+        let waiting = self.take_waiting();
         self.answers.extend(waiting.into_iter().map(|ticket| (ticket, Err(Refusal::ShuttingDown))));
+    }
+
+    /// The requests that wait for something other than an entry.
+    fn take_waiting(&mut self) -> Vec<Ticket> {
+        [self.sessions.take_all_watches(), self.transactions.take_tickets(), self.joining.take_tickets()]
+            .concat()
+    }
+
+    /// Sends the answers and the messages.
+    pub(super) fn flush(&mut self, shard: &mut ShardState) {
+        shard.outputs.extend(self.take_answers());
+        self.messages.drain(..).for_each(|message| shard.send_transaction(message));
     }
 
     /// Takes the answers to be sent, as outputs.
@@ -412,13 +458,8 @@ mod tests {
     #[test]
     fn a_change_waits_until_the_cluster_uses_its_level() {
         let mut coordinator = Coordinator {
-            groups: Replicated::default(),
             leads: Leads::Yes(Term(1)),
-            rounds: Rounds::default(),
-            sessions: Sessions::default(),
-            doubts: None,
-            answers: Vec::new(),
-            wanted_level: 0,
+            ..Coordinator::new(PartitionId::CONTROL, Replicated::default())
         };
         let (partition, metadata) = (PartitionId::CONTROL, Arc::default());
         let offsets = vec![NewOffset { partition, offset: Offset(1), leader_epoch: -1, metadata }];

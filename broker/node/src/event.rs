@@ -7,7 +7,7 @@ use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Sha
 pub use caudal_broker_base::trusted_time::Now;
 use caudal_broker_log::{CleanProgress, Entry, LogStart, OffsetRange, RoomFor, SegmentFacts, Voters};
 use caudal_broker_state::{
-    Catalog, GroupRequest, ProducerFrame, Request as ControlRequest, SuccessorReplica, TopicConfig,
+    Catalog, GroupRequest, Producer, ProducerFrame, Request as ControlRequest, SuccessorReplica, TopicConfig,
 };
 use caudal_proto::batch::Header;
 use caudal_proto::peer;
@@ -41,12 +41,23 @@ pub struct Batch {
     /// The batch as the producer made it.
     pub bytes: Bytes,
     pub first_sequence: FirstSequence,
+    /// Set exactly if the batch is transactional.
+    pub transaction: Option<BatchTransaction>,
+}
+
+/// The transaction that a batch belongs to.
+#[derive(Debug, Clone)]
+pub struct BatchTransaction {
+    /// The transactional id, which the sender may write.
+    pub id: Arc<str>,
+    /// Whether the partition joins the transaction, as in KIP-890. Otherwise the client must have added it.
+    pub adds: bool,
 }
 
 impl Batch {
     /// A batch whose producer, if the partition does not know it, must begin with sequence 0.
     pub fn new(header: Header, bytes: Bytes) -> Batch {
-        Batch { header, bytes, first_sequence: FirstSequence::Zero }
+        Batch { header, bytes, first_sequence: FirstSequence::Zero, transaction: None }
     }
 }
 
@@ -83,6 +94,13 @@ pub enum Call {
         partition: PartitionId,
         /// Says which they are, without changing anything.
         validate_only: bool,
+    },
+    /// Asks for the last batch of each producer.
+    Producers(PartitionId),
+    /// Aborts a producer's open transaction in this partition only. The reply is that of `Produce`, for the marker.
+    AbortTransaction {
+        partition: PartitionId,
+        producer: Producer,
     },
     /// A request to the control partition.
     Control(ControlRequest),
@@ -431,7 +449,7 @@ pub struct CleanOrder {
     pub clean_to: Offset,
     pub remove_to: Offset,
     pub tombstones_to: Offset,
-    /// The last entry that is committed and applied here, and the offset after it.
+    /// The last entry that is committed and applied here, and the last stable offset there.
     pub applied: Index,
     pub committed: Offset,
     /// The clean files differ from those of a majority.

@@ -40,6 +40,7 @@ mod reports;
 mod shard_message;
 mod shard_state;
 mod stats;
+mod transaction_messages;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -56,8 +57,8 @@ use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
-    Acks, Batch, Call, CleanOrder, CleanOutput, DiskSpace, Effect, FirstSequence, Input, LogEvent,
-    NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
+    Acks, Batch, BatchTransaction, Call, CleanOrder, CleanOutput, DiskSpace, Effect, FirstSequence, Input,
+    LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
 pub use partition::Elsewhere;
@@ -121,7 +122,7 @@ impl Node {
     pub fn new(options: Options) -> Node {
         let mut node = Node {
             partitions: BTreeMap::new(),
-            shard: ShardState::default(),
+            shard: ShardState { shards: options.shards, ..ShardState::default() },
             control: (options.shard == ShardId(0)).then(Control::default),
             incarnations: 0,
             stopped_at: 0,
@@ -171,7 +172,7 @@ impl Node {
             Input::Dropped { partition, replica } => {
                 self.with(partition, |partition, shard| partition.dropped(replica, shard));
             }
-            Input::Shard(message) => self.shard_message(message),
+            Input::Shard(message) => self.shard_message(now, message, disk),
             Input::Stop => {
                 (self.shard.stopping, self.stopped_at) = (true, self.shard.ticks);
                 self.partitions.values_mut().for_each(|partition| partition.end_watches(&mut self.shard));
@@ -196,6 +197,14 @@ impl Node {
                     self.find(id).and_then(|(partition, shard)| partition.skip_lost(validate_only, shard));
                 self.shard.reply(ticket, Reply::Skipped(lost));
             }
+            Call::Producers(id) => {
+                let producers = self.find(id).and_then(|(partition, _)| partition.producers());
+                self.shard.reply(ticket, Reply::Producers(producers));
+            }
+            Call::AbortTransaction { partition: id, producer } => match self.find(id) {
+                Ok((partition, shard)) => partition.abort_transaction(now, ticket, producer, disk, shard),
+                Err(refusal) => self.shard.reply(ticket, Reply::Produced(Err(refusal))),
+            },
             Call::Control(request) => self.control_request(now, ticket, request, disk),
             Call::Group { partition: id, request } => match self.find(id) {
                 Ok((partition, shard)) => partition.group_request(now, ticket, request, shard),
@@ -362,8 +371,9 @@ impl Node {
         self.shard.dirty.insert(id);
     }
 
-    fn shard_message(&mut self, message: ShardMessage) {
+    fn shard_message(&mut self, now: Now, message: ShardMessage, disk: &mut dyn DiskSpace) {
         match message {
+            ShardMessage::Transaction(id, message) => self.transaction_message(now, id, *message, disk),
             ShardMessage::Assign { partition, placement, config, topic } => {
                 self.assign(partition, placement, config, topic);
             }
@@ -384,6 +394,19 @@ impl Node {
         }
     }
 
+    fn transaction_message(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        message: peer::Transaction,
+        disk: &mut dyn DiskSpace,
+    ) {
+        self.guarded(now, id, |node| {
+            node.with(id, |partition, shard| partition.transaction_message(now, message, disk, shard));
+            Ok(())
+        });
+    }
+
     /// Handles a message of another broker. Some are for the state of the control partition, all others for a replica.
     fn peer_message(
         &mut self,
@@ -395,6 +418,9 @@ impl Node {
         let Some(id) = PartitionId::of_fields(&message.topic_id, message.partition) else { return };
         if !self.partitions.contains_key(&id) {
             return;
+        }
+        if let Some(message) = message.transaction.take() {
+            return self.transaction_message(now, id, *message, disk);
         }
         if let Some(said) = message.announce.take() {
             return self.announced(now, id, from, *said, disk);
@@ -417,6 +443,7 @@ impl Node {
         }
         let Ok((partition, shard)) = self.find(id) else { return Ok(()) };
         partition.answer(now, shard);
+        partition.abort_lost_transactions(now, disk, shard);
         if id == PartitionId::CONTROL {
             self.publish_catalog();
         }

@@ -125,3 +125,21 @@ pub const STUCK_SECONDS: u64 = 3;
 
 /// Batches of unknown producers whose retry a partition waits for. Beyond that, some producers must retry more than once.
 pub const AWAITED_RETRIES_MAX: usize = 1024;
+
+/// Ticks after which a join or a request for a marker is repeated.
+pub const TRANSACTION_REPEAT_TICKS: u64 = 3;
+
+/// Ticks for which a request waits for the markers of the previous transaction, before its client is told to try again.
+pub const TRANSACTION_HOLD_TICKS: u64 = 10;
+
+/// Ticks for which a participant waits for the coordinator of a transaction. That is longer than an election takes.
+pub const TRANSACTION_JOIN_TICKS: u64 = 50;
+
+/// Batches of one producer that wait until their partition has joined the transaction.
+pub const TRANSACTION_BATCHES_HELD_MAX: usize = 256;
+
+/// Requests that wait for the markers of one transaction: every partition of the next one may repeat its join.
+pub const TRANSACTION_REQUESTS_HELD_MAX: usize = 4 * TRANSACTION_PARTICIPANTS_MAX;
+
+/// Open transactions in one partition.
+pub const OPEN_TRANSACTIONS_MAX: usize = 10_000;

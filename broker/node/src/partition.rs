@@ -8,6 +8,7 @@
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
 //! | `cleaning.rs`: compaction | `clean_targets.rs` |
+//! | `transactions.rs`: joins and markers | |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
 
@@ -28,6 +29,7 @@ mod rest;
 mod snapshot;
 mod status;
 mod time;
+mod transactions;
 mod trim;
 mod turn;
 mod uncommitted;
@@ -104,6 +106,7 @@ struct OpenReplica {
     replica: Replica,
     producers: Producers,
     waiters: Waiters,
+    participation: transactions::Participation,
     uncommitted: Uncommitted,
     write_progress: WriteProgress,
     voter_changes: VoterChanges,
@@ -234,6 +237,7 @@ impl Partition {
         {
             shard.uncommitted_bytes -= live.uncommitted.bytes();
             live.waiters.fail(refusal, shard);
+            live.participation.fail(shard);
             if let Some(coordinator) = &mut live.coordinator {
                 coordinator.end(None);
                 shard.outputs.extend(coordinator.take_answers());
@@ -286,6 +290,7 @@ impl OpenReplica {
             producers: producers_at(replica_start.producers, commit),
             replica: Replica::new(raft_start(replica_start.group), seed)?,
             waiters: Waiters::default(),
+            participation: transactions::Participation::default(),
             uncommitted: Uncommitted::default(),
             write_progress: WriteProgress::new(last),
             voter_changes: VoterChanges::new(replica_start.voters_index),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::OffsetRange;
-use caudal_broker_state::{GroupReply, Reply as ControlReply};
+use caudal_broker_state::{GroupReply, ProducerFrame, Reply as ControlReply};
 
 /// An answer of the state machine.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,6 +17,7 @@ pub enum Reply {
     Trimmed(Result<(Offset, Offset), Refusal>),
     /// The response to `SkipLost`: the offsets that no replica has.
     Skipped(Result<Vec<OffsetRange>, Refusal>),
+    Producers(Result<Vec<ProducerFrame>, Refusal>),
     /// The answer to `Transfer`: it has begun, or why not.
     Transferring(Result<(), Refusal>),
     /// The answer to `Confirm`: a majority knows of no other leader.
@@ -57,6 +58,8 @@ pub struct Published {
     pub ready: bool,
     /// The first offset that readers may not see.
     pub high_watermark: Offset,
+    /// The first offset that readers of committed transactions may not see.
+    pub last_stable: Offset,
     /// The offset after the committed records. Only with paced syncs can it be below the high watermark.
     pub committed: Offset,
     /// The first offset that readers may see.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
 use caudal_broker_state::{Catalog, ReplicaReport, TopicConfig};
 
+use caudal_proto::peer;
+
 use super::placement::ReplicaPlacement;
 
 /// A message from one shard to another. Those of the control partition's shard arrive in the order of the catalog's revisions.
@@ -34,6 +36,8 @@ pub enum ShardMessage {
     Topics(Arc<Catalog>),
     /// The catalog has every command that was committed before this broker started. Sent once, after their assignments.
     CaughtUp(Arc<Catalog>),
+    /// A message about a transaction, for a partition if this broker leads it.
+    Transaction(PartitionId, Box<peer::Transaction>),
     /// All replicas of a shard that have no leader or do not take part.
     Reports {
         shard: ShardId,

@@ -22,6 +22,8 @@ pub(super) type Heartbeats = BTreeMap<NodeId, Vec<peer::Beat>>;
 pub(super) struct ShardState {
     /// This broker's id; `None` until the cluster has given it one.
     pub(super) node: Option<NodeId>,
+    /// How many shards this broker has.
+    pub(super) shards: u32,
     /// Ticks since the start.
     pub(super) ticks: u64,
     /// When the last tick came, by the monotonic clock.

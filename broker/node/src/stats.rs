@@ -21,6 +21,10 @@ pub struct ShardStats {
     pub uncommitted_bytes: u64,
     /// Producers that are remembered, over all partitions.
     pub producers: u64,
+    /// Transactions that this broker coordinates, and that are open or wait for markers.
+    pub unfinished_transactions: u64,
+    /// When the oldest of them began, or an older one that is open in a partition which this broker leads; in ms since the epoch.
+    pub oldest_transaction_ms: Option<i64>,
     /// Elections since the start.
     pub elections: Elections,
 }

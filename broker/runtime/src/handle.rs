@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::OffsetRange;
+use caudal_broker_log::{OffsetRange, ProducerFrame};
 use caudal_broker_node::{Acks, Batch, Call, Receipt, ShardStats, shard_of};
+use caudal_broker_state::Producer;
 use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 use tokio::sync::{mpsc, oneshot};
 
@@ -154,6 +155,30 @@ impl Handle {
         )
         .await?;
         outcome.await.unwrap_or(Err(Refusal::UnknownOutcome))
+    }
+
+    /// The last batch of each producer of a partition.
+    ///
+    /// # Errors
+    /// Another broker leads, or the broker stops.
+    pub async fn producers(&self, partition: PartitionId) -> Result<Vec<ProducerFrame>, Refusal> {
+        let (to, outcome) = oneshot::channel();
+        self.send(partition, ShardCall::Machine(Call::Producers(partition), ReplyTo::Producers(to))).await?;
+        outcome.await.unwrap_or(Err(Refusal::ShuttingDown))
+    }
+
+    /// Aborts a producer's open transaction in one partition.
+    ///
+    /// # Errors
+    /// What it refuses, or the broker stops.
+    pub async fn abort_transaction(&self, partition: PartitionId, producer: Producer) -> Result<(), Refusal> {
+        let (to, outcome) = oneshot::channel();
+        self.send(
+            partition,
+            ShardCall::Machine(Call::AbortTransaction { partition, producer }, ReplyTo::Produce(to)),
+        )
+        .await?;
+        Pending(outcome).outcome().await.map(drop)
     }
 
     /// Waits until a majority of each partition's replicas confirms that this broker leads it. What is published then contains

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId, Term};
-use caudal_broker_log::Reader;
+use caudal_broker_log::{Reader, Visibility};
 use caudal_broker_node::Published;
 use caudal_broker_state::TopicConfig;
 
@@ -39,6 +39,7 @@ pub struct PartitionView {
     /// Counts what is written to its topic, and read from it, on this broker.
     pub traffic: Arc<Traffic>,
     high_watermark: AtomicI64,
+    last_stable: AtomicI64,
     log_start: AtomicI64,
     gone: AtomicBool,
     state: ArcSwap<PartitionState>,
@@ -79,6 +80,7 @@ impl PartitionView {
             shard,
             traffic,
             high_watermark: AtomicI64::new(0),
+            last_stable: AtomicI64::new(0),
             log_start: AtomicI64::new(0),
             gone: AtomicBool::new(false),
             state: ArcSwap::from_pointee(state),
@@ -97,6 +99,16 @@ impl PartitionView {
     /// The first offset that readers may not see.
     pub fn high_watermark(&self) -> Offset {
         Offset(self.high_watermark.load(Ordering::SeqCst))
+    }
+
+    /// The first offset that readers of committed transactions may not see. Read it before the high watermark.
+    pub fn last_stable(&self) -> Offset {
+        Offset(self.last_stable.load(Ordering::SeqCst))
+    }
+
+    /// The first offset that a reader with this visibility may not see.
+    pub fn visible_end(&self, visibility: Visibility) -> Offset {
+        if visibility.committed_only { self.last_stable() } else { self.high_watermark() }
     }
 
     /// The first offset that readers may see.
@@ -137,6 +149,7 @@ impl PartitionView {
         // Offsets are stored first: a reader that sees `ready` then sees the offsets that belong to it.
         self.log_start.store(view.log_start.0, Ordering::SeqCst);
         self.high_watermark.store(view.high_watermark.0, Ordering::SeqCst);
+        self.last_stable.store(view.last_stable.0, Ordering::SeqCst);
         let changed = **self.state.load() != state;
         if changed {
             self.state.store(Arc::new(state));

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::Offset;
-use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Reader};
+use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Reader, Visibility};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
@@ -75,15 +75,15 @@ impl Readers {
     pub async fn read(
         &self,
         reader: &Arc<Reader>,
-        from: Offset,
-        end: Offset,
+        (from, end): (Offset, Offset),
         limit: ReadLimit,
+        visibility: Visibility,
     ) -> Result<Result<ReadBatches, ReadError>, NotRead> {
         if reader.is_recent(from) {
-            return Ok(reader.read_limited(from, end, limit, false));
+            return Ok(reader.read_visible((from, end), limit, false, visibility));
         }
         let reader = Arc::clone(reader);
-        self.run(move || reader.read_limited(from, end, limit, true)).await
+        self.run(move || reader.read_visible((from, end), limit, true, visibility)).await
     }
 
     /// The first record at or after `from` and below `end`: its offset and append time.

@@ -2,7 +2,7 @@
 
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::OffsetRange;
+use caudal_broker_log::{OffsetRange, ProducerFrame};
 use caudal_broker_node::{Receipt, Reply, Ticket};
 use caudal_broker_state::{GroupReply, Reply as ControlReply};
 use tokio::sync::{mpsc, oneshot};
@@ -35,6 +35,8 @@ pub enum ReplyTo {
     Trim(oneshot::Sender<Result<(Offset, Offset), Refusal>>),
     /// A request to give up lost records.
     Skip(oneshot::Sender<Result<Vec<OffsetRange>, Refusal>>),
+    /// A request for the producers of a partition.
+    Producers(oneshot::Sender<Result<Vec<ProducerFrame>, Refusal>>),
     /// A transfer of leadership.
     Transfer(oneshot::Sender<Result<(), Refusal>>),
     /// A reader that asks whether this broker still leads a partition.
@@ -59,6 +61,7 @@ impl ReplyTo {
             (ReplyTo::Group(to), Reply::Group(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Trim(to), Reply::Trimmed(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Skip(to), Reply::Skipped(outcome)) => drop(to.send(outcome)),
+            (ReplyTo::Producers(to), Reply::Producers(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Transfer(to), Reply::Transferring(outcome))
             | (ReplyTo::Confirm(to), Reply::Confirmed(outcome)) => drop(to.send(outcome)),
             (to, reply) => tracing::error!(?to, ?reply, "the response does not match the request"),

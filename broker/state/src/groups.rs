@@ -7,6 +7,7 @@
 //! * `plan.rs`: checks a request, and turns it into a command or an answer; `subscription.rs`: resolves subscriptions;
 //! * `identity.rs`: the additional checks of Kafka's protocol on members and instance ids;
 //! * `apply.rs`: applies a round; `roster.rs`: joining, heartbeats and leaving; `offsets.rs`: committed offsets;
+//! * `pending.rs`: offsets that are committed in transactions;
 //! * `round_end.rs`: the end of a round, when partitions change members; `assign.rs`: the assignors;
 //! * `group.rs`, `membership.rs`: one group, and one member; `room.rs`: limits;
 //! * `group_scan.rs`: changes that follow from the catalog, or from time passing;
@@ -26,18 +27,20 @@ use caudal_proto::name::GroupName;
 
 use super::catalog::Catalog;
 use super::level::FIRST_LEVEL;
+use super::transactions::{TransactionEvent, Transactions};
 
 mod apply;
 mod assign;
 mod classic;
 mod command;
 mod describe;
-mod fields;
+pub(crate) mod fields;
 mod group;
 mod group_scan;
 mod identity;
 mod membership;
 mod offsets;
+mod pending;
 mod plan;
 mod request;
 mod room;
@@ -56,6 +59,7 @@ pub use command::{GroupCommand, GroupRound, GroupsError, MemberUpdate};
 pub use describe::Membership;
 use group::Group;
 use group_scan::GroupScan;
+use pending::PendingOffsets;
 pub use request::{
     Assignment, Assignor, Beat, ClassicPhase, ClassicRequest, ClassicView, Commit, CommittedOffset,
     ConsumerMetadata, Conversion, ConvertedMember, GroupDescription, GroupKind, GroupReply, GroupRequest,
@@ -74,6 +78,9 @@ pub struct Groups {
     past_epoch: i32,
     /// An upper limit for the size of the snapshot.
     bytes: u64,
+    pending: PendingOffsets,
+    /// The transactional ids that this partition coordinates.
+    transactions: Transactions,
     /// Only used by the leader; not part of the state.
     scan: GroupScan,
 }
@@ -82,6 +89,7 @@ impl PartialEq for Groups {
     fn eq(&self, other: &Groups) -> bool {
         (&self.groups, self.level(), self.past_epoch, self.bytes)
             == (&other.groups, other.level(), other.past_epoch, other.bytes)
+            && (&self.pending, &self.transactions) == (&other.pending, &other.transactions)
     }
 }
 
@@ -115,9 +123,15 @@ pub struct GroupsApplied {
     /// Members that were added, removed, or changed in a way that [`Groups::view`] or [`Groups::membership`] shows. Each once,
     /// in order.
     pub changed: Vec<(GroupName, Arc<str>)>,
+    /// What happened to transactions, in order.
+    pub transactions: Vec<TransactionEvent>,
 }
 
 impl Groups {
+    pub fn transactions(&self) -> &Transactions {
+        &self.transactions
+    }
+
     /// The lowest level that supports the whole state.
     fn level(&self) -> u32 {
         self.level.max(FIRST_LEVEL)

@@ -40,6 +40,7 @@ mod topic;
 mod topic_config;
 mod topic_defaults;
 mod topic_wire;
+mod transactions;
 
 pub use access::{
     AUDIT_TOPIC, Access, AccessChange, AccessChanged, Credential, Decision, EVERY, NewCredential, Password,
@@ -56,6 +57,7 @@ pub use groups::{
 };
 pub use level::{
     ACCESS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, PLACEMENT_CHOSEN_LEVEL,
+    TRANSACTIONS_LEVEL,
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};
@@ -70,3 +72,8 @@ pub use topic_config::{
     Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,
 };
 pub use topic_defaults::TopicDefaults;
+pub use transactions::{
+    OffsetCommit, Producer, TRANSACTIONAL_PRODUCER_IDS, TransactionCommand, TransactionDescription,
+    TransactionEvent, TransactionReply, TransactionRequest, TransactionState, Transactions, is_newer,
+    transactional_id,
+};

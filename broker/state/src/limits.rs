@@ -103,3 +103,21 @@ pub const GROUP_CLASSIC_BYTES_MAX: usize = 256 * 1024;
 
 /// Protocols that one member of a classic group may support: a new member's are compared with those of all others.
 pub const GROUP_PROTOCOLS_MAX: usize = 16;
+
+/// The longest transactional id, in bytes. Kafka Streams and Connect build theirs from several names.
+pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
+
+/// The longest timeout of a transaction. Flink asks for one hour.
+pub const TRANSACTION_TIMEOUT_MS_MAX: u32 = 24 * 60 * 60 * 1000;
+
+/// Partitions in one transaction.
+pub const TRANSACTION_PARTICIPANTS_MAX: usize = 10_000;
+
+/// The size of one coordinator partition's transactional ids in its snapshot. Above it, the ids that were idle longest are forgotten.
+pub const TRANSACTIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// A transactional id without an unfinished transaction may be forgotten after this many ms, as in Kafka.
+pub const TRANSACTIONAL_ID_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+
+/// A participant remembers a marker for at least this many ms, to recognize late messages about its transaction.
+pub const MARKER_REMEMBERED_MS: i64 = 15 * 60 * 1000;

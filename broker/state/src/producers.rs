@@ -8,9 +8,12 @@
 //! is [`PRODUCER_EXPIRY_MS`] older than the new one, by append time, and [`PRODUCERS_KEPT`] others have written since. Above
 //! the limit of producers, those that wrote longest ago are forgotten.
 //!
+//! A producer with an open transaction is never forgotten. Above the limit, those whose transactions ended long ago go first,
+//! because Flink uses a new one for each checkpoint.
+//!
 //! Sequence numbers run from 0 to `i32::MAX`, and then start again at 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Term};
@@ -18,7 +21,8 @@ use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_log::ProducerFrame;
 
 use crate::limits::{
-    PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT, PRODUCERS_PER_PARTITION_MAX,
+    MARKER_REMEMBERED_MS, PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT,
+    PRODUCERS_PER_PARTITION_MAX,
 };
 
 mod sequence;
@@ -33,8 +37,14 @@ pub use snapshot::ProducersError;
 pub struct Producers {
     /// The committed part.
     known: BTreeMap<i64, ProducerBatches>,
-    /// The producers of `known` by their last batch, the oldest first.
+    /// The producers of `known` without an open transaction by their last batch, the oldest first.
     by_age: BTreeMap<Index, i64>,
+    /// Those of them whose last batch is a marker.
+    ended: BTreeSet<Index>,
+    /// The open transactions of `known`: their first offsets and their producers.
+    open: BTreeSet<(Offset, i64)>,
+    /// The offsets of the overlay's transactional batches.
+    pending_transactional: BTreeSet<Offset>,
     /// The last index in the committed part.
     folded: Index,
     /// The overlay.
@@ -88,6 +98,9 @@ impl Producers {
         Producers {
             known: BTreeMap::new(),
             by_age: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            open: BTreeSet::new(),
+            pending_transactional: BTreeSet::new(),
             folded: Index(0),
             pending: BTreeMap::new(),
             pending_of: BTreeMap::new(),
@@ -162,6 +175,8 @@ impl Producers {
         if frame.index <= self.folded {
             return;
         }
+        let frame = frame.following(self.last_of(frame.producer_id));
+        self.pending_transactional.extend(frame.open.map(|_| frame.base_offset));
         self.pending.insert(frame.index, frame);
         self.pending_of.entry(frame.producer_id).or_default().push(frame.index);
     }
@@ -170,6 +185,7 @@ impl Producers {
     pub fn commit(&mut self, upto: Index) {
         while let Some(first) = self.pending.first_entry().filter(|first| *first.key() <= upto) {
             let frame = first.remove();
+            self.pending_transactional.remove(&frame.base_offset);
             self.drop_pending_of(frame.producer_id, |indexes| {
                 indexes.remove(0);
             });
@@ -181,6 +197,7 @@ impl Producers {
     pub fn truncate(&mut self, from: Index) {
         while let Some(last) = self.pending.last_entry().filter(|last| *last.key() >= from) {
             let frame = last.remove();
+            self.pending_transactional.remove(&frame.base_offset);
             self.drop_pending_of(frame.producer_id, |indexes| {
                 indexes.pop();
             });
@@ -196,19 +213,79 @@ impl Producers {
         }
         self.folded = frame.index;
         self.expire(frame.append_time);
-        match self.known.get_mut(&frame.producer_id) {
+        let (id, mut frame) = (frame.producer_id, frame);
+        match self.known.get_mut(&id) {
             Some(known) => {
-                self.by_age.remove(&known.last().index);
+                let last = *known.last();
+                self.by_age.remove(&last.index);
+                self.ended.remove(&last.index);
+                if let Some(open) = last.open {
+                    self.open.remove(&(open.first_offset, id));
+                }
+                frame = frame.following(Some(&last));
                 known.push(frame);
             }
             None => {
-                self.known.insert(frame.producer_id, ProducerBatches { batches: vec![frame] });
+                self.known.insert(id, ProducerBatches { batches: vec![frame] });
             }
         }
-        self.by_age.insert(frame.index, frame.producer_id);
-        while self.known.len() > self.limit {
-            self.forget_oldest();
+        self.note_last(&frame);
+        while self.known.len() > self.limit && !self.by_age.is_empty() {
+            self.forget_surplus(frame.append_time);
         }
+    }
+
+    fn note_last(&mut self, frame: &ProducerFrame) {
+        match frame.open {
+            Some(open) => drop(self.open.insert((open.first_offset, frame.producer_id))),
+            None => drop(self.by_age.insert(frame.index, frame.producer_id)),
+        }
+        self.ended.extend(frame.is_marker().then_some(frame.index));
+    }
+
+    fn forget_surplus(&mut self, append_time: i64) {
+        let last_of = |index: &Index| Some(*self.known.get(self.by_age.get(index)?)?.last());
+        let is_old =
+            |last: &ProducerFrame| last.append_time < append_time.saturating_sub(MARKER_REMEMBERED_MS);
+        match self.ended.first().and_then(last_of).filter(is_old) {
+            Some(last) => {
+                self.ended.remove(&last.index);
+                self.by_age.remove(&last.index);
+                self.known.remove(&last.producer_id);
+            }
+            None => self.forget_oldest(),
+        }
+    }
+
+    /// The epoch of a producer's transaction, if it is open at the end of the log.
+    pub fn open_epoch(&self, id: i64) -> Option<i16> {
+        self.last_of(id).filter(|last| last.open.is_some()).map(|last| last.epoch)
+    }
+
+    /// The number in a producer's last marker in the log.
+    pub fn last_marker(&self, id: i64) -> Option<i32> {
+        self.last_of(id)?.marker
+    }
+
+    /// The transactions that are open in the committed part, the oldest first: their first offsets and their producers.
+    pub fn open_transactions(&self) -> impl ExactSizeIterator<Item = (Offset, i64)> {
+        self.open.iter().copied()
+    }
+
+    /// The first offset of the oldest transaction whose marker is not committed. Uncommitted batches count, because a topic with
+    /// paced syncs shows them.
+    pub fn first_unstable(&self) -> Option<Offset> {
+        self.open.first().map(|(offset, _)| *offset).or(self.pending_transactional.first().copied())
+    }
+
+    /// When the oldest transaction that is open in the committed part began, in ms.
+    pub fn oldest_open_ms(&self) -> Option<i64> {
+        Some(self.known.get(&self.open.first()?.1)?.last().open?.append_time)
+    }
+
+    /// The last batch of each producer in the committed part.
+    pub fn last_batches(&self) -> impl Iterator<Item = ProducerFrame> {
+        self.known.values().map(|known| *known.last())
     }
 
     /// Forgets the producers whose last batch is too old at `append_time`.
@@ -226,7 +303,8 @@ impl Producers {
     }
 
     fn forget_oldest(&mut self) {
-        if let Some((_, id)) = self.by_age.pop_first() {
+        if let Some((index, id)) = self.by_age.pop_first() {
+            self.ended.remove(&index);
             self.known.remove(&id);
         }
     }
@@ -251,7 +329,7 @@ impl Producers {
     }
 
     /// The last batch of a producer in the log.
-    fn last_of(&self, id: i64) -> Option<&ProducerFrame> {
+    pub fn last_of(&self, id: i64) -> Option<&ProducerFrame> {
         let pending = self.pending_of.get(&id).and_then(|indexes| self.pending.get(indexes.last()?));
         pending.or_else(|| self.known.get(&id).map(ProducerBatches::last))
     }

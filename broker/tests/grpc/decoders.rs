@@ -102,6 +102,8 @@ fn producers() -> Producers {
     let mut producers = Producers::default();
     for number in 1..4_u64 {
         producers.fold(ProducerFrame {
+            open: None,
+            marker: None,
             producer_id: number as i64 % 2,
             epoch: 0,
             first_sequence: number as i32,

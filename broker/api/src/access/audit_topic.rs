@@ -102,7 +102,8 @@ async fn produce(context: &RequestContext, batch: Bytes) -> Result<Option<v1::Pa
     }
     let id = locate::partition(&*context.topic_by_name(AUDIT_TOPIC)?, Some(0))?;
     let Some(leader) = context.leader_elsewhere(id)? else {
-        let batch = batches::admitted(context, &*locate::view(&context.views, id)?, batch, None).await?;
+        let batch =
+            batches::admitted(context, &*locate::view(&context.views, id)?, batch, None, None).await?;
         context.shards.produce(id, batch, Acks::All).await?.outcome().await?;
         return Ok(None);
     };

@@ -8,7 +8,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::Acks;
 use caudal_broker_runtime::handle::{Handle, Pending};
 use caudal_broker_runtime::tickets::Sent;
-use caudal_broker_state::{GroupReply, GroupRequest};
+use caudal_broker_state::{GroupReply, GroupRequest, TransactionRequest};
 use tokio::sync::mpsc;
 
 use crate::access::check::Allowed;
@@ -66,5 +66,10 @@ impl Shards {
 
     pub(crate) fn damaged(&self, partition: PartitionId) {
         self.0.damaged(partition);
+    }
+
+    /// The transactional ids of a coordinator partition. The caller leaves out those that its client may not see.
+    pub(crate) async fn list_transactions(&self, home: PartitionId) -> Result<GroupReply, Refusal> {
+        self.0.group(home, GroupRequest::Transaction(TransactionRequest::List)).await
     }
 }

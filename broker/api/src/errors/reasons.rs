@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal};
+use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal, TransactionRefusal};
 use caudal_proto::batch;
 use caudal_proto::v1::{PartitionError, Reason};
 use tonic::Status;
@@ -88,6 +88,7 @@ pub fn reason(refusal: &Refusal) -> Reason {
 fn of_group(refusal: &GroupRefusal) -> (Reason, Advice) {
     use Advice::{Again, Elsewhere, Wrong};
     match refusal {
+        GroupRefusal::Transaction(refusal) => of_transaction(refusal),
         GroupRefusal::InvalidName { .. } => (Reason::InvalidGroupId, Wrong),
         GroupRefusal::Unknown { .. } => (Reason::UnknownGroup, Wrong),
         GroupRefusal::UnknownMember { .. } => (Reason::UnknownMember, Wrong),
@@ -103,6 +104,25 @@ fn of_group(refusal: &GroupRefusal) -> (Reason, Advice) {
         GroupRefusal::Invalid { .. } => (Reason::InvalidArgument, Wrong),
         GroupRefusal::NotCoordinator { .. } => (Reason::NotCoordinator, Elsewhere),
         GroupRefusal::Rebalancing { .. } => (Reason::RebalanceUnderWay, Again),
+    }
+}
+
+fn of_transaction(refusal: &TransactionRefusal) -> (Reason, Advice) {
+    use Advice::{Again, Wrong};
+    match refusal {
+        TransactionRefusal::InvalidId { .. } => (Reason::InvalidTransactionalId, Wrong),
+        TransactionRefusal::InvalidTimeout { .. } => (Reason::InvalidTransactionTimeout, Wrong),
+        TransactionRefusal::Unknown { .. } => (Reason::UnknownTransactionalId, Wrong),
+        TransactionRefusal::ProducerMismatch { .. } => (Reason::ProducerIdMismatch, Wrong),
+        TransactionRefusal::Fenced { .. } => (Reason::ProducerFenced, Wrong),
+        TransactionRefusal::NotAdded { .. }
+        | TransactionRefusal::Aborted { .. }
+        | TransactionRefusal::Committed { .. }
+        | TransactionRefusal::NotOpen { .. } => (Reason::InvalidTransactionState, Wrong),
+        TransactionRefusal::Concurrent { .. }
+        | TransactionRefusal::CoordinatorUnavailable { .. }
+        | TransactionRefusal::StaleConnection => (Reason::TransactionInProgress, Again),
+        TransactionRefusal::Full { .. } => (Reason::TransactionFull, Wrong),
     }
 }
 
@@ -221,6 +241,8 @@ fn about_access(refusal: &AccessRefusal) -> BTreeMap<&'static str, String> {
 
 fn about_group(refusal: &GroupRefusal) -> BTreeMap<&'static str, String> {
     match refusal {
+        GroupRefusal::Transaction(TransactionRefusal::Full { limit, .. }) => values([("limit", limit)]),
+        GroupRefusal::Transaction(_) => BTreeMap::new(),
         GroupRefusal::InvalidName { group, .. }
         | GroupRefusal::Unknown { group }
         | GroupRefusal::Inconsistent { group, .. }

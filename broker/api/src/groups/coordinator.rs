@@ -33,10 +33,7 @@ pub(crate) fn partitions(views: &Views) -> Vec<PartitionId> {
 /// # Errors
 /// `LeaderNotReady`: this broker does not know these partitions yet.
 pub(crate) fn home(views: &Views, group: &GroupName) -> Result<PartitionId, Refusal> {
-    let topic = views.topic_by_id(TopicId::GROUPS).ok_or(Refusal::LeaderNotReady)?;
-    let count = u32::try_from(topic.partition_count()).unwrap_or(0).max(1);
-    let number = crc32fast::hash(group.as_str().as_bytes()) % count;
-    Ok(PartitionId { topic: TopicId::GROUPS, partition: number.cast_signed() })
+    views.catalog().coordinator_partition(group.as_str()).ok_or(Refusal::LeaderNotReady)
 }
 
 impl RequestContext {

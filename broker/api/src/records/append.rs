@@ -20,6 +20,14 @@ use crate::budget::sent_ahead::{LOOK, SentAhead};
 use crate::limits::{PRODUCE_CALL_BYTES_AT_ONCE, PRODUCE_IN_FLIGHT_MAX};
 use crate::topics::locate;
 
+/// The transaction that the batches of a request belong to.
+#[derive(Debug, Clone, Copy)]
+pub struct Transaction<'a> {
+    pub id: &'a str,
+    /// Whether partitions join the transaction, as in KIP-890. Otherwise the client must have added them.
+    pub adds: bool,
+}
+
 impl RequestContext {
     /// Waits for the caller's quota, and appends batches in their order. Returns the outcome of each, or nothing with
     /// [`Acks::None`]. An item that is an error already is counted, and becomes its own outcome.
@@ -27,6 +35,7 @@ impl RequestContext {
         &self,
         mut batches: impl ExactSizeIterator<Item = Result<(PartitionHandle, Bytes), Refusal>>,
         acks: Acks,
+        transaction: Option<Transaction<'_>>,
     ) -> Vec<Result<Receipt, Refusal>> {
         while let Some(delay) = self.quota_delay(Quota::ProduceBytes) {
             sleep(delay.min(LOOK)).await;
@@ -37,7 +46,7 @@ impl RequestContext {
             while bytes < PRODUCE_CALL_BYTES_AT_ONCE
                 && let Some(batch) = batches.next()
             {
-                let batch = self.begin_append(batch, acks).await;
+                let batch = self.begin_append(batch, acks, transaction).await;
                 bytes += batch.as_ref().map_or(0, |batch| batch.bytes);
                 begun.push(batch);
             }
@@ -57,10 +66,11 @@ impl RequestContext {
         &self,
         batch: Result<(PartitionHandle, Bytes), Refusal>,
         acks: Acks,
+        transaction: Option<Transaction<'_>>,
     ) -> Result<Begun, Refusal> {
         let (partition, batch) = batch?;
         let bytes = batch.len() as u64;
-        let admitted = batches::admitted(self, &partition.0, batch, None).await?;
+        let admitted = batches::admitted(self, &partition.0, batch, None, transaction).await?;
         let records = u64::try_from(admitted.batch.header.count).unwrap_or(0);
         let pending = self.shards.produce(partition.id(), admitted, acks).await?;
         Ok(Begun { partition, bytes, records, pending })
@@ -163,7 +173,7 @@ impl<T> Appender<T> {
         batch: Bytes,
         acks: Acks,
     ) -> Result<(), Refusal> {
-        self.submit_with(context, key, partition, batch, acks, FirstSequence::Zero).await
+        self.submit_with(context, key, partition, batch, acks, (FirstSequence::Zero, None)).await
     }
 
     /// As [`Appender::submit`], for a producer that may continue its sequence in a partition that does not know it.
@@ -177,7 +187,7 @@ impl<T> Appender<T> {
         partition: &PartitionHandle,
         batch: Bytes,
         acks: Acks,
-        first_sequence: FirstSequence,
+        (first_sequence, transaction): (FirstSequence, Option<Transaction<'_>>),
     ) -> Result<(), Refusal> {
         let (bytes, number) = (batch.len() as u64, self.free.last().copied().unwrap_or(self.in_flight.len()));
         // The batch is in memory while it waits to be decompressed, too.
@@ -187,7 +197,8 @@ impl<T> Appender<T> {
                 return Err(Refusal::Throttled { limit: "the number of batches in flight" });
             }
             let mut admitted =
-                batches::admitted(context, &partition.0, batch, self.corrections.as_mut()).await?;
+                batches::admitted(context, &partition.0, batch, self.corrections.as_mut(), transaction)
+                    .await?;
             admitted.batch.first_sequence = match first_sequence {
                 // The listener knows only what the producer has sent to this broker.
                 FirstSequence::Any if context.views.catalog().members().len() > 1 => {

@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_node::{Batch, Now};
+use caudal_broker_node::{Batch, BatchTransaction, Now};
 use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_broker_state::{Quota, TopicConfig};
 use caudal_proto::batch::{self, Codec, Header, Unpacked};
 
+use caudal_broker_base::rights::Operation;
+
+use super::append::Transaction;
 use super::corrections::Corrections;
 use crate::access::check::Allowed;
 use crate::{RequestContext, limits};
@@ -25,6 +28,26 @@ pub(crate) struct Admitted {
 /// # Errors
 /// A missing right, what `check_form` and `inflate_and_check` refuse, and a batch that readers could not inflate.
 pub(crate) async fn admitted(
+    context: &RequestContext,
+    view: &PartitionView,
+    bytes: Bytes,
+    corrections: Option<&mut Corrections>,
+    transaction: Option<Transaction<'_>>,
+) -> Result<Admitted, Refusal> {
+    let authorize = |Transaction { id, adds }| {
+        Ok::<_, Refusal>(BatchTransaction { id: context.on_transactional_id(Operation::Write, id)?.1, adds })
+    };
+    let transaction = transaction.map(authorize).transpose()?;
+    let Admitted { batch, allowed } = checked(context, view, bytes, corrections).await?;
+    // As in Kafka, the id of a request does not matter for a batch that is not transactional.
+    let transaction = transaction.filter(|_| batch.header.is_transactional());
+    if batch.header.is_transactional() && transaction.is_none() {
+        return Err(Refusal::TransactionsUnsupported);
+    }
+    Ok(Admitted { batch: Batch { transaction, ..batch }, allowed })
+}
+
+async fn checked(
     context: &RequestContext,
     view: &PartitionView,
     bytes: Bytes,
@@ -122,7 +145,7 @@ fn check_form(view: &PartitionView, bytes: Bytes, now: Now) -> Result<Batch, Ref
 
 /// Checks kind and timestamp.
 fn check_header(view: &PartitionView, header: Header, bytes: Bytes, now: Now) -> Result<Batch, Refusal> {
-    if header.is_control() || header.is_transactional() {
+    if header.is_control() {
         return Err(Refusal::TransactionsUnsupported);
     }
     if !view.config().takes_newest(header.max_timestamp, now.latest_ms) {

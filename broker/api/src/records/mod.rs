@@ -14,11 +14,12 @@ pub(crate) mod reading;
 mod stream;
 
 pub use caudal_broker_base::ids::Offset;
+pub use caudal_broker_log::Visibility;
 pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
 pub use caudal_broker_runtime::partition_view::Watch;
 pub use caudal_broker_runtime::watcher::Watcher;
 
-pub use self::append::{Appended, Appender};
+pub use self::append::{Appended, Appender, Transaction};
 pub use self::list_offsets::{Time, Times};
 pub use self::partition::PartitionHandle;
 pub use self::poll::{Item, Poll, PollResult, Sizes};

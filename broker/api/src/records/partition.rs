@@ -27,6 +27,12 @@ impl PartitionHandle {
         self.0.high_watermark()
     }
 
+    /// The first offset of the oldest unfinished transaction, or else the high watermark. Read it before the high watermark.
+    #[inline]
+    pub fn last_stable(&self) -> Offset {
+        self.0.last_stable()
+    }
+
     #[inline]
     pub fn log_start(&self) -> Offset {
         self.0.log_start()

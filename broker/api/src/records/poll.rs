@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadBatches, ReadLimit};
+use caudal_broker_log::{ReadBatches, ReadLimit, Visibility};
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::partition_view::{PartitionView, Watch};
 use caudal_broker_runtime::watcher::Watcher;
@@ -78,6 +78,7 @@ pub struct Poll<'a> {
     /// How many bytes all items together may return.
     pub max_bytes: usize,
     pub sizes: Sizes,
+    pub visibility: Visibility,
     /// How long to wait if the caller is above its quota. After that the poll returns no records.
     pub quota_wait: Duration,
     /// Set if the next poll of the same connection is likely to go on after this one.
@@ -198,7 +199,8 @@ impl Poll<'_> {
     /// Reads one item.
     async fn read(&self, item: &Item, round: &mut Round) -> Result<PollResult, Refusal> {
         let view = &item.view.as_ref().map_err(Clone::clone)?.0;
-        let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch)? else {
+        let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch, self.visibility)?
+        else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });
         };
@@ -209,7 +211,7 @@ impl Poll<'_> {
             Sizes::Exact => ReadLimit::AtMost(max_bytes),
         };
         let is_strict = matches!(limit, ReadLimit::AtMost(_));
-        let wanted = Wanted { partition: view.id, reader, from, max_bytes };
+        let wanted = Wanted { partition: view.id, reader, from, max_bytes, visibility: self.visibility };
         let read = if is_strict && max_bytes < HEADER_BYTES {
             Ok(ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 })
         } else if let Some(ahead) = self.ahead
@@ -218,7 +220,8 @@ impl Poll<'_> {
         {
             Ok(read)
         } else {
-            let read = self.context.readers.read(&wanted.reader, from, readable.end, limit).await;
+            let read =
+                self.context.readers.read(&wanted.reader, (from, readable.end), limit, self.visibility).await;
             read.map_err(|error| Refusal::Internal { why: error.to_string() })?
         };
         match read {

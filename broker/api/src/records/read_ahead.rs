@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
-use caudal_broker_log::{ReadBatches, ReadLimit, Reader};
+use caudal_broker_log::{ReadBatches, ReadLimit, Reader, Visibility};
 use caudal_broker_runtime::readers::Readers;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -21,6 +21,7 @@ pub(super) struct Wanted {
     pub reader: Arc<Reader>,
     pub from: Offset,
     pub max_bytes: usize,
+    pub visibility: Visibility,
 }
 
 /// The reads that were begun for the next fetch of one connection.
@@ -32,6 +33,7 @@ struct Begun {
     reader: Weak<Reader>,
     from: Offset,
     max_bytes: usize,
+    visibility: Visibility,
     /// Asks the task for its batches. It drops them when this is dropped, or after a while: they pin their segments.
     ask: oneshot::Sender<()>,
     task: JoinHandle<Option<ReadBatches>>,
@@ -42,7 +44,7 @@ impl ReadAhead {
     /// are read: they cannot change, and take no memory.
     pub(super) fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
         let begin = |(wanted, end): (Wanted, Offset)| {
-            let Wanted { partition, reader, from, max_bytes } = wanted;
+            let Wanted { partition, reader, from, max_bytes, visibility } = wanted;
             let end = end.min(reader.committed());
             if from >= end || reader.is_recent(from) {
                 return None;
@@ -51,12 +53,15 @@ impl ReadAhead {
                 (readers.clone(), Arc::downgrade(&reader), oneshot::channel());
             let task = tokio::spawn(async move {
                 // The fetch meets an error again, and handles it.
-                let read =
-                    readers.read(&reader, from, end, ReadLimit::FirstOrAtMost(max_bytes)).await.ok()?.ok()?;
+                let read = readers
+                    .read(&reader, (from, end), ReadLimit::FirstOrAtMost(max_bytes), visibility)
+                    .await
+                    .ok()?
+                    .ok()?;
                 timeout(Duration::from_millis(READ_AHEAD_KEPT_MS), asked).await.ok()?.ok()?;
                 Some(read).filter(|read| !read.batches.is_empty())
             });
-            Some((partition, Begun { reader: weak, from, max_bytes, ask, task }))
+            Some((partition, Begun { reader: weak, from, max_bytes, visibility, ask, task }))
         };
         *self.0.lock() = reads.into_iter().filter_map(begin).collect();
     }
@@ -65,7 +70,8 @@ impl ReadAhead {
     pub(super) async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
         let begun = self.0.lock().remove(&wanted.partition)?;
         let is_same = begun.reader.as_ptr() == Arc::as_ptr(&wanted.reader)
-            && (begun.from, begun.max_bytes) == (wanted.from, wanted.max_bytes);
+            && (begun.from, begun.max_bytes, begun.visibility)
+                == (wanted.from, wanted.max_bytes, wanted.visibility);
         if !is_same {
             return None;
         }

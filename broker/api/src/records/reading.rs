@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadError, Reader};
+use caudal_broker_log::{ReadError, Reader, Visibility};
 use caudal_broker_runtime::isolation::is_isolated;
 use caudal_broker_runtime::partition_view::{PartitionState, PartitionView};
 use caudal_broker_runtime::views::Views;
@@ -20,6 +20,7 @@ pub struct Readable {
     pub(super) from: Offset,
     /// The first offset that may not be read.
     pub(super) end: Offset,
+    pub(super) visibility: Visibility,
 }
 
 /// Whether this broker serves readers: as a leader that has committed in its term, or because its replica is closed and there is
@@ -67,6 +68,7 @@ pub(crate) fn readable(
     view: &PartitionView,
     offset: Offset,
     epoch: Option<i32>,
+    visibility: Visibility,
 ) -> Result<Option<Readable>, Refusal> {
     context.on_topic(&view.topic)?;
     let state = view.state();
@@ -76,13 +78,14 @@ pub(crate) fn readable(
         return Ok(None);
     }
     let Some(reader) = view.reader() else { return check_opened(view, &state).map(|()| None) };
-    let (log_start, high_watermark) = (view.log_start(), view.high_watermark());
+    let (end, log_start, high_watermark) =
+        (view.visible_end(visibility), view.log_start(), view.high_watermark());
     // A leader acknowledges records with `acks=leader` before readers may see them: a reader that follows such a receipt waits.
     let is_past_end = offset > high_watermark && !(state.ready && offset <= reader.written_end());
     if offset < log_start || is_past_end {
         return Err(Refusal::OffsetOutOfRange { offset, log_start, high_watermark });
     }
-    Ok((offset < high_watermark).then_some(Readable { reader, from: offset, end: high_watermark }))
+    Ok((offset < end).then_some(Readable { reader, from: offset, end, visibility }))
 }
 
 impl RequestContext {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadBatches, ReadError, ReadLimit};
+use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Visibility};
 use caudal_broker_runtime::partition_view::Watch;
 use caudal_broker_runtime::readers::NotRead;
 use caudal_broker_runtime::watcher::Watcher;
@@ -38,8 +38,9 @@ impl RequestContext {
         partition: &PartitionHandle,
         offset: Offset,
         epoch: Option<i32>,
+        visibility: Visibility,
     ) -> Result<Option<Readable>, Refusal> {
-        reading::readable(self, &partition.0, offset, epoch)
+        reading::readable(self, &partition.0, offset, epoch, visibility)
     }
 
     /// Reads about `max_bytes`, and at least one batch. Call it when [`RequestContext::quota_delay`] allows.
@@ -48,11 +49,11 @@ impl RequestContext {
         readable: Readable,
         max_bytes: usize,
     ) -> impl Future<Output = FinishedRead> + Send + use<> {
-        let (readers, Readable { reader, from, end }) = (self.readers.clone(), readable);
+        let (readers, Readable { reader, from, end, visibility }) = (self.readers.clone(), readable);
         async move {
             FinishedRead {
                 from,
-                outcome: readers.read(&reader, from, end, ReadLimit::About(max_bytes)).await,
+                outcome: readers.read(&reader, (from, end), ReadLimit::About(max_bytes), visibility).await,
             }
         }
     }

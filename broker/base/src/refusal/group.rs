@@ -5,6 +5,9 @@ use crate::ids::{NodeId, PartitionId};
 /// Why a request to a group, or one partition of it, is not carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GroupRefusal {
+    /// The coordinators of groups coordinate transactions too.
+    #[error(transparent)]
+    Transaction(#[from] super::TransactionRefusal),
     /// The text is not a valid group name.
     #[error("invalid group name {group:?}: {why}")]
     InvalidName {

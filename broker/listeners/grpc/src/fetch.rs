@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility};
 use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_service_server::FetchService;
@@ -77,6 +77,7 @@ impl<'a> Call<'a> {
             min_bytes: request.min_bytes as usize,
             max_bytes: at_most(request.max_bytes),
             sizes: Sizes::About,
+            visibility: Visibility::COMMITTED_RECORDS,
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
         };

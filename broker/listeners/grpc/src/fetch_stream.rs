@@ -11,7 +11,7 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Watcher};
+use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher};
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
@@ -277,7 +277,12 @@ impl Stream {
             if watched {
                 subscription.watch = Some(self.context.watch(&subscription.view, &self.watcher, number));
             }
-            let readable = self.context.readable(&subscription.view, from, subscription.epoch);
+            let readable = self.context.readable(
+                &subscription.view,
+                from,
+                subscription.epoch,
+                Visibility::COMMITTED_RECORDS,
+            );
             if let Some(readable) = readable.map_err(|refusal| (generation, refusal))? {
                 subscription.watch = None;
                 subscription.queued = true;

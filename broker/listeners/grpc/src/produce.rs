@@ -27,7 +27,7 @@ impl ProduceService for Produce {
         check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)
             .map_err(|refusal| status(&refusal))?;
         let outcomes =
-            context.append(request.items.into_iter().map(|item| batch_of(&context, item)), acks).await;
+            context.append(request.items.into_iter().map(|item| batch_of(&context, item)), acks, None).await;
         let results = outcomes.into_iter().map(|outcome| v1::ProduceResult { result: Some(result(outcome)) });
         Ok(Response::new(v1::ProduceResponse { results: results.collect() }))
     }

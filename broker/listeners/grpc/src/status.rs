@@ -62,6 +62,11 @@ fn code(reason: Reason) -> Code {
         Reason::NotAllowed | Reason::InternalTopic => Code::PermissionDenied,
 
         Reason::DeleteNotInPolicy => Code::FailedPrecondition,
+        Reason::InvalidTransactionalId | Reason::InvalidTransactionTimeout => Code::InvalidArgument,
+        Reason::UnknownTransactionalId => Code::NotFound,
+        Reason::ProducerIdMismatch | Reason::InvalidTransactionState => Code::FailedPrecondition,
+        Reason::TransactionInProgress => Code::Unavailable,
+        Reason::TransactionFull => Code::ResourceExhausted,
         Reason::TransactionsUnsupported => Code::Unimplemented,
         Reason::OffsetOutOfRange => Code::OutOfRange,
         Reason::DataDamaged => Code::DataLoss,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility};
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::{ErrorCode, Records, RequestHeader};
@@ -131,6 +131,7 @@ impl<'a> FetchCall<'a> {
             min_bytes: usize::try_from(self.request.min_bytes).unwrap_or(0),
             max_bytes: at_most(self.request.max_bytes),
             sizes: Sizes::Exact,
+            visibility: Visibility::ALL,
             // The response has the throttle time instead.
             quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),

@@ -229,7 +229,7 @@ impl Produces {
         let acks = self.newest().acks;
         let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
         if let Err(refusal) =
-            appender.submit_with(&kafka.context, key, view, batch, acks, first_sequence).await
+            appender.submit_with(&kafka.context, key, view, batch, acks, (first_sequence, None)).await
         {
             return Ok(Err(refusal));
         }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::records::{Item, PartitionHandle, ReadAhead, Watch, Watcher};
+use caudal_broker_api::records::{Item, PartitionHandle, ReadAhead, Visibility, Watch, Watcher};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Topic, TopicResult};
 use parking_lot::Mutex;
@@ -274,7 +274,7 @@ impl Reading {
     fn watch(&self, context: &RequestContext, watcher: &Arc<Watcher>, number: u32) -> Option<Watch> {
         let view = self.view.as_ref()?;
         let Item { offset, epoch, .. } = fetch::item(Ok(view.clone()), &self.wanted);
-        let is_at_end = || matches!(context.readable(view, offset, epoch), Ok(None));
+        let is_at_end = || matches!(context.readable(view, offset, epoch, Visibility::ALL), Ok(None));
         // A partition that was left out because of a quota looks like one without more records.
         if !is_at_end() {
             return None;

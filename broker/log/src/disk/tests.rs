@@ -382,6 +382,8 @@ fn jobs_may_be_done_again() {
 
 fn producers() -> Vec<ProducerFrame> {
     vec![ProducerFrame {
+        open: None,
+        marker: None,
         producer_id: 9,
         epoch: 0,
         first_sequence: 0,

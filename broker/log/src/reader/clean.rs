@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::Offset;
 use caudal_proto::batch::Header;
 
-use super::{ReadBatches, ReadError, ReadLimit, Reader, Request};
+use super::{ReadBatches, ReadError, ReadLimit, Reader, Request, Visibility};
 use crate::clean::{Piece, StoredBatch, Unreadable};
 use crate::{OffsetRange, Pace};
 
@@ -21,14 +21,19 @@ pub struct Scanned {
 }
 
 impl Reader {
-    /// Reads about `max_bytes` of the batches that have offsets from `from` to before `until`. All these offsets must be
-    /// committed.
+    /// Reads about `max_bytes` of the batches that have offsets from `from` to before `until`. All these offsets must be below
+    /// the last stable offset. Aborted batches and markers are left out, so clean files never contain any.
     ///
     /// # Errors
     /// As [`Reader::read`].
     pub fn scan(&self, from: Offset, until: Offset, max_bytes: usize) -> Result<Scanned, ReadError> {
-        let request =
-            Request { end: Offset(i64::MAX), until, limit: ReadLimit::About(max_bytes), cold: true };
+        let request = Request {
+            end: Offset(i64::MAX),
+            until,
+            limit: ReadLimit::About(max_bytes),
+            cold: true,
+            visibility: Visibility::COMMITTED_RECORDS,
+        };
         let mut append_times = Vec::new();
         let read = self.read_range(from, request, &mut |time| append_times.push(time))?;
         let stored = |(bytes, append_time)| {

@@ -71,6 +71,7 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         paced: false,
         cleaning: None,
         clean_range: None,
+        transaction: None,
     })
 }
 

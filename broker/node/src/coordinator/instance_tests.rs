@@ -12,13 +12,8 @@ use super::*;
 /// request has ticket 0.
 fn fenced(sets: Vec<Vec<GroupRequest>>) -> Vec<Ticket> {
     let mut coordinator = Coordinator {
-        groups: Replicated::default(),
         leads: Leads::Yes(Term(1)),
-        rounds: Rounds::default(),
-        sessions: Sessions::default(),
-        doubts: None,
-        answers: Vec::new(),
-        wanted_level: 0,
+        ..Coordinator::new(PartitionId::CONTROL, Replicated::default())
     };
     let (uuid, address) = (Uuid::from_u128(1), String::new());
     let member = NewMember { uuid, address: address.clone(), peer_address: address, rack: None, level: 1 };

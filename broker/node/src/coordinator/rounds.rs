@@ -9,7 +9,7 @@ use caudal_broker_base::ids::{Index, PartitionId, Term};
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
     ClassicRequest, ConvertedMember, GroupCommand, GroupRequest, GroupRound, NewOffset, Resolution,
-    Subscription,
+    Subscription, TransactionCommand, TransactionRequest,
 };
 use caudal_proto::name::GroupName;
 
@@ -215,6 +215,16 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
     };
     match command {
         GroupCommand::Commit(commit) => offsets(&commit.offsets),
+        GroupCommand::Transaction(command) => {
+            command.id().len()
+                + match &**command {
+                    TransactionCommand::Add { participants, .. } => partitions(participants),
+                    TransactionCommand::PendOffsets { offsets: pending, .. } => {
+                        offsets(&pending.commit.offsets)
+                    }
+                    _ => 0,
+                }
+        }
         GroupCommand::Seek { offsets: new, .. } => offsets(new),
         GroupCommand::Beat(update) => {
             let wants = update.subscription.as_deref().map_or(0, subscription);
@@ -246,7 +256,10 @@ fn bytes_of_request(request: &GroupRequest) -> usize {
         GroupRequest::Beat(beat) | GroupRequest::KafkaBeat { beat, .. } => {
             beat.subscription.as_ref().map_or(0, subscription) + beat.owned.as_deref().map_or(0, partitions)
         }
-        GroupRequest::Offsets { partitions: asked, .. } => partitions(asked),
+        GroupRequest::Offsets { partitions: asked, .. }
+        | GroupRequest::Transaction(TransactionRequest::StableOffsets { partitions: asked, .. }) => {
+            partitions(asked)
+        }
         GroupRequest::Classic(ClassicRequest::Join { joining, .. }) => named(&joining.protocols),
         GroupRequest::Classic(ClassicRequest::Sync { assignments, .. }) => named(assignments),
         GroupRequest::Convert(conversion) => {

@@ -18,6 +18,8 @@ use crate::placement::ReplicaPlacement;
 pub(super) struct CleanTargets {
     /// The state of this replica's files.
     own: CleanProgress,
+    /// The offset below which all records are committed and all transactions have ended.
+    stable: Offset,
     /// Decided here, or received from the leader.
     targets: peer::Cleaning,
     /// The term that `targets.tombstones_proposed` and `reports` belong to.
@@ -43,6 +45,10 @@ pub(super) struct Circumstances<'a> {
 impl CleanTargets {
     pub(super) fn own(&self) -> &CleanProgress {
         &self.own
+    }
+
+    pub(super) fn set_stable(&mut self, stable: Offset) {
+        self.stable = stable;
     }
 
     pub(super) fn set_own(&mut self, progress: CleanProgress) {
@@ -89,7 +95,7 @@ impl CleanTargets {
             remove_to: Offset(self.targets.remove_to),
             tombstones_to: Offset(self.targets.tombstones_to),
             applied: replica.applied(),
-            committed: committed(replica),
+            committed: self.stable,
             differs: self.own.fingerprint.is_some_and(|own| own.scope == scope && own.digest != digest),
         }
     }
@@ -125,7 +131,7 @@ impl CleanTargets {
             return;
         }
         let is_urgent = circumstances.lacks_space || self.own.has_damaged_segments;
-        let bounds = (current, committed(circumstances.replica));
+        let bounds = (current, self.stable);
         if let Some(to) = compaction::clean_to(&self.own, config, bounds, is_urgent, &now) {
             (self.previous, self.targets.clean_to) = (current, to.0);
         }

@@ -16,6 +16,7 @@ impl Partition {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, config, .. } = self else {
             return;
         };
+        let stable = live.stable();
         let OpenReplica { replica, clean_targets, full_disks, .. } = &mut **live;
         // Otherwise no message may mention compaction: the cluster may have brokers that do not know it.
         let is_compacted = config.compacts || progress.clean_to > Offset(0) || clean_targets.is_some();
@@ -24,6 +25,7 @@ impl Partition {
         }
         let targets = clean_targets.get_or_insert_default();
         targets.set_own(progress);
+        targets.set_stable(stable);
         if replica.is_ready_leader() && !shard.stopping {
             let config = (config.compacts && shard.is_caught_up).then_some(config.compaction);
             let lacks_space = placement.nodes.keys().any(|replica| full_disks.is_full(*replica));
@@ -81,7 +83,7 @@ impl Partition {
         shard: &mut ShardState,
     ) {
         let Some(live) = self.live() else { return };
-        let (first, next) = (Offset(range.first), Offset(range.next).min(committed(&live.replica)));
+        let (first, next) = (Offset(range.first), Offset(range.next).min(live.stable()));
         let output = if range.response {
             CleanOutput::Received { from, range }
         } else if first < next {
@@ -127,6 +129,12 @@ impl Partition {
 }
 
 impl OpenReplica {
+    /// The offset below which all records are committed and all transactions have ended.
+    fn stable(&self) -> Offset {
+        let committed = committed(&self.replica);
+        self.producers.first_unstable().map_or(committed, |first| first.min(committed))
+    }
+
     /// Takes in the fields about compaction of a message that Raft has handled.
     pub(super) fn note_cleaning(&mut self, sender: ReplicaId, term: Term, fields: Option<&peer::Cleaning>) {
         if let Some(fields) = fields {

@@ -8,6 +8,8 @@ use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::{Entry, Kind, RoomFor};
 use caudal_broker_state::{Catalog, GroupRequest, GroupsContext};
 
+use caudal_proto::peer;
+
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
 use crate::coordinator::Coordinator;
@@ -39,6 +41,20 @@ impl Partition {
         shard.dirty.insert(self.id);
     }
 
+    /// Handles a message about a transaction, if this broker coordinates.
+    pub(super) fn coordinator_message(
+        &mut self,
+        now: Now,
+        message: peer::Transaction,
+        shard: &mut ShardState,
+    ) {
+        if self.check_coordinator(shard).is_ok() {
+            self.with_coordinator(now, shard, |coordinator, context, tick| {
+                coordinator.transaction_message(message, context.topics, tick)
+            });
+        }
+    }
+
     /// Whether this broker coordinates the groups of this partition.
     fn check_coordinator(&self, shard: &ShardState) -> Result<(), Refusal> {
         let elsewhere = |leader| Err(GroupRefusal::NotCoordinator { leader, address: None }.into());
@@ -65,7 +81,7 @@ impl Partition {
         let none = Arc::default();
         let topics: &Catalog = shard.topics.as_ref().unwrap_or(&none);
         let done = act(coordinator, &GroupsContext { topics, now_ms: now.wall_ms }, shard.ticks);
-        shard.outputs.extend(coordinator.take_answers());
+        coordinator.flush(shard);
         Some(done)
     }
 
@@ -96,8 +112,8 @@ impl Partition {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else { return };
         let Some(coordinator) = live.coordinator.as_deref_mut() else { return };
         let leader = live.replica.leader().and_then(|leader| placement.nodes.get(&leader).copied());
-        coordinator.look(&live.replica, leader, shard.ticks);
-        shard.outputs.extend(coordinator.take_answers());
+        coordinator.look(&live.replica, leader, (now.mono_ms, shard.ticks));
+        coordinator.flush(shard);
         let followers = || {
             let active = live.replica.followers().into_iter().filter(|follower| follower.active);
             active.map(|follower| follower.matched).min()
@@ -131,6 +147,7 @@ impl Partition {
         if coordinator.tick(&context, shard.ticks) {
             shard.dirty.insert(id);
         }
+        coordinator.flush(shard);
     }
 
     /// Called when the broker stops: refuses requests that wait for changes.

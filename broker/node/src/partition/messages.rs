@@ -3,7 +3,7 @@
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{Kind, RoomFor};
 use caudal_broker_state::Catalog;
-use caudal_proto::batch::Header;
+use caudal_proto::batch::{Header, Marker};
 use caudal_proto::peer::{self, Beat};
 
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
@@ -229,6 +229,9 @@ fn room_for(partition: PartitionId, entry: &peer::Entry) -> RoomFor {
     let kind = match entry.context.first() {
         // A new leader of a guarded partition serves nothing without it.
         Some(byte) if *byte == Kind::Loss as u8 => return RoomFor::Election,
+        Some(byte) if *byte == Kind::Batch as u8 && Marker::parse(&entry.data).is_some() => {
+            return RoomFor::Upkeep;
+        }
         Some(byte) => Kind::from_byte(*byte).unwrap_or(Kind::Batch),
         None if entry.data.is_empty() => Kind::Noop,
         None => Kind::ConfChangeV2,

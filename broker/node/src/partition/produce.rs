@@ -4,7 +4,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, Kind, RoomFor};
-use caudal_broker_state::{Answered, Durability, ProducerFrame, Verdict};
+use caudal_broker_state::{Answered, Durability, ProducerFrame, TRANSACTIONAL_PRODUCER_IDS, Verdict};
 use caudal_proto::batch::{self, Header};
 
 use super::waiters::{AppendedBatch, Awaited};
@@ -19,6 +19,25 @@ use crate::shard_state::ShardState;
 impl Partition {
     /// Handles a produce request. It is answered when the batch is as durable as `acks` demand.
     pub(crate) fn produce(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        batch: Batch,
+        acks: Acks,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        // [synced] A transaction may be committed as soon as its batches are acknowledged.
+        let acks = if batch.transaction.is_some() { Acks::All } else { acks };
+        match self.hold_for_join(now, ticket, batch, shard) {
+            Ok(Some(batch)) => self.append_batch(now, ticket, batch, acks, disk, shard),
+            Ok(None) => drop(shard.dirty.insert(self.id)),
+            Err(refusal) => shard.reply(ticket, Reply::Produced(Err(refusal))),
+        }
+    }
+
+    /// Handles a batch that need not wait for a transaction's coordinator.
+    pub(super) fn append_batch(
         &mut self,
         now: Now,
         ticket: Ticket,
@@ -49,13 +68,14 @@ impl Partition {
         let Partition { id, state: ReplicaState::OpenReplica(live), placement, config, .. } = self else {
             return Err(Refusal::LeaderNotReady);
         };
+        let durability = if batch.transaction.is_some() { Durability::Synced } else { config.durability };
         if let Some(appended) = repeated {
             if appended.index <= live.replica.commit() {
                 return Ok(Some(appended.receipt(&live.replica, placement, |_| false)));
             }
             // The duplicate waits for the same as the original. If its answer came after later batches, those would no longer
             // be remembered.
-            match (acks, config.durability) {
+            match (acks, durability) {
                 (Acks::All, Durability::Memory) => live.waiters.await_majority(ticket, appended),
                 _ => live.waiters.await_commit(ticket, appended.index, Awaited::Batch(appended)),
             }
@@ -72,12 +92,13 @@ impl Partition {
         let proposal = Proposal { kind: Kind::Batch, count, max_timestamp, payload: bytes };
         let entry = live.propose(*id, proposal, now, shard);
         let entry = entry.ok_or_else(|| not_leader(live, placement))?;
-        let frame = producer_frame(&entry, &header);
-        let appended = appended_batch(*id, &frame);
-        if header.has_producer() {
+        let Entry { index, term, base_offset, append_time, .. } = entry;
+        let appended =
+            AppendedBatch { partition: *id, index, term, base_offset, count, append_time, duplicate: false };
+        if let Some(frame) = ProducerFrame::of_entry(&entry) {
             live.producers.append(frame);
         }
-        match (acks, config.durability) {
+        match (acks, durability) {
             (Acks::Leader | Acks::None, _) => live.waiters.await_write(ticket, appended),
             (Acks::All, Durability::Memory) => live.waiters.await_majority(ticket, appended),
             (Acks::All, Durability::Synced) => {
@@ -88,7 +109,7 @@ impl Partition {
     }
 
     /// Checks everything except this disk's space. Returns the original batch if this one is a duplicate.
-    fn judge_batch(
+    pub(super) fn judge_batch(
         &mut self,
         now: Now,
         batch: &Batch,
@@ -122,7 +143,8 @@ impl Partition {
         if size > limit {
             return Err(Refusal::MessageTooLarge { topic: self.topic.to_string(), size, limit });
         }
-        if batch.header.is_control() || batch.header.is_transactional() {
+        let kinds = [batch.header.is_transactional(), batch.header.producer_id >= TRANSACTIONAL_PRODUCER_IDS];
+        if batch.header.is_control() || kinds != [batch.transaction.is_some(); 2] {
             return Err(Refusal::TransactionsUnsupported);
         }
         let timestamp_ms = batch.header.max_timestamp;
@@ -276,29 +298,15 @@ impl OpenReplica {
     }
 }
 
-fn appended_batch(partition: PartitionId, frame: &ProducerFrame) -> AppendedBatch {
+pub(super) fn appended_batch(partition: PartitionId, frame: &ProducerFrame) -> AppendedBatch {
     AppendedBatch {
         partition,
         index: frame.index,
         term: frame.term,
         base_offset: frame.base_offset,
-        count: frame.count,
+        count: frame.count.max(1),
         append_time: frame.append_time,
         duplicate: false,
-    }
-}
-
-/// What the producer table stores for a batch.
-pub(super) fn producer_frame(entry: &Entry, header: &Header) -> ProducerFrame {
-    ProducerFrame {
-        index: entry.index,
-        term: entry.term,
-        base_offset: entry.base_offset,
-        count: entry.count,
-        append_time: entry.append_time,
-        producer_id: header.producer_id,
-        epoch: header.producer_epoch,
-        first_sequence: header.base_sequence,
     }
 }
 

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{LogStart, ProducerFrame, Voters};
+use caudal_broker_log::{LogStart, OpenTransaction, ProducerFrame, Voters};
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition};
@@ -87,6 +87,9 @@ fn producer_to_peer(frame: &ProducerFrame) -> peer::ProducerBatch {
         index: frame.index.0,
         term: frame.term.0,
         append_time: frame.append_time,
+        open_offset: frame.open.map(|open| open.first_offset.0),
+        open_ms: frame.open.map_or(0, |open| open.append_time),
+        marker: frame.marker,
     }
 }
 
@@ -105,6 +108,10 @@ pub fn producers_of(snapshot: &peer::Snapshot) -> Option<Vec<ProducerFrame>> {
             index: Index(batch.index),
             term: Term(batch.term),
             append_time: batch.append_time,
+            open: batch
+                .open_offset
+                .map(|offset| OpenTransaction { first_offset: Offset(offset), append_time: batch.open_ms }),
+            marker: batch.marker,
         })
     };
     snapshot.producers.iter().map(frame).collect()

@@ -35,6 +35,7 @@ impl Partition {
             ready: false,
             current: false,
             high_watermark,
+            last_stable: before.map(|view| view.last_stable).unwrap_or_default(),
             committed: before.map(|view| view.committed).unwrap_or_default(),
             log_start,
             replicas: self.placement.nodes.values().copied().collect(),
@@ -47,7 +48,8 @@ impl Partition {
                 if let Some(left) = self.left.as_ref().filter(|left| left.condition == Condition::LostEnd) {
                     (view.log_start, view.high_watermark, view.epoch) =
                         (left.log_start, left.next_offset, left.term);
-                    view.committed = left.next_offset;
+                    // A committed read stops by itself at a transaction without a marker.
+                    (view.committed, view.last_stable) = (left.next_offset, left.next_offset);
                 }
             }
             ReplicaState::OpenReplica(live) => {
@@ -67,6 +69,11 @@ impl Partition {
                 view.epoch = live.replica.term();
                 view.high_watermark = live.high_watermark.offset().max(high_watermark);
                 view.log_start = live.log_start.offset().max(log_start);
+                let stable = live
+                    .producers
+                    .first_unstable()
+                    .map_or(view.high_watermark, |first| first.min(view.high_watermark));
+                view.last_stable = stable.max(view.log_start.min(view.high_watermark));
             }
         }
         Some(view)
@@ -123,6 +130,7 @@ impl Partition {
     pub(crate) fn is_settled(&self) -> bool {
         self.live().is_none_or(|live| {
             live.waiters.is_empty()
+                && live.participation.is_empty()
                 && live.coordinator.as_ref().is_none_or(|coordinator| coordinator.is_idle())
                 && live.replica.persisted_index() == live.replica.last_index()
         })
@@ -151,6 +159,14 @@ impl Partition {
             stats.leaderless += u64::from(live.replica.leader().is_none());
             return;
         }
+        let starts: Vec<i64> =
+            live.coordinator.iter().flat_map(|coordinator| coordinator.transaction_starts()).collect();
+        stats.unfinished_transactions += starts.len() as u64;
+        stats.oldest_transaction_ms = starts
+            .into_iter()
+            .chain(live.producers.oldest_open_ms())
+            .chain(stats.oldest_transaction_ms)
+            .min();
         let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {

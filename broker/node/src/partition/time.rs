@@ -28,6 +28,7 @@ impl Partition {
         };
         live.campaign_if_first(placement, shard.ticks);
         live.call_if_cut_off(placement, &shard.down);
+        live.participation.tick(shard);
         let waits = live.replica.waits_for_disk();
         if shard.is_second() || shard.stopping {
             live.replica.end_pace();
@@ -149,6 +150,7 @@ impl OpenReplica {
             && !self.replica.is_transferring()
             && self.leadership.is_quiet(commit)
             && self.waiters.is_empty()
+            && self.participation.is_empty()
             && self.kept_commit >= commit
             && placement.successor.is_none()
             && self.replica.leader().is_some()

@@ -2,12 +2,11 @@
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{Entry, Kind};
+use caudal_broker_log::{Entry, Kind, ProducerFrame};
 use caudal_broker_state::{Catalog, Reply as ControlReply};
-use caudal_proto::batch::Header;
+
 use caudal_proto::peer;
 
-use super::produce::producer_frame;
 use super::waiters::Awaited;
 use super::{OpenReplica, Partition, ReplicaState};
 use crate::consensus::{CatchUpRead, Ready};
@@ -46,7 +45,8 @@ impl Partition {
             live.replica.guard();
         }
         let has_time = !shard.stopping && shard.uncommitted_bytes <= SHARD_PACED_BYTES_MAX;
-        live.replica.set_paced(self.config.is_paced() && has_time && live.waiters.nobody_waits_for_commit());
+        let is_awaited = !live.waiters.nobody_waits_for_commit() || live.participation.waits_for_commit();
+        live.replica.set_paced(self.config.is_paced() && has_time && !is_awaited);
         while live.replica.has_ready() {
             let mut ready = live.replica.ready()?;
             if let Some(restart) = ready.restart.take() {
@@ -158,13 +158,11 @@ impl OpenReplica {
         if let Some(first) = ready.entries.first().filter(|_| !self.replica.is_leader()) {
             self.producers.truncate(first.index);
             self.write_progress.note_here(self.write_progress.here().min(first.index.prev()));
-            for entry in ready.entries.iter().filter(|entry| entry.kind == Kind::Batch) {
-                if let Ok(header) = Header::parse(&entry.payload)
-                    && header.has_producer()
-                {
-                    self.producers.append(producer_frame(entry, &header));
-                }
-            }
+            ready
+                .entries
+                .iter()
+                .filter_map(ProducerFrame::of_entry)
+                .for_each(|frame| self.producers.append(frame));
         }
         shard.outputs.extend(ready.guarded.then_some(Output::Guard(id)));
         shard.outputs.extend(ready.unmarked.then_some(Output::Unmark(id)));
@@ -210,12 +208,14 @@ impl OpenReplica {
         if self.leadership.note_term(&self.replica) {
             self.waiters.fail(&Refusal::UnknownOutcome, shard);
             self.log_start.forget_proposed();
+            self.participation.fail(shard);
         }
         if !self.replica.is_ready_leader() {
             return;
         }
         self.answer_written(placement, shard);
         let commit = self.replica.commit();
+        self.participation.confirm_committed(commit, shard);
         while let Some((ticket, awaited, result)) = self.waiters.pop_committed(commit) {
             let reply = match awaited {
                 Awaited::Batch(appended) => {

@@ -96,8 +96,9 @@ pub(super) fn held_bytes(message: &Message) -> usize {
     let announce = message.announce.as_deref().map_or(0, size_of_val);
     let reports = message.reports.len() * size_of::<ReplicaReport>();
     let lent: usize = message.lent.iter().map(|entry| size_of::<LentEntry>() + entry.payload.len()).sum();
+    let transaction = message.transaction.as_deref().map_or(0, |it| size_of_val(it) + it.id.len());
     let clean = message.clean_range.as_ref().map_or(0, |range| range.batches.len());
-    size_of::<Message>() + entries + snapshot + announce + reports + lent + clean
+    size_of::<Message>() + entries + snapshot + announce + reports + lent + clean + transaction
 }
 
 /// Why a frame is refused.

@@ -11,6 +11,7 @@ use super::command::{GroupCommand, GroupRound, MemberUpdate};
 use super::group::Group;
 use super::request::GroupReply;
 use super::{Groups, GroupsApplied};
+use crate::transactions::TransactionEvent;
 
 /// The effects of a round on one group.
 #[derive(Debug, Default)]
@@ -50,9 +51,9 @@ impl Groups {
     pub fn apply(&mut self, round: GroupRound) -> GroupsApplied {
         self.level = self.level.max(round.level());
         let GroupRound { time_ms, commands } = round;
-        let mut changes = Changes::new();
-        let outcomes: Vec<Outcome> =
-            commands.into_iter().map(|command| self.carry_out(command, time_ms, &mut changes)).collect();
+        let (mut changes, mut transactions) = (Changes::new(), Vec::new());
+        let carry_out = |command| self.carry_out(command, time_ms, &mut changes, &mut transactions);
+        let outcomes: Vec<Outcome> = commands.into_iter().map(carry_out).collect();
         let mut changed = Vec::new();
         for (name, change) in changes {
             let members = self.finish_round(&name, change, time_ms);
@@ -65,10 +66,16 @@ impl Groups {
                 self.classic_view(&group, &member).map(|view| GroupReply::Classic(Box::new(view)))
             }
         };
-        GroupsApplied { replies: outcomes.into_iter().map(reply).collect(), changed }
+        GroupsApplied { replies: outcomes.into_iter().map(reply).collect(), changed, transactions }
     }
 
-    fn carry_out(&mut self, command: GroupCommand, time_ms: i64, changes: &mut Changes) -> Outcome {
+    fn carry_out(
+        &mut self,
+        command: GroupCommand,
+        time_ms: i64,
+        changes: &mut Changes,
+        events: &mut Vec<TransactionEvent>,
+    ) -> Outcome {
         let done = |result: Result<(), GroupRefusal>| Outcome::Reply(result.map(|()| GroupReply::Done));
         match command {
             GroupCommand::Beat(update) => {
@@ -121,12 +128,18 @@ impl Groups {
                 done(Ok(()))
             }
             GroupCommand::Forget { group, idle_since_ms } => {
-                let idle = |known: &Group| known.members.is_empty() && known.idle_since_ms == idle_since_ms;
-                if self.groups.get(&group).is_some_and(idle) {
-                    self.remove(&group);
-                }
+                self.forget(&group, idle_since_ms);
                 done(Ok(()))
             }
+            GroupCommand::Transaction(command) => self.apply_transaction(*command, time_ms, events).into(),
+        }
+    }
+
+    fn forget(&mut self, group: &GroupName, idle_since_ms: i64) {
+        let idle = |known: &Group| known.members.is_empty() && known.idle_since_ms == idle_since_ms;
+        // Pending offsets count as use.
+        if self.groups.get(group).is_some_and(idle) && self.pending.partitions(group).next().is_none() {
+            self.remove(group);
         }
     }
 

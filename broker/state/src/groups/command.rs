@@ -11,7 +11,8 @@ use caudal_proto::name::GroupName;
 use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, NewOffset, Subscription};
 use super::subscription::Resolution;
 use super::wire;
-use crate::level::{ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, LEVEL};
+use crate::level::{ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, LEVEL, TRANSACTIONS_LEVEL};
+use crate::transactions::TransactionCommand;
 
 /// Commands that are replicated together, as one entry. The results of assignors are part of the commands' level.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -92,6 +93,7 @@ pub enum GroupCommand {
         /// Since when it is unused, in ms since the epoch.
         idle_since_ms: i64,
     },
+    Transaction(Box<TransactionCommand>),
 }
 
 /// The changes that a member's heartbeat makes. `None` means no change.
@@ -154,6 +156,7 @@ impl GroupCommand {
     pub fn level(&self) -> u32 {
         match self {
             GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
+            GroupCommand::Transaction(_) => TRANSACTIONS_LEVEL,
             GroupCommand::Convert { .. } => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Beat(update)
                 if update.subscription.as_ref().is_some_and(|of| of.reader.is_some()) =>

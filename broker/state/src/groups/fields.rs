@@ -14,7 +14,7 @@ use super::subscription::TopicShape;
 
 /// Consecutive offsets of one topic.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct WireOffsets {
+pub(crate) struct WireOffsets {
     #[prost(message, required, tag = "1")]
     topic: WireId,
     #[prost(message, repeated, tag = "2")]
@@ -44,7 +44,7 @@ pub(super) struct WireId {
 
 /// Partitions, by topic.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct WirePartitions {
+pub(crate) struct WirePartitions {
     #[prost(message, repeated, tag = "1")]
     topics: Vec<WireTopicPartitions>,
 }
@@ -124,7 +124,7 @@ pub(super) fn read_assignor(wire: u32) -> Option<Option<Assignor>> {
 }
 
 /// Groups consecutive offsets of the same topic.
-pub(super) fn write_offsets(offsets: &[NewOffset]) -> Vec<WireOffsets> {
+pub(crate) fn write_offsets(offsets: &[NewOffset]) -> Vec<WireOffsets> {
     let runs = offsets.chunk_by(|one, next| one.partition.topic == next.partition.topic);
     let write = |new: &NewOffset| WireOffset {
         partition: new.partition.partition,
@@ -139,7 +139,7 @@ pub(super) fn write_offsets(offsets: &[NewOffset]) -> Vec<WireOffsets> {
     runs.map(write_run).collect()
 }
 
-pub(super) fn read_offsets(runs: Vec<WireOffsets>) -> Vec<NewOffset> {
+pub(crate) fn read_offsets(runs: Vec<WireOffsets>) -> Vec<NewOffset> {
     let read_run = |run: WireOffsets| {
         let topic = run.topic.id();
         run.offsets.into_iter().map(move |wire| NewOffset {
@@ -157,7 +157,7 @@ pub(super) fn read_text(text: String) -> Arc<str> {
     if text.is_empty() { Arc::default() } else { text.into() }
 }
 
-pub(super) fn write_partitions(partitions: &[PartitionId]) -> WirePartitions {
+pub(crate) fn write_partitions(partitions: &[PartitionId]) -> WirePartitions {
     let runs = partitions.chunk_by(|one, next| one.topic == next.topic);
     let write_run = |run: &[PartitionId]| WireTopicPartitions {
         topic: WireId::new(run[0].topic),
@@ -166,7 +166,7 @@ pub(super) fn write_partitions(partitions: &[PartitionId]) -> WirePartitions {
     WirePartitions { topics: runs.map(write_run).collect() }
 }
 
-pub(super) fn read_partitions(wire: WirePartitions) -> Vec<PartitionId> {
+pub(crate) fn read_partitions(wire: WirePartitions) -> Vec<PartitionId> {
     let read_run = |run: WireTopicPartitions| {
         let topic = run.topic.id();
         run.partitions.into_iter().map(move |partition| PartitionId { topic, partition })

@@ -63,7 +63,9 @@ impl Groups {
             let next = self.groups.range((after, Bound::Unbounded)).next().or(self.groups.iter().next());
             let Some((name, group)) = next else { break };
             reader.work += 1;
-            let mut command = group.forgotten(name, context.now_ms);
+            let mut command = group
+                .forgotten(name, context.now_ms)
+                .filter(|_| self.pending.partitions(name).next().is_none());
             if command.is_none() && self.scan.catalog {
                 command = group.resolved(name, context, &mut reader);
             }

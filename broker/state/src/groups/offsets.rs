@@ -39,14 +39,11 @@ impl Groups {
         let Commit { group: name, member: Some((member, epoch)), offsets } = commit else {
             return self.seek(&commit.group, commit.offsets, time_ms);
         };
-        let mut refused = Vec::new();
+        let (mut refused, overridden) = (Vec::new(), self.with_pending(&name, &offsets));
         if let Some(group) = self.groups.get_mut(&name) {
-            // Only the members of a classic group know their assignment.
-            let classic = group.classic.is_some() && !group.is_yet_to_join(&member);
             for new in offsets {
                 let partition = new.partition;
-                let hold = group.members.get(&member).and_then(|member| member.has.get(&partition));
-                let result = if classic || hold.is_some_and(|hold| hold.admits(epoch)) {
+                let result = if group.may_commit(&member, epoch, partition) {
                     group.set(new, time_ms, &mut self.bytes)
                 } else {
                     Err(GroupRefusal::NotAssigned { member: member.to_string(), partition })
@@ -54,7 +51,47 @@ impl Groups {
                 refused.extend(result.err().map(|refusal| (partition, refusal)));
             }
         }
-        Ok(GroupReply::Committed(refused))
+        Ok(self.finish_commit(&name, overridden, refused))
+    }
+
+    /// The partitions of these offsets, if the group has pending ones.
+    fn with_pending(&self, name: &GroupName, offsets: &[NewOffset]) -> BTreeSet<PartitionId> {
+        let has_pending = self.pending.partitions(name).next().is_some();
+        offsets.iter().take_while(|_| has_pending).map(|new| new.partition).collect()
+    }
+
+    /// Drops the pending offsets that a commit has overridden.
+    fn finish_commit(
+        &mut self,
+        name: &GroupName,
+        mut overridden: BTreeSet<PartitionId>,
+        refused: Vec<(PartitionId, GroupRefusal)>,
+    ) -> GroupReply {
+        if !overridden.is_empty() {
+            for (partition, _) in &refused {
+                overridden.remove(partition);
+            }
+            self.pending.discard(name, |partition| overridden.contains(partition));
+        }
+        GroupReply::Committed(refused)
+    }
+
+    /// Sets the offsets of a committed transaction. Their space was counted while they were pending.
+    pub(super) fn set_committed(&mut self, name: &GroupName, offsets: Vec<NewOffset>, time_ms: i64) {
+        if offsets.is_empty() {
+            return;
+        }
+        let group = self.group_or_new(name, time_ms);
+        if group.members.is_empty() {
+            group.idle_since_ms = time_ms;
+        }
+        let (mut added, mut freed) = (0, 0);
+        for NewOffset { partition, offset, leader_epoch, metadata } in offsets {
+            added += bytes(&metadata);
+            let new = CommittedOffset { offset, leader_epoch, metadata, committed_ms: time_ms };
+            freed += group.offsets.insert(partition, new).map_or(0, |old| bytes(&old.metadata));
+        }
+        self.bytes = self.bytes + added - freed;
     }
 
     /// Sets offsets of a group without members, which is created if it does not exist.
@@ -68,7 +105,7 @@ impl Groups {
             Some(known) => known.check_empty(name)?,
             None => self.check_room(name, "", None)?,
         }
-        let mut refused = Vec::new();
+        let (mut refused, overridden) = (Vec::new(), self.with_pending(name, &offsets));
         self.group_or_new(name, time_ms).idle_since_ms = time_ms;
         let Some(group) = self.groups.get_mut(name) else { return Ok(GroupReply::Committed(refused)) };
         for new in offsets {
@@ -79,7 +116,7 @@ impl Groups {
         if group.is_nothing() {
             self.remove(name);
         }
-        Ok(GroupReply::Committed(refused))
+        Ok(self.finish_commit(name, overridden, refused))
     }
 
     /// The group, if it may be deleted.
@@ -92,6 +129,7 @@ impl Groups {
     pub(super) fn delete(&mut self, name: &GroupName) -> Result<GroupReply, GroupRefusal> {
         let offsets = self.check_deletion(name)?.committed(&[]);
         self.remove(name);
+        self.pending.discard(name, |_| true);
         Ok(GroupReply::Offsets(offsets))
     }
 
@@ -119,6 +157,8 @@ impl Groups {
                 self.bytes -= group.offsets.remove(partition).map_or(0, |offset| bytes(&offset.metadata));
             }
         }
+        let partitions: BTreeSet<&PartitionId> = partitions.iter().collect();
+        self.pending.discard(name, |partition| partitions.contains(partition));
         Ok(GroupReply::Offsets(deleted))
     }
 
@@ -133,6 +173,14 @@ impl Groups {
 }
 
 impl Group {
+    /// Whether a member with this epoch may commit for a partition.
+    pub(super) fn may_commit(&self, member: &Arc<str>, epoch: i32, partition: PartitionId) -> bool {
+        // Only the members of a classic group know their assignment.
+        let classic = self.classic.is_some() && !self.is_yet_to_join(member);
+        let hold = || self.members.get(member)?.has.get(&partition);
+        classic || hold().is_some_and(|hold| hold.admits(epoch))
+    }
+
     /// Commits one offset. `used` is the size of all groups.
     fn set(&mut self, new: NewOffset, time_ms: i64, used: &mut u64) -> Result<(), GroupRefusal> {
         let NewOffset { partition, offset, leader_epoch, metadata } = new;
@@ -190,6 +238,6 @@ impl Group {
     }
 }
 
-fn bytes(metadata: &Arc<str>) -> u64 {
+pub(super) fn bytes(metadata: &Arc<str>) -> u64 {
     OFFSET_BYTES + metadata.len() as u64
 }

@@ -16,6 +16,7 @@ use crate::limits::{
     GROUP_METADATA_BYTES_MAX, GROUP_OFFSETS_PER_REQUEST_MAX, GROUP_PARTITIONS_MAX, GROUP_REBALANCE_MS,
     GROUP_SESSION_MS, GROUP_TEXT_BYTES_MAX,
 };
+use crate::transactions::TransactionRequest;
 
 impl Groups {
     /// Checks a request against the applied state, and resolves everything that its command needs. A refusal changes nothing.
@@ -55,6 +56,10 @@ impl Groups {
             }
             GroupRequest::Classic(request) => self.plan_classic(request, context),
             GroupRequest::Convert(conversion) => self.plan_conversion(conversion, context),
+            GroupRequest::Transaction(TransactionRequest::StableOffsets { group, partitions }) => {
+                Ok(answer(GroupReply::Transaction(self.stable_offsets(&group, &partitions))))
+            }
+            GroupRequest::Transaction(_) => Ok(answer(GroupReply::Done)),
             GroupRequest::List => Ok(answer(GroupReply::Groups(self.list()))),
             GroupRequest::Describe(group) => {
                 self.describe(&group).map(|told| answer(GroupReply::Group(Box::new(told))))
@@ -141,6 +146,11 @@ impl Groups {
 
     fn tell(&self, group: &GroupName, member: &str) -> Result<GroupPlan, GroupRefusal> {
         self.view(group, member).map(|view| answer(GroupReply::Member(view)))
+    }
+
+    /// Checks the number and the size of offsets. Errors: a limit is exceeded.
+    pub fn check_new_offsets(&self, offsets: &[NewOffset]) -> Result<(), GroupRefusal> {
+        check_offsets(offsets)
     }
 
     fn plan_commit(&self, commit: Commit) -> Result<GroupPlan, GroupRefusal> {

@@ -10,6 +10,8 @@ use caudal_broker_base::refusal::GroupRefusal;
 use caudal_broker_base::rights::UserId;
 use caudal_proto::name::GroupName;
 
+use crate::transactions::{TransactionReply, TransactionRequest};
+
 /// A request to the coordinator of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupRequest {
@@ -73,6 +75,8 @@ pub enum GroupRequest {
     /// Lists all groups of this coordinator.
     List,
     Describe(GroupName),
+    /// Only `StableOffsets` is planned here; the leader handles the others itself.
+    Transaction(TransactionRequest),
 }
 
 impl GroupRequest {
@@ -334,6 +338,7 @@ pub enum GroupReply {
     /// To `List`, sorted by name.
     Groups(Vec<GroupSummary>),
     Group(Box<GroupDescription>),
+    Transaction(TransactionReply),
 }
 
 /// The current assignment of a member.

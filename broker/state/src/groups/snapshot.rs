@@ -18,8 +18,11 @@ use super::fields::{
 };
 use super::group::{EMPTY_GROUP_BYTES, Group, Instance, ResolvedSubscription};
 use super::membership::{Hold, Member};
+use super::pending::{PendingOffsets, WirePending};
 use super::request::{CommittedOffset, GroupKind};
 use crate::level::LEVEL;
+use crate::transactions::Transactions;
+use crate::transactions::wire::WireTransactions;
 
 const WHAT: &str = "snapshot";
 
@@ -32,6 +35,10 @@ struct WireGroups {
     past_epoch: i32,
     #[prost(message, repeated, tag = "3")]
     groups: Vec<WireGroup>,
+    #[prost(message, optional, tag = "4")]
+    pending: Option<WirePending>,
+    #[prost(message, optional, tag = "5")]
+    transactions: Option<WireTransactions>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -146,7 +153,10 @@ impl Groups {
     /// All groups as bytes. Replicas that have applied the same rounds get the same bytes.
     pub fn snapshot(&self) -> Bytes {
         let groups = self.groups.iter().map(|(name, group)| write_group(name, group)).collect();
-        WireGroups { level: self.level(), past_epoch: self.past_epoch, groups }.encode_to_vec().into()
+        let (pending, transactions) = (self.pending.to_wire(), self.transactions.to_wire());
+        WireGroups { level: self.level(), past_epoch: self.past_epoch, groups, pending, transactions }
+            .encode_to_vec()
+            .into()
     }
 
     /// The groups from the bytes of [`Groups::snapshot`]. Errors: see [`GroupsError`].
@@ -155,7 +165,15 @@ impl Groups {
         if wire.level > LEVEL {
             return Err(GroupsError::Level { what: WHAT, found: wire.level });
         }
-        let mut groups = Groups { level: wire.level, past_epoch: wire.past_epoch, ..Groups::default() };
+        let mut groups = Groups {
+            level: wire.level,
+            past_epoch: wire.past_epoch,
+            pending: PendingOffsets::from_wire(wire.pending.unwrap_or_default())
+                .ok_or(field("pending offset"))?,
+            transactions: Transactions::from_wire(wire.transactions.unwrap_or_default())
+                .ok_or(field("transaction"))?,
+            ..Groups::default()
+        };
         for wire in wire.groups {
             let name = GroupName::new(&wire.name).map_err(|_| field("group"))?;
             let group = read_group(wire)?;

@@ -17,6 +17,7 @@ use super::fields::{
 use super::request::{Commit, ConvertedMember, Subscription};
 use super::subscription::{Resolution, ResolvedTopic};
 use crate::level::LEVEL;
+use crate::transactions::wire::{self as transactions, WireTransactionCommand};
 
 const WHAT: &str = "round";
 
@@ -34,7 +35,7 @@ struct WireRound {
 struct WireCommand {
     #[prost(string, tag = "1")]
     group: String,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     kind: Option<WireKind>,
 }
 
@@ -64,6 +65,9 @@ enum WireKind {
     ClassicSync(WireSync),
     #[prost(message, tag = "13")]
     Convert(WireConversion),
+    /// The command's `group` is the transactional id.
+    #[prost(message, boxed, tag = "14")]
+    Transaction(Box<WireTransactionCommand>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -187,6 +191,10 @@ pub(super) fn decode(bytes: &[u8]) -> Result<GroupRound, GroupsError> {
 
 fn write_command(command: &GroupCommand) -> WireCommand {
     let (group, kind) = match command {
+        GroupCommand::Transaction(command) => {
+            let kind = WireKind::Transaction(Box::new(transactions::write_command(command)));
+            return WireCommand { group: command.id().to_string(), kind: Some(kind) };
+        }
         GroupCommand::Beat(update) => (&update.group, WireKind::Beat(Box::new(write_update(update)))),
         GroupCommand::Leave { group, member, returns } => {
             (group, WireKind::Leave(WireLeave { member: member.to_string(), returns: *returns }))
@@ -227,8 +235,13 @@ fn write_command(command: &GroupCommand) -> WireCommand {
 }
 
 fn read_command(wire: WireCommand) -> Result<GroupCommand, GroupsError> {
+    if let Some(WireKind::Transaction(command)) = wire.kind {
+        let command = transactions::read_command(&wire.group, *command).ok_or(field("transaction"))?;
+        return Ok(GroupCommand::Transaction(Box::new(command)));
+    }
     let group = GroupName::new(&wire.group).map_err(|_| field("group"))?;
     Ok(match wire.kind.ok_or(GroupsError::UnknownKind)? {
+        WireKind::Transaction(_) => return Err(GroupsError::UnknownKind),
         WireKind::Beat(update) => GroupCommand::Beat(Box::new(read_update(group, *update)?)),
         WireKind::Leave(WireLeave { member, returns }) => {
             GroupCommand::Leave { group, member: member.into(), returns }

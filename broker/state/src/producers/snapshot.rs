@@ -122,6 +122,8 @@ fn write_batch(frame: &ProducerFrame) -> WireBatch {
 fn read_batches(producer: WireProducer) -> Option<Vec<ProducerFrame>> {
     let epoch = i16::try_from(producer.epoch).ok()?;
     let read = |batch: WireBatch| ProducerFrame {
+        open: None,
+        marker: None,
         index: Index(batch.index),
         term: Term(batch.term),
         base_offset: Offset(batch.base_offset),

@@ -19,6 +19,8 @@ impl Log {
         self.last += 1;
         self.now += 1000;
         let frame = ProducerFrame {
+            open: None,
+            marker: None,
             index: Index(self.last),
             term: Term(1),
             base_offset: Offset(self.last as i64 * 100),

@@ -64,7 +64,7 @@ impl Oracle {
     fn others(&self, before: ProducerFrame, after: ProducerFrame) -> usize {
         let between =
             self.frames.iter().filter(|frame| before.index < frame.index && frame.index < after.index);
-        between.map(|frame| frame.producer_id).collect::<std::collections::BTreeSet<i64>>().len()
+        between.map(|frame| frame.producer_id).collect::<BTreeSet<i64>>().len()
     }
 
     fn check(&self, id: i64, epoch: i16, first: i32, count: u32) -> Verdict {
@@ -182,6 +182,8 @@ impl Both {
         if verdict == Verdict::Accept {
             let index = Index(self.oracle.frames.len() as u64 + 1);
             let frame = ProducerFrame {
+                open: None,
+                marker: None,
                 index,
                 term: Term(1),
                 base_offset: Offset(index.0 as i64 * 10),

@@ -1,0 +1,9 @@
+//! Transactions: requests to their coordinators, and the producers of a partition.
+
+mod admin;
+mod producer;
+
+pub use caudal_broker_base::refusal::TransactionRefusal;
+pub use caudal_broker_state::{Producer, ProducerFrame, TransactionDescription, TransactionState};
+
+pub use self::producer::{Ending, StableOffsets, TransactionalCommit};

@@ -1,0 +1,121 @@
+//! Decides which batches of transactions a read returns.
+
+use caudal_broker_base::ids::Offset;
+use caudal_proto::batch::Header;
+
+use super::{ReadError, Reader};
+use crate::clean::Source;
+use crate::limits::LONG_TRANSACTIONS_REMEMBERED;
+use crate::outcomes::Outcome;
+use crate::{FrameHeader, OffsetRange};
+
+/// The position of the byte with the transactional and control attributes in a batch, and their bits.
+const ATTRIBUTES: (usize, u8) = (22, 0x30);
+
+/// Which batches a read returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Visibility {
+    /// Whether the batches of aborted transactions are left out. The read must then end at the last stable offset.
+    pub committed_only: bool,
+    /// Whether the markers that end transactions are returned. Only Kafka's clients expect them.
+    pub markers: bool,
+}
+
+impl Visibility {
+    /// Everything in the log.
+    pub const ALL: Visibility = Visibility { committed_only: false, markers: true };
+    /// Only what applications have written and committed.
+    pub const COMMITTED_RECORDS: Visibility = Visibility { committed_only: true, markers: false };
+}
+
+/// What a read does with a batch.
+pub(super) enum Verdict {
+    Return,
+    Skip,
+    /// Its transaction has no marker yet.
+    Stop,
+    Damaged(OffsetRange),
+}
+
+impl Reader {
+    pub(super) fn verdict(
+        &self,
+        frame: &FrameHeader,
+        batch: &[u8],
+        visibility: Visibility,
+    ) -> Result<Verdict, ReadError> {
+        if batch[ATTRIBUTES.0] & ATTRIBUTES.1 == 0 {
+            return Ok(Verdict::Return);
+        }
+        let header = Header::parse(batch).map_err(std::io::Error::other)?;
+        if header.is_control() || !visibility.committed_only {
+            return Ok(if header.is_control() && !visibility.markers {
+                Verdict::Skip
+            } else {
+                Verdict::Return
+            });
+        }
+        Ok(match self.outcome(header.producer_id, frame.base_offset)? {
+            Some(Outcome::Marker { commit: true, .. }) => Verdict::Return,
+            Some(Outcome::Marker { commit: false, .. }) => Verdict::Skip,
+            Some(Outcome::Unknown(range)) => Verdict::Damaged(self.undecidable(frame, range)),
+            None => Verdict::Stop,
+        })
+    }
+
+    /// The damage that a reader of a batch meets if its marker may lie in `unknown`: that range while it may be repaired, and
+    /// otherwise the batch itself.
+    fn undecidable(&self, frame: &FrameHeader, unknown: OffsetRange) -> OffsetRange {
+        let is_in_segment =
+            matches!(self.shared.clean.layout().source(unknown.first), Source::Segments { .. });
+        let is_known = self.shared.damage().at(unknown.first).is_some();
+        let is_lost = self.shared.damaged_entries().lost_at(unknown.first).is_some();
+        if is_in_segment && is_known && !is_lost {
+            unknown
+        } else {
+            self.lose(frame.base_offset, frame.next_offset())
+        }
+    }
+
+    fn outcome(&self, producer_id: i64, offset: Offset) -> Result<Option<Outcome>, ReadError> {
+        let remembered = self.shared.long_transactions().get(&producer_id).copied();
+        if let Some((_, marker, commit)) =
+            remembered.filter(|(from, marker, _)| (*from..*marker).contains(&offset))
+        {
+            return Ok(Some(Outcome::Marker { offset: marker, commit }));
+        }
+        let segments = self.shared.segments();
+        let first = segments.sealed.partition_point(|sealed| sealed.tip.next_offset <= offset);
+        let mut end = None;
+        for (count, sealed) in segments.sealed[first..].iter().map(Some).chain([None]).enumerate() {
+            let view = match sealed.map_or_else(|| Ok(segments.live()), |sealed| self.load(sealed)) {
+                Err(ReadError::Damaged { first, last }) => {
+                    return Ok(Some(Outcome::Unknown(OffsetRange { first, last })));
+                }
+                view => view?,
+            };
+            if let Some((_, first)) =
+                end.filter(|(index, next)| *index < view.base.index && *next < view.base.next_offset)
+            {
+                // A segment is missing.
+                return Ok(Some(Outcome::Unknown(OffsetRange {
+                    first,
+                    last: Offset(view.base.next_offset.0 - 1),
+                })));
+            }
+            let outcome = view.indexes.outcomes().after(producer_id, offset);
+            if let Some(Outcome::Marker { offset: marker, commit }) = outcome.filter(|_| count > 0) {
+                let mut remembered = self.shared.long_transactions();
+                if remembered.len() >= LONG_TRANSACTIONS_REMEMBERED {
+                    remembered.pop_first();
+                }
+                remembered.insert(producer_id, (offset, marker, commit));
+            }
+            if outcome.is_some() {
+                return Ok(outcome);
+            }
+            end = Some((view.last_index, view.next_offset));
+        }
+        Ok(None)
+    }
+}
