@@ -4,6 +4,6 @@ mod admin;
 mod producer;
 
 pub use caudal_broker_base::refusal::TransactionRefusal;
-pub use caudal_broker_state::{Producer, ProducerFrame, TransactionDescription, TransactionState};
+pub use caudal_broker_state::{Commit, Producer, ProducerFrame, TransactionDescription, TransactionState};
 
 pub use self::producer::{Ending, StableOffsets, TransactionalCommit};
