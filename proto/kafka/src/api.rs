@@ -85,6 +85,7 @@ apis! {
     AddPartitionsToTxn           24, 0..=5, flexible 3, add_partitions_to_txn;
     AddOffsetsToTxn              25, 0..=4, flexible 3, add_offsets_to_txn;
     EndTxn                       26, 0..=5, flexible 3, end_txn;
+    WriteTxnMarkers              27, 1..=2, flexible 1, write_txn_markers;
     TxnOffsetCommit              28, 0..=6, flexible 3, txn_offset_commit;
     DescribeAcls                 29, 1..=3, flexible 2, describe_acls;
     CreateAcls                   30, 1..=3, flexible 2, create_acls;

@@ -160,10 +160,8 @@ async fn who_reads_without_being_a_member_commits_to_a_group_without_members() {
     let refused = client.ask(1, &asked).await.topics.remove(0).partitions.remove(0);
     assert_eq!((refused.error_code, refused.committed_offset), (ErrorCode::INVALID_GROUP_ID, -1));
 
-    let transaction = find_coordinator::Request { key: "x".into(), key_type: 1, ..Default::default() };
-    let refused = client.ask(3, &transaction).await;
-    assert_eq!(refused.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
-    assert!(refused.error_message.unwrap().contains("does not support transactions"));
+    let share_group = find_coordinator::Request { key: "x".into(), key_type: 2, ..Default::default() };
+    assert_eq!(client.ask(3, &share_group).await.error_code, ErrorCode::INVALID_REQUEST);
     let short = join_group::Request { session_timeout_ms: 5, ..joining("") };
     assert_eq!(client.ask(5, &short).await.error_code, ErrorCode::INVALID_SESSION_TIMEOUT);
 }

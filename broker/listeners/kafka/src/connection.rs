@@ -41,7 +41,7 @@ pub(super) enum Closed {
         /// Its version.
         version: i16,
     },
-    /// A batch was refused whose producer wants no answer, or a limit is exceeded.
+    /// A batch was refused whose producer wants no answer, a limit is exceeded, or a transactional producer has a newer connection.
     #[error(transparent)]
     Refused(#[from] Refusal),
     #[error(
@@ -236,6 +236,7 @@ impl Session {
             answered = answering => answered.map(|()| true)?,
             () = left(&mut self.io, &mut self.received), if table::may_wait(header.api) => false,
         };
+        self.kafka.order.check()?;
         slot.built(self.output.len());
         self.answer = Some(slot);
         Ok(answered)

@@ -13,9 +13,7 @@ use tokio::time::sleep;
 use super::{Kafka, codes};
 use crate::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, ITEMS_PER_REQUEST_MAX};
 use crate::topic_lookup;
-
-/// The isolation level that hides uncommitted transactions. There are no transactions, so it changes nothing.
-const READ_COMMITTED: i8 = 1;
+use crate::transactions::READ_COMMITTED;
 
 /// From this version on, skipped offsets that no record follows are sent as an empty batch, as Kafka does after compaction.
 /// Clients of older versions cannot read one alone: kafka-go starts again at offset 1, and kafka-python 2.0 crashes.
@@ -131,7 +129,7 @@ impl<'a> FetchCall<'a> {
             min_bytes: usize::try_from(self.request.min_bytes).unwrap_or(0),
             max_bytes: at_most(self.request.max_bytes),
             sizes: Sizes::Exact,
-            visibility: Visibility::ALL,
+            visibility: visibility(self.request),
             // The response has the throttle time instead.
             quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),
@@ -152,6 +150,7 @@ impl<'a> FetchCall<'a> {
         if !self.is_by_id() {
             result.error_code = codes::by_name(result.error_code);
         }
+        // The list is empty, because the broker has left the aborted batches out.
         result.aborted_transactions = (self.request.isolation_level == READ_COMMITTED).then(Vec::new);
         let id = item.view.as_ref().ok().map(|view| view.id());
         result.current_leader = topic_lookup::leader(self.kafka, result.error_code, id, endpoints);
@@ -174,18 +173,23 @@ fn result(found: PollResult, item: &Item) -> PartitionResult {
         }
         PollResult::Batches(batches) => (ErrorCode::NONE, Records(batches)),
     };
-    let (high_watermark, log_start_offset) = match &item.view {
-        Ok(view) => (view.high_watermark().0, view.log_start().0),
-        Err(_) => (-1, -1),
+    let (last_stable_offset, high_watermark, log_start_offset) = match &item.view {
+        Ok(view) => (view.last_stable().0, view.high_watermark().0, view.log_start().0),
+        Err(_) => (-1, -1, -1),
     };
     PartitionResult {
         error_code,
         high_watermark,
-        last_stable_offset: high_watermark,
+        last_stable_offset,
         log_start_offset,
         records,
         ..PartitionResult::default()
     }
+}
+
+/// The batches that a request reads. Kafka's clients need the markers to advance past them.
+pub(super) fn visibility(request: &Request) -> Visibility {
+    Visibility { committed_only: request.isolation_level == READ_COMMITTED, markers: true }
 }
 
 /// What to read of a partition, or why that is not possible.

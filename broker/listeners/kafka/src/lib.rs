@@ -34,6 +34,7 @@ mod table;
 mod throttle;
 mod topic_lookup;
 mod topics;
+mod transactions;
 
 use std::io;
 use std::sync::Arc;
@@ -48,6 +49,7 @@ use tokio::task::JoinSet;
 use crate::groups::{Beginnings, Generations, Holdings};
 use crate::redirect::Redirect;
 use crate::sessions::FetchSession;
+use crate::transactions::ConnectionOrder;
 
 /// A client begins with a request: its length, of which the first byte is 0, and at least a head.
 pub const PROTOCOL: Protocol = Protocol {
@@ -91,6 +93,7 @@ struct Kafka {
     session: FetchSession,
     /// Whether this connection is to be closed, so that its client asks another broker.
     redirect: Redirect,
+    order: ConnectionOrder,
 }
 
 impl KafkaListener {
@@ -135,6 +138,7 @@ impl Listener for KafkaListener {
             generations: Generations::default(),
             session: sessions.of_next(),
             redirect: Redirect::default(),
+            order: ConnectionOrder::new(&context),
             context,
         }))
     }

@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::{Kafka, codes};
 use crate::topic_lookup;
+use crate::transactions::READ_COMMITTED;
 
 /// This timestamp stands for the end of the log.
 const LATEST: i64 = -1;
@@ -75,6 +76,12 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
                 }
                 (result, _) => result,
             };
+            let result = match (result, &known) {
+                (Ok(found), Ok(known)) if request.isolation_level == READ_COMMITTED => {
+                    stable(kafka, known, wanted, found)
+                }
+                (result, _) => result,
+            };
             let refused = |refusal: Refusal| PartitionResult {
                 error_code: codes::by_name(codes::partition(&refusal)),
                 ..PartitionResult::default()
@@ -97,6 +104,27 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
 fn at(end: v1::ListOffsetsResult, found: Option<(Offset, i64)>) -> v1::ListOffsetsResult {
     let (offset, timestamp_ms) = found.map_or((-1, -1), |(offset, timestamp)| (offset.0, timestamp));
     v1::ListOffsetsResult { offset, timestamp_ms, ..end }
+}
+
+/// The result for a reader of committed records, whose log ends at the last stable offset.
+fn stable(
+    kafka: &Kafka,
+    topic: &KnownTopic,
+    wanted: &Partition,
+    found: v1::ListOffsetsResult,
+) -> Result<v1::ListOffsetsResult, Refusal> {
+    if found.offset < 0 || matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL) {
+        return Ok(found);
+    }
+    let partition = kafka.context.partition_of(topic, wanted.partition_index)?;
+    let end = partition.last_stable().0;
+    // The replica may have been replaced since the offset was found.
+    kafka.context.check_leader(&partition)?;
+    Ok(match wanted.timestamp {
+        _ if found.offset < end => found,
+        LATEST => v1::ListOffsetsResult { offset: end, ..found },
+        _ => at(found, None),
+    })
 }
 
 async fn newest(

@@ -11,8 +11,12 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
     Some(match api {
         Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => Needs::Nothing,
         Api::DescribeCluster => Needs::Login,
-        Api::Fetch => Needs::Topic(Read),
-        Api::Produce => Needs::Topic(Write),
+        // The permission on a transactional id, and that on the group of `AddOffsetsToTxn`, is checked by each call.
+        Api::AddOffsetsToTxn | Api::EndTxn | Api::ListTransactions | Api::DescribeTransactions => {
+            Needs::Login
+        }
+        Api::Fetch | Api::DescribeProducers => Needs::Topic(Read),
+        Api::Produce | Api::AddPartitionsToTxn => Needs::Topic(Write),
         Api::InitProducerId => Needs::Producer,
         Api::Metadata | Api::ListOffsets | Api::OffsetForLeaderEpoch => Needs::Topic(Describe),
         Api::CreateTopics => Needs::Topic(Create),
@@ -20,9 +24,12 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
         Api::DeleteTopics | Api::DeleteRecords => Needs::Topic(Delete),
         Api::DescribeConfigs => Needs::Topic(DescribeConfigs),
         Api::AlterConfigs | Api::IncrementalAlterConfigs => Needs::Topic(AlterConfigs),
-        Api::JoinGroup | Api::SyncGroup | Api::Heartbeat | Api::LeaveGroup | Api::OffsetCommit => {
-            Needs::Group(Read, Read)
-        }
+        Api::JoinGroup
+        | Api::SyncGroup
+        | Api::Heartbeat
+        | Api::LeaveGroup
+        | Api::OffsetCommit
+        | Api::TxnOffsetCommit => Needs::Group(Read, Read),
         Api::ConsumerGroupHeartbeat => Needs::Group(Read, Describe),
         Api::FindCoordinator
         | Api::OffsetFetch
@@ -34,7 +41,7 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
             Needs::Cluster(Describe)
         }
         Api::ListConfigResources => Needs::Cluster(DescribeConfigs),
-        Api::ElectLeaders | Api::AlterPartitionReassignments => Needs::Cluster(Alter),
+        Api::ElectLeaders | Api::AlterPartitionReassignments | Api::WriteTxnMarkers => Needs::Cluster(Alter),
         Api::DescribeAcls | Api::DescribeClientQuotas | Api::DescribeUserScramCredentials => {
             Needs::Access(Describe)
         }

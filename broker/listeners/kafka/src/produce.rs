@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::budget::LOOK;
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Acks, Appended, Appender, FirstSequence, PartitionHandle};
+use caudal_broker_api::records::{Acks, Appended, Appender, FirstSequence, PartitionHandle, Transaction};
 use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::messages::produce::{
@@ -23,10 +23,13 @@ use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MS_MAX};
 use super::sequence_gaps::Refused;
 use super::throttle::{self, Throttle};
 use super::{Kafka, codes};
-use crate::topic_lookup;
+use crate::{topic_lookup, transactions};
 
 /// The lowest version that is accepted; see `table.rs`.
 pub(super) const VERSION_MIN: i16 = 3;
+
+/// From this version on, a transactional batch adds its partition to the transaction.
+const ADDS_FROM: i16 = 12;
 
 /// The number of a request, and the position of one of its batches.
 type BatchKey = (u64, usize);
@@ -125,8 +128,10 @@ impl Produces {
             told_before: self.told,
             is_told: false,
         });
+        let transaction =
+            request.transactional_id.as_deref().map(|id| Transaction { id, adds: version >= ADDS_FROM });
         for topic in request.topic_data {
-            self.begin_topic(kafka, topic, acks.is_some(), &quota).await?;
+            self.begin_topic(kafka, topic, transaction, acks.is_some(), &quota).await?;
         }
         self.newest().response.throttle_time_ms = throttle.after(&kafka.context, api);
         Ok(())
@@ -140,6 +145,7 @@ impl Produces {
         &mut self,
         kafka: &Kafka,
         topic: Topic,
+        transaction: Option<Transaction<'_>>,
         has_valid_acks: bool,
         quota: &Result<(), Refusal>,
     ) -> Result<(), Closed> {
@@ -164,7 +170,7 @@ impl Produces {
                     check_single(&batch).map(|()| view)
                 });
                 let sent = match checked {
-                    Ok(view) => self.send(kafka, view, batch, sequence).await?,
+                    Ok(view) => self.send(kafka, view, batch, sequence, transaction).await?,
                     Err(refusal) => {
                         kafka.context.count_rejected_batch(&refusal);
                         Err(refusal)
@@ -219,6 +225,7 @@ impl Produces {
         view: &PartitionHandle,
         batch: Bytes,
         (first_sequence, end): (FirstSequence, Option<Position>),
+        transaction: Option<Transaction<'_>>,
     ) -> Result<Result<(), Refusal>, Closed> {
         // One request may have more batches than may be under way.
         while let Some(appender) = self.appender.as_mut().filter(|appender| appender.is_full()) {
@@ -227,9 +234,12 @@ impl Produces {
         }
         let key = (self.first + self.begun.len() as u64 - 1, self.newest().sent_batches.len());
         let acks = self.newest().acks;
+        // As in Kafka, the request's transactional id is not even checked for other batches.
+        let transaction =
+            transaction.filter(|_| batch::Header::parse(&batch).is_ok_and(|it| it.is_transactional()));
         let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
         if let Err(refusal) =
-            appender.submit_with(&kafka.context, key, view, batch, acks, (first_sequence, None)).await
+            appender.submit_with(&kafka.context, key, view, batch, acks, (first_sequence, transaction)).await
         {
             return Ok(Err(refusal));
         }
@@ -363,7 +373,10 @@ fn refuse(
     refusal: &Refusal,
     endpoints: &mut Vec<NodeEndpoint>,
 ) {
-    let code = code(refusal);
+    let code = match refusal.transaction() {
+        Some(refusal) => transactions::codes::of(refusal, Api::Produce, version),
+        None => code(refusal),
+    };
     result.error_code = if version < topic_lookup::IDS_FROM { codes::by_name(code) } else { code };
     result.base_offset = -1;
     result.log_start_offset = view.map_or(-1, |view| view.log_start().0);

@@ -1,20 +1,23 @@
-//! `InitProducerId`: gives ids to idempotent producers.
+//! `InitProducerId`: gives ids to idempotent and transactional producers.
 
 use caudal_kafka::messages::init_producer_id::{Request, Response};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1::Reason;
 
-use super::{Kafka, codes};
+use super::{Kafka, codes, transactions};
 
-/// Gives a new id every time: a producer without transactions has none to keep.
-pub(super) async fn init(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+/// A producer without a transactional id gets a new producer id every time.
+pub(super) async fn init(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     let refused = |error_code| Response { error_code, producer_epoch: -1, ..Response::default() };
-    if request.transactional_id.is_some() {
-        return refused(ErrorCode::INVALID_REQUEST);
-    }
-    match kafka.context.init_producer(None).await {
+    let producer = match &request.transactional_id {
+        Some(id) => {
+            transactions::coordinator::init(kafka, header, id, &request).await.map(|it| (it.id, it.epoch))
+        }
+        None => kafka.context.init_producer(None).await.map_err(|failed| code(failed.error().reason())),
+    };
+    match producer {
         Ok((producer_id, producer_epoch)) => Response { producer_id, producer_epoch, ..Response::default() },
-        Err(failed) => refused(code(failed.error().reason())),
+        Err(code) => refused(code),
     }
 }
 

@@ -85,6 +85,8 @@ pub(super) struct Session {
     /// The epoch of the next request.
     epoch: i32,
     is_by_id: bool,
+    /// What the watched partitions have no more of.
+    visibility: Visibility,
     numbers: BTreeMap<Named, u32>,
     /// By number; no number is used twice.
     partitions: BTreeMap<u32, Reading>,
@@ -104,8 +106,8 @@ struct Reading {
     wanted: Partition,
     /// `None` until the partition is found.
     view: Option<PartitionHandle>,
-    /// High watermark and log start that the client knows.
-    told: Option<(i64, i64)>,
+    /// The high watermark, last stable offset and log start that the client knows.
+    told: Option<(i64, i64, i64)>,
     /// Set while the partition has nothing new.
     watch: Option<Watch>,
 }
@@ -118,6 +120,7 @@ impl Session {
             id: (Uuid::new_v4().as_u128() as i32 & i32::MAX).max(1),
             epoch: 1,
             is_by_id,
+            visibility: Visibility::ALL,
             numbers: BTreeMap::new(),
             partitions: BTreeMap::new(),
             next_number: 0,
@@ -152,6 +155,12 @@ impl Session {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
+        if self.visibility != fetch::visibility(request) {
+            self.visibility = fetch::visibility(request);
+            let watched =
+                self.partitions.iter_mut().filter_map(|(number, it)| it.watch.take().map(|_| *number));
+            self.turns.extend(watched);
+        }
         self.read(&request.topics);
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
@@ -228,7 +237,12 @@ impl Session {
         for (number, (is_at_end, mut result)) in std::mem::take(&mut self.turns).into_iter().zip(results) {
             let Some(partition) = self.partitions.get_mut(&number) else { continue };
             if is_at_end {
-                partition.watch = partition.watch(context, &self.watcher, number);
+                partition.watch = partition.watch(
+                    context,
+                    (&self.watcher, number),
+                    self.visibility,
+                    result.last_stable_offset,
+                );
             }
             if !result.records.0.is_empty() {
                 last.push(number);
@@ -270,11 +284,20 @@ impl Reading {
         fetch::item(view, &self.wanted)
     }
 
-    /// Watches a partition that had no more records; `None` if it has some now.
-    fn watch(&self, context: &RequestContext, watcher: &Arc<Watcher>, number: u32) -> Option<Watch> {
+    /// Watches a partition that had no more records; `None` if it has some now, or another last stable offset.
+    fn watch(
+        &self,
+        context: &RequestContext,
+        (watcher, number): (&Arc<Watcher>, u32),
+        visibility: Visibility,
+        last_stable: i64,
+    ) -> Option<Watch> {
         let view = self.view.as_ref()?;
         let Item { offset, epoch, .. } = fetch::item(Ok(view.clone()), &self.wanted);
-        let is_at_end = || matches!(context.readable(view, offset, epoch, Visibility::ALL), Ok(None));
+        let is_at_end = || {
+            view.last_stable().0 == last_stable
+                && matches!(context.readable(view, offset, epoch, visibility), Ok(None))
+        };
         // A partition that was left out because of a quota looks like one without more records.
         if !is_at_end() {
             return None;
@@ -287,7 +310,8 @@ impl Reading {
     /// Whether the result is new to the client.
     fn is_news(&mut self, result: &PartitionResult) -> bool {
         let is_refused = result.error_code != ErrorCode::NONE;
-        let ends = Some((result.high_watermark, result.log_start_offset)).filter(|_| !is_refused);
+        let ends = Some((result.high_watermark, result.last_stable_offset, result.log_start_offset))
+            .filter(|_| !is_refused);
         let before = std::mem::replace(&mut self.told, ends);
         is_refused || before != ends || !result.records.0.is_empty()
     }

@@ -8,7 +8,9 @@ use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 
 use super::limits::CLIENT_CHARS_MAX;
 use super::throttle::Throttle;
-use super::{Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, topics};
+use super::{
+    Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, topics, transactions,
+};
 
 /// A response with its throttle time, if it has that field.
 macro_rules! throttled {
@@ -16,6 +18,9 @@ macro_rules! throttled {
         $response
     };
     (SaslAuthenticate, $response:ident, $time_ms:ident) => {
+        $response
+    };
+    (WriteTxnMarkers, $response:ident, $time_ms:ident) => {
         $response
     };
     ($api:ident, $response:ident, $time_ms:ident) => {{
@@ -102,6 +107,14 @@ offered! {
     AlterClientQuotas            0..=1, admin::quotas::alter;
     DescribeUserScramCredentials 0..=0, admin::passwords::describe;
     AlterUserScramCredentials    0..=0, admin::passwords::alter;
+    AddPartitionsToTxn           0..=3, transactions::coordinator::add_partitions;
+    AddOffsetsToTxn              0..=4, transactions::coordinator::add_offsets;
+    EndTxn                       0..=5, transactions::coordinator::end;
+    TxnOffsetCommit              0..=6, transactions::offsets::commit;
+    ListTransactions             0..=2, transactions::listing::list;
+    DescribeTransactions         0..=0, transactions::listing::describe;
+    DescribeProducers            0..=0, transactions::partitions::describe;
+    WriteTxnMarkers              1..=2, transactions::partitions::write_markers;
     SaslAuthenticate             0..=2, sasl::out_of_order;
 }
 
@@ -121,11 +134,19 @@ pub(super) fn may_wait(api: Api) -> bool {
 pub(super) fn is_brief(api: Api) -> bool {
     matches!(
         api,
-        Api::ApiVersions | Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::OffsetCommit | Api::LeaveGroup
+        Api::ApiVersions
+            | Api::Heartbeat
+            | Api::ConsumerGroupHeartbeat
+            | Api::OffsetCommit
+            | Api::LeaveGroup
+            | Api::AddPartitionsToTxn
+            | Api::AddOffsetsToTxn
+            | Api::TxnOffsetCommit
+            | Api::EndTxn
     )
 }
 
-async fn versions(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
+async fn versions(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     if !request.client_software_name.is_empty() {
         let software = [&request.client_software_name, &request.client_software_version];
         // Kafka's rule for both strings; they become metric labels.
@@ -136,7 +157,7 @@ async fn versions(kafka: &Kafka, _: &RequestHeader, request: Request) -> Respons
         let [name, version] = software.map(|text| if is_plain(text) { &**text } else { "unreadable" });
         kafka.client.says(name, version);
     }
-    told(ErrorCode::NONE)
+    transactions::feature::add(told(ErrorCode::NONE), header.version, kafka.context.supports_transactions())
 }
 
 /// The table as an answer.

@@ -34,6 +34,7 @@ const DIFFERENT: &[(Api, &[i16], &[&str])] = &[
             "ongoing_txn_producer_epoch: -1",
         ],
     ),
+    (Api::WriteTxnMarkers, &[2], &["transaction_version: 0"]),
     (Api::TxnOffsetCommit, &[6], &["topic_id: 00000000-0000-0000-0000-000000000000"]),
     (Api::DescribeLogDirs, &[5], &["is_cordoned: false"]),
     (Api::DeleteGroups, &[3], &[]),
@@ -130,6 +131,7 @@ oracle! {
     add_partitions_to_txn: AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
     add_offsets_to_txn: AddOffsetsToTxnRequest, AddOffsetsToTxnResponse;
     end_txn: EndTxnRequest, EndTxnResponse;
+    write_txn_markers: WriteTxnMarkersRequest, WriteTxnMarkersResponse;
     txn_offset_commit: TxnOffsetCommitRequest, TxnOffsetCommitResponse;
     describe_acls: DescribeAclsRequest, DescribeAclsResponse;
     create_acls: CreateAclsRequest, CreateAclsResponse;

@@ -1,4 +1,4 @@
-//! `FindCoordinator`: which broker coordinates a group.
+//! `FindCoordinator`: which broker coordinates a group or a transactional id.
 
 use bytestring::ByteString;
 use caudal_kafka::messages::find_coordinator::{Coordinator, Request, Response};
@@ -6,17 +6,20 @@ use caudal_kafka::{ErrorCode, RequestHeader};
 
 use crate::{Kafka, codes};
 
-/// The key type of groups; the other one is transactions.
+/// The key type of groups.
 const GROUP: i8 = 0;
 
-/// Finds the coordinator of each group, with the address that `Metadata` has for it.
+/// The key type of transactional ids.
+const TRANSACTION: i8 = 1;
+
+/// Finds the coordinator of each key, with the address that `Metadata` has for it.
 pub(crate) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
-    let is_group = request.key_type == GROUP;
+    let key_type = request.key_type;
     if header.version > 3 {
-        let coordinators = request.coordinator_keys.into_iter().map(|key| one(kafka, key, is_group));
+        let coordinators = request.coordinator_keys.into_iter().map(|key| one(kafka, key, key_type));
         return Response { coordinators: coordinators.collect(), ..Response::default() };
     }
-    let found = one(kafka, request.key, is_group);
+    let found = one(kafka, request.key, key_type);
     Response {
         error_code: found.error_code,
         error_message: found.error_message,
@@ -27,7 +30,7 @@ pub(crate) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request
     }
 }
 
-fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
+fn one(kafka: &Kafka, key: ByteString, key_type: i8) -> Coordinator {
     let refused = |error_code, why: &str| Coordinator {
         key: key.clone(),
         node_id: -1,
@@ -36,13 +39,14 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
         error_message: Some(why.into()),
         ..Coordinator::default()
     };
-    if !is_group {
-        let why = "Caudal does not support transactions yet: remove transactional.id; an idempotent producer still \
-             writes each record once";
-        // With this code both Java and librdkafka give up and show the sentence. With INVALID_REQUEST librdkafka asks again.
-        return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, why);
-    }
-    let leader = match kafka.context.coordinator(&key) {
+    let found = match key_type {
+        GROUP => kafka.context.coordinator(&key),
+        TRANSACTION => kafka.context.transaction_coordinator(&key),
+        _ => {
+            return refused(ErrorCode::INVALID_REQUEST, "only groups and transactional ids have coordinators");
+        }
+    };
+    let leader = match found {
         Ok(leader) => leader,
         Err(refusal) => return refused(codes::group(&refusal), &refusal.to_string()),
     };
@@ -57,6 +61,6 @@ fn one(kafka: &Kafka, key: ByteString, is_group: bool) -> Coordinator {
             port: broker.port,
             ..Coordinator::default()
         },
-        None => refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the group currently has no coordinator"),
+        None => refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "there is currently no coordinator"),
     }
 }

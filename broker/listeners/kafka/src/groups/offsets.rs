@@ -3,7 +3,7 @@
 //! Offsets are not compared with the end of the log: clients may commit for an empty topic, and negative offsets.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
@@ -11,6 +11,7 @@ use caudal_broker_api::errors::{GroupRefusal, Refusal};
 use caudal_broker_api::groups::{ClassicRequest, CommittedOffset, NewOffset, group_name};
 use caudal_broker_api::records::Offset;
 use caudal_broker_api::topics::{PartitionId, partition_id};
+use caudal_broker_api::transactions::StableOffsets;
 use caudal_kafka::messages::{offset_commit, offset_delete, offset_fetch};
 use caudal_kafka::{ErrorCode, RequestHeader};
 use uuid::Uuid;
@@ -128,7 +129,7 @@ pub(crate) async fn fetch(
     use offset_fetch::{GroupResult, Response};
     if header.version < 8 {
         let asked = request.topics.as_deref();
-        return match committed(kafka, &request.group_id, asked).await {
+        return match committed(kafka, &request.group_id, asked, request.require_stable).await {
             Ok(topics) => Response { topics, ..Response::default() },
             Err(refusal) => {
                 let (error_code, topics) = unread(&refusal, asked, header.version);
@@ -141,7 +142,7 @@ pub(crate) async fn fetch(
         request.groups.into_iter().map(|group| (group.group_id, group.topics)).collect();
     let mut groups = Vec::with_capacity(asked.len());
     for (group_id, topics) in asked {
-        groups.push(match committed(kafka, &group_id, topics.as_deref()).await {
+        groups.push(match committed(kafka, &group_id, topics.as_deref(), request.require_stable).await {
             Ok(topics) => GroupResult { group_id, topics, ..GroupResult::default() },
             Err(refusal) => {
                 let (error_code, topics) = unread(&refusal, topics.as_deref(), header.version);
@@ -183,16 +184,33 @@ async fn committed(
     kafka: &Kafka,
     group: &str,
     topics: Option<&[offset_fetch::Topic]>,
+    require_stable: bool,
 ) -> Result<Vec<offset_fetch::TopicResult>, Refusal> {
     let group = group_name(group)?;
     // Asks for all offsets, because a named topic may not exist any more.
-    let offsets: BTreeMap<_, _> = match kafka.context.committed_offsets(&group, Vec::new()).await {
-        Ok(offsets) => offsets.into_iter().collect(),
-        Err(Refusal::Group(GroupRefusal::Unknown { .. })) => BTreeMap::new(),
+    let found = match require_stable {
+        true => kafka.context.stable_offsets(&group, Vec::new()).await,
+        false => {
+            let offsets = kafka.context.committed_offsets(&group, Vec::new()).await;
+            offsets.map(|offsets| StableOffsets { offsets, pending: Vec::new() })
+        }
+    };
+    let (offsets, pending): (BTreeMap<_, _>, BTreeSet<_>) = match found {
+        Ok(found) => (found.offsets.into_iter().collect(), found.pending.into_iter().collect()),
+        Err(Refusal::Group(GroupRefusal::Unknown { .. })) => Default::default(),
         Err(refusal) => return Err(refusal),
     };
-    let is_behind = LazyCell::new(|| is_behind(&kafka.context, &offsets));
-    let Some(topics) = topics else { return Ok(all(kafka, &offsets)) };
+    let is_behind = LazyCell::new(|| is_behind(&kafka.context, offsets.keys().chain(&pending)));
+    let result = |id: &PartitionId| match pending.contains(id) {
+        true => offset_fetch::PartitionResult {
+            error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
+            ..told(id.partition, None)
+        },
+        false => told(id.partition, offsets.get(id)),
+    };
+    let Some(topics) = topics else {
+        return Ok(all(kafka, offsets.keys().chain(&pending).collect(), result));
+    };
     let one = |topic: &offset_fetch::Topic| {
         let known = match topic_lookup::topic(&kafka.context, &topic.name, Uuid::nil()) {
             Err(refusal) if codes::not_allowed(&refusal).is_some() => {
@@ -205,7 +223,7 @@ async fn committed(
         };
         let found = |partition: &i32| {
             let id = known.as_ref().map(|topic| PartitionId { topic: topic.id, partition: *partition });
-            told(*partition, id.and_then(|id| offsets.get(&id)))
+            id.as_ref().map_or_else(|| told(*partition, None), result)
         };
         let partitions = topic.partition_indexes.iter().map(found).collect();
         let name = topic.name.clone();
@@ -215,21 +233,25 @@ async fn committed(
 }
 
 /// Whether there are offsets of a topic that this broker does not know yet.
-fn is_behind(context: &RequestContext, offsets: &BTreeMap<PartitionId, CommittedOffset>) -> bool {
-    let mut topics = offsets.keys().map(|id| id.topic);
+fn is_behind<'a>(context: &RequestContext, partitions: impl IntoIterator<Item = &'a PartitionId>) -> bool {
+    let mut topics = partitions.into_iter().map(|id| id.topic);
     topics.any(|id| context.topic_name(id).is_none() && !context.is_deleted(id))
 }
 
-fn all(kafka: &Kafka, offsets: &BTreeMap<PartitionId, CommittedOffset>) -> Vec<offset_fetch::TopicResult> {
+fn all(
+    kafka: &Kafka,
+    partitions: BTreeSet<&PartitionId>,
+    result: impl Fn(&PartitionId) -> offset_fetch::PartitionResult,
+) -> Vec<offset_fetch::TopicResult> {
     let mut topics: Vec<offset_fetch::TopicResult> = Vec::new();
-    for (id, committed) in offsets {
+    for id in partitions {
         let Some(topic) = kafka.context.topic_name(id.topic) else { continue };
         if topics.last().is_none_or(|last| *last.name != *topic) {
             let name = (&*topic).into();
             topics.push(offset_fetch::TopicResult { name, ..offset_fetch::TopicResult::default() });
         }
         if let Some(last) = topics.last_mut() {
-            last.partitions.push(told(id.partition, Some(committed)));
+            last.partitions.push(result(id));
         }
     }
     topics
@@ -314,9 +336,7 @@ mod tests {
     #[test]
     fn offsets_of_a_topic_that_nobody_here_has_heard_of_say_that_the_broker_is_behind() {
         let id = PartitionId { topic: TopicId(Uuid::from_u128(7)), partition: 0 };
-        let metadata = Arc::default();
-        let committed = CommittedOffset { offset: Offset(1), leader_epoch: -1, metadata, committed_ms: 0 };
-        assert!(is_behind(&caudal_broker_api::server::detached().unwrap(), &[(id, committed)].into()));
-        assert!(!is_behind(&caudal_broker_api::server::detached().unwrap(), &BTreeMap::new()));
+        assert!(is_behind(&caudal_broker_api::server::detached().unwrap(), &[id]));
+        assert!(!is_behind(&caudal_broker_api::server::detached().unwrap(), &[]));
     }
 }
