@@ -179,6 +179,7 @@ impl Error {
 }
 
 /// What to do about a reason.
+#[expect(clippy::too_many_lines, reason = "one line for each reason")]
 fn kind_of(reason: Reason) -> ErrorKind {
     match reason {
         Reason::InvalidArgument

@@ -31,7 +31,7 @@ impl Partition {
         let acks = if batch.transaction.is_some() { Acks::All } else { acks };
         match self.hold_for_join(now, ticket, batch, shard) {
             Ok(Some(batch)) => self.append_batch(now, ticket, batch, acks, disk, shard),
-            Ok(None) => drop(shard.dirty.insert(self.id)),
+            Ok(None) => shard.dirty.insert(self.id),
             Err(refusal) => shard.reply(ticket, Reply::Produced(Err(refusal))),
         }
     }
