@@ -239,3 +239,6 @@ pub const VERIFIED_BATCHES: u32 = 100;
 
 /// Partitions whose next batch does not fit into the rest of a response, before the others are not looked at any more.
 pub const FETCH_MISSES_MAX: usize = 16;
+
+/// How many offsets at the end of a partition are read to learn whether a consumer's lag is only markers and aborted records.
+pub const OMITTED_OFFSETS_SCANNED_MAX: i64 = 100_000;

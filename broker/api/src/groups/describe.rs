@@ -61,7 +61,9 @@ pub(super) async fn describe(
             metadata: committed.map_or(String::new(), |committed| committed.metadata.to_string()),
             ..v1::PartitionLag::default()
         };
-        with_lag(told, found, now_ms)
+        let is_gap_expected = found.as_ref().is_ok_and(|found| found.offset == found.high_watermark)
+            || context.views.topic_by_id(id.topic).is_some_and(|topic| topic.config.compacts);
+        with_lag(v1::PartitionLag { is_gap_expected, ..told }, found, now_ms)
     });
     Ok(v1::DescribeGroupResponse {
         partitions: partitions.collect(),

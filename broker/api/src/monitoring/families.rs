@@ -109,6 +109,9 @@ families! {
     CLEANER_READ Counter "caudal_compaction_read_bytes_total" "Bytes of batches that the cleaner has read";
     CLEANER_REMOVED Counter "caudal_compaction_removed_records_total" "Records that the cleaner has removed";
 
+    UNFINISHED_TRANSACTIONS Gauge "caudal_transactions_unfinished" "Transactions that this broker coordinates, and that are open or wait for their markers";
+    OLDEST_TRANSACTION Gauge "caudal_transaction_oldest_age_seconds" "Age of the oldest unfinished transaction that this broker coordinates, or that is open in a partition which it leads; 0 if there is none";
+
     GROUPS Gauge "caudal_groups" "Consumer groups that this broker coordinates";
     GROUP_MEMBERS Gauge "caudal_group_members" "Members of a consumer group that this broker coordinates";
     GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Consumer lag: records in the partition that the group has not committed";

@@ -27,6 +27,7 @@ mod expected;
 mod groups;
 mod partitions;
 mod requests;
+mod transactions;
 
 /// How detailed the page is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,6 +102,7 @@ impl Collector for MetricsInput {
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
             compaction::write(broker, &mut writer)?;
             groups::write(broker, &self.state.meters.groups, &mut writer)?;
+            transactions::write(&self.stats, self.state.clock.now().wall_ms, &mut writer)?;
         }
         Ok(())
     }

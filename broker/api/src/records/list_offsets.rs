@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::{ReadLimit, Visibility};
 use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -119,6 +120,11 @@ pub(crate) async fn find(
             timestamp_ms = found.map_or(NONE, |(_, timestamp)| timestamp);
             found.map_or(Offset(NONE), |(offset, _)| offset)
         }
+        At::Offset(from)
+            if has_only_omitted(context, view, (Offset(from).max(log_start), high_watermark)).await =>
+        {
+            high_watermark
+        }
         At::Offset(from) => {
             let found = by_offset(context, view, Offset(from), high_watermark).await?;
             append_time_ms = found.map_or(NONE, |(_, time)| time);
@@ -219,4 +225,19 @@ async fn by_offset(
     let found = context.readers.record_at(&reader, from, end).await;
     let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
     found.map_err(|error| reading::refusal(view, from, error))
+}
+
+/// Whether a range that ends at the high watermark holds only markers and aborted records. A consumer before it has no lag.
+async fn has_only_omitted(
+    context: &RequestContext,
+    view: &PartitionView,
+    (from, end): (Offset, Offset),
+) -> bool {
+    let is_short = (1..=limits::OMITTED_OFFSETS_SCANNED_MAX).contains(&end.0.saturating_sub(from.0));
+    let reader =
+        view.reader().filter(|reader| is_short && view.last_stable() >= end && reader.may_end_with_marker());
+    let Some(reader) = reader else { return false };
+    let read =
+        context.readers.read(&reader, (from, end), ReadLimit::About(1), Visibility::COMMITTED_RECORDS).await;
+    matches!(read, Ok(Ok(read)) if read.batches.is_empty() && read.next_offset >= end)
 }

@@ -20,6 +20,7 @@ fn orders(partition: i32) -> wire::PartitionLag {
         committed_ms: Some(1_795_593_600_000),
         metadata: "shelf 3".to_owned(),
         error: None,
+        is_gap_expected: false,
     }
 }
 
