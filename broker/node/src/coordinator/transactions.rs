@@ -87,14 +87,9 @@ impl Coordinator {
                 Ok(Err(TransactionCommand::Init { id, timeout_ms, current, home }))
             }
             TransactionRequest::Add { id, producer, participants, accepted_micros } => {
-                self.check_connection(&id, producer, accepted_micros).map(|()| {
-                    let is_added = self.groups.transactions().joined(&id, producer, &participants).is_some();
-                    is_added.then_some(TransactionReply::Done).ok_or(TransactionCommand::Add {
-                        id,
-                        producer,
-                        participants,
-                    })
-                })
+                // Always an entry: a replaced coordinator may still see the previous transaction as open.
+                let checked = self.check_connection(&id, producer, accepted_micros);
+                checked.map(|()| Err(TransactionCommand::Add { id, producer, participants }))
             }
             TransactionRequest::End { id, producer, commit, accepted_micros } => {
                 let checked =
