@@ -101,6 +101,15 @@ impl Coordinator {
         }
     }
 
+    /// Called when a producer's marker is applied. Offsets that an old client sent before it would join its next transaction.
+    pub(super) fn end_joins(&mut self, producer_id: i64) {
+        let is_late = |offsets: &OffsetCommit| offsets.producer.id == producer_id && !offsets.adds;
+        for (_, joining) in self.joining.waiting.extract_if(.., |_, joining| is_late(&joining.offsets)) {
+            let refusal = TransactionRefusal::Concurrent { id: joining.offsets.id.to_string() };
+            self.answers.push((joining.ticket, Err(refusal.into())));
+        }
+    }
+
     /// Called with each tick: repeats joins, and gives up those that have waited too long.
     pub(super) fn tick_joins(&mut self, tick: u64) {
         for (_, joining) in

@@ -244,6 +244,7 @@ impl Coordinator {
                 self.messages.extend(join_response(request, result));
             }
             TransactionEvent::OffsetsEnded { id, marker } => {
+                self.end_joins(marker.producer_id);
                 self.messages.push(about_marker(TransactionKind::Marked, &id, marker, self.partition));
             }
         }
