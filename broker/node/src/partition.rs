@@ -287,7 +287,7 @@ impl OpenReplica {
         let (start, commit, last) =
             (replica_start.group.start, replica_start.group.commit, replica_start.group.last_index);
         Ok(OpenReplica {
-            producers: producers_at(replica_start.producers, commit),
+            producers: producers_at(replica_start.producers, commit, last),
             replica: Replica::new(raft_start(replica_start.group), seed)?,
             waiters: Waiters::default(),
             participation: transactions::Participation::default(),
@@ -331,9 +331,12 @@ fn entry_bytes(payload: usize) -> u64 {
 }
 
 /// The producers that a replica starts with. Batches after the commit index may still be truncated.
-fn producers_at(frames: Vec<ProducerFrame>, commit: Index) -> Producers {
+fn producers_at(frames: Vec<ProducerFrame>, commit: Index, last: Index) -> Producers {
     let mut producers = Producers::default();
     for frame in frames {
+        if frame.index > last {
+            producers.expect(frame);
+        }
         if frame.index <= commit { producers.fold(frame) } else { producers.append(frame) }
     }
     producers

@@ -47,6 +47,8 @@ pub struct Producers {
     pending_transactional: BTreeSet<Offset>,
     /// The last index in the committed part.
     folded: Index,
+    /// Batches from a snapshot that the log has not reached. They know what their producers did before the log begins.
+    ahead: BTreeMap<Index, ProducerFrame>,
     /// The overlay.
     pending: BTreeMap<Index, ProducerFrame>,
     /// The indexes of the overlay by producer, rising.
@@ -102,6 +104,7 @@ impl Producers {
             open: BTreeSet::new(),
             pending_transactional: BTreeSet::new(),
             folded: Index(0),
+            ahead: BTreeMap::new(),
             pending: BTreeMap::new(),
             pending_of: BTreeMap::new(),
             limit: limit.max(1),
@@ -175,16 +178,23 @@ impl Producers {
         if frame.index <= self.folded {
             return;
         }
-        let frame = frame.following(self.last_of(frame.producer_id));
+        let known = self.ahead.get(&frame.index).filter(|known| known.term == frame.term);
+        let frame = known.map_or(frame, |known| *known).following(self.last_of(frame.producer_id));
         self.pending_transactional.extend(frame.open.map(|_| frame.base_offset));
         self.pending.insert(frame.index, frame);
         self.pending_of.entry(frame.producer_id).or_default().push(frame.index);
+    }
+
+    /// Notes a batch from a snapshot that the log has not reached yet.
+    pub fn expect(&mut self, frame: ProducerFrame) {
+        self.ahead.insert(frame.index, frame);
     }
 
     /// Moves the entries up to `upto` to the committed part.
     pub fn commit(&mut self, upto: Index) {
         while let Some(first) = self.pending.first_entry().filter(|first| *first.key() <= upto) {
             let frame = first.remove();
+            self.ahead.remove(&frame.index);
             self.pending_transactional.remove(&frame.base_offset);
             self.drop_pending_of(frame.producer_id, |indexes| {
                 indexes.remove(0);
