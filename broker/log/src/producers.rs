@@ -146,6 +146,17 @@ impl ProducerFold {
         }
     }
 
+    /// Adds what a repaired segment knows about the producers whose transactions are open here, and returns it.
+    pub(super) fn add_repaired(&mut self, repaired: &ProducerFold) -> Vec<ProducerFrame> {
+        let mut batches = repaired.batches();
+        batches.retain(|batch| {
+            let last = self.producers.get(&batch.producer_id).and_then(VecDeque::back);
+            last.is_some_and(|last| last.open.is_some() && last.index < batch.index)
+        });
+        batches.iter().for_each(|batch| self.push(*batch));
+        batches
+    }
+
     /// A copy without the batches after an index. It may lack older batches that were already forgotten.
     pub(super) fn until(&self, last: Index) -> ProducerFold {
         let mut before = ProducerFold::default();

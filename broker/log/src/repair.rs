@@ -20,7 +20,7 @@ use self::lost_entries::replacements;
 use self::sources::Sources;
 use super::contents::Contents;
 use super::gather::Gather;
-use super::producers::ProducerFold;
+use super::producers::{ProducerFold, ProducerFrame};
 use super::recovery::is_misplaced;
 use super::segment::{Sealed, SegmentHeader};
 use super::shared::{Segments, Shared};
@@ -74,6 +74,7 @@ pub struct Built {
     sealed: Box<Sealed>,
     /// The terms that begin in it, each with its first index.
     terms: Vec<(Index, Term)>,
+    producers: ProducerFold,
 }
 
 impl Built {
@@ -150,7 +151,8 @@ impl Rebuild {
             Ok(None) if self.has_old_content() => match self.finish() {
                 Ok(()) => {
                     let sealed = Box::new(Sealed::new(self.stretch.header, &self.contents));
-                    Ok(Progress::Built(Built { sealed, terms: self.contents.terms }))
+                    let Contents { terms, producers, .. } = self.contents;
+                    Ok(Progress::Built(Built { sealed, terms, producers }))
                 }
                 Err(error) => Err(self.fail(error)),
             },
@@ -417,15 +419,20 @@ impl Log {
         damaged.find(first, next);
     }
 
-    /// Notes that a rebuilt file was installed.
-    pub fn installed(&mut self, stretch: &Stretch, Built { sealed, terms }: Built) {
+    /// Notes that a rebuilt file was installed. Returns the batches and markers of open transactions that damage had hidden.
+    pub fn installed(&mut self, stretch: &Stretch, built: Built) -> Vec<ProducerFrame> {
+        let Built { sealed, terms, producers } = built;
+        let found = self.active.base_producers.add_repaired(&producers);
+        self.active.contents.producers.add_repaired(&producers);
+        // The next start takes the producers from the newest index file.
+        self.roll |= !found.is_empty() && !self.active.contents.is_empty();
         let (sequence, tip) = (sealed.header.sequence, sealed.tip);
         correct_terms(&mut self.terms, &terms);
         self.shared.forget(sequence);
         if tip.index < self.start.first_index {
             // Retention has removed the segment in the meantime.
             self.removals.push(paths::segment_path(&self.dir, sequence));
-            return;
+            return found;
         }
         let segments = self.shared.segments();
         let mut all = segments.sealed.clone();
@@ -443,6 +450,7 @@ impl Log {
         let (active, log_start) = (segments.active.clone(), segments.log_start);
         self.shared.publish(Segments { sealed: all, active, log_start });
         self.is_whole(stretch);
+        found
     }
 }
 

@@ -186,6 +186,8 @@ pub enum LogEvent {
         prev: Option<u32>,
         entries: Vec<Entry>,
     },
+    /// A repair has found these batches and markers of transactions that seemed open.
+    ProducersRepaired(Vec<ProducerFrame>),
     /// Its segments, the oldest first, for retention.
     Segments(Vec<SegmentFacts>),
     /// The state of its clean files, for compaction.

@@ -40,6 +40,12 @@ impl Partition {
                 self.send_repair_entries(to, first, &entries, shard)
             }
             LogEvent::Repaired(terms) => self.with_live(|live| live.replica.correct_terms(&terms)),
+            LogEvent::ProducersRepaired(frames) => {
+                self.with_live(|live| {
+                    frames.into_iter().for_each(|frame| live.producers.fold_repaired(frame))
+                });
+                shard.dirty.insert(self.id);
+            }
             LogEvent::Compare => self.step(shard, Replica::ask_to_compare),
             LogEvent::Room(has_room) => {
                 self.with_live(|live| live.full_disks.note(live.replica.id(), has_room));

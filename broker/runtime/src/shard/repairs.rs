@@ -275,7 +275,7 @@ impl Shard {
             (JobDone::Done, Waits::Place(built)) => {
                 let ((first, next), segment) = (repair.stretch.offsets(), repair.stretch.sequence());
                 let terms = built.terms().to_vec();
-                open.log.installed(&repair.stretch, built);
+                let producers = open.log.installed(&repair.stretch, built);
                 let place = format!("{}:{}", open.topic, partition.partition);
                 match repair.gives_up {
                     true => {
@@ -286,6 +286,7 @@ impl Shard {
                     }
                 }
                 self.log_event(now, partition, LogEvent::Repaired(terms));
+                self.log_event(now, partition, LogEvent::ProducersRepaired(producers));
                 self.mended(partition);
             }
             _ => open.log.put_off(&repair.stretch, self.ticks + REPAIR_RETRY_TICKS),
