@@ -28,7 +28,7 @@ pub(super) struct Participation {
     /// By producer id.
     joining: BTreeMap<i64, Joining>,
     last_serial: u64,
-    /// Confirmations of markers, to be sent when these entries are committed. They are in ascending order.
+    /// Confirmations of markers, to be sent when these entries are committed.
     confirmations: Vec<(Index, peer::Transaction)>,
 }
 
@@ -58,8 +58,8 @@ impl Participation {
 
     /// [confirm]
     pub(super) fn confirm_committed(&mut self, commit: Index, shard: &mut ShardState) {
-        let count = self.confirmations.partition_point(|(index, _)| *index <= commit);
-        self.confirmations.drain(..count).for_each(|(_, confirmation)| shard.send_transaction(confirmation));
+        let committed = self.confirmations.extract_if(.., |(index, _)| *index <= commit);
+        committed.for_each(|(_, confirmation)| shard.send_transaction(confirmation));
     }
 
     /// Called with each tick: repeats joins, and gives up those that have waited too long.
@@ -241,7 +241,9 @@ impl Partition {
             .live_mut()
             .filter(|live| !live.participation.confirmations.iter().any(|(_, it)| *it == confirmation))
         {
-            live.participation.confirmations.push((live.replica.last_index(), confirmation));
+            // The marker, or a later entry. The replica's last index does not include what was proposed in this pass.
+            let index = live.producers.last_of(marker.producer_id).map(|last| last.index);
+            live.participation.confirmations.push((index.unwrap_or_default(), confirmation));
         }
     }
 
