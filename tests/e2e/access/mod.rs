@@ -5,6 +5,7 @@ mod client_settings;
 mod grpc;
 mod kafka;
 mod kafka_admin;
+mod kafka_transactions;
 mod oidc;
 mod pki;
 mod table;

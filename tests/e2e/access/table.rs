@@ -354,7 +354,7 @@ async fn every_kafka_request_needs_its_rights_and_no_others() {
     let mut users = Users(&secured, BTreeMap::new());
     let calls: Vec<_> =
         [kafka_on_groups(), kafka_on_the_cluster(), kafka_on_topics()].into_iter().flatten().collect();
-    let tried = calls.iter().map(|call| call.api).chain([
+    let tried = calls.iter().map(|call| call.api).chain(kafka_transactions::APIS).chain([
         Api::ApiVersions,
         Api::SaslHandshake,
         Api::SaslAuthenticate,

@@ -23,6 +23,7 @@ mod static_members;
 mod stored;
 mod timestamps;
 mod topics;
+mod transactions;
 
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::port;
@@ -78,7 +79,7 @@ async fn a_client_finds_out_what_is_offered_and_who_is_there() {
     let offered = client.versions().await;
     let range = |api: KafkaApi| offered.api_keys.iter().find(|range| range.api_key == api as i16).unwrap();
     assert_eq!((range(KafkaApi::Produce).min_version, range(KafkaApi::Fetch).min_version), (0, 4));
-    assert!(offered.api_keys.iter().all(|range| range.api_key != KafkaApi::EndTxn as i16));
+    assert!(offered.api_keys.iter().all(|range| range.api_key != KafkaApi::UpdateFeatures as i16));
     // A newer client asks in a version that this release does not know.
     let newer = [0, 0, 0, 10, 0, 18, 0, 99, 0, 0, 0, 7, 255, 255];
     tokio::io::AsyncWriteExt::write_all(&mut client.io, &newer).await.unwrap();
@@ -205,9 +206,6 @@ async fn a_batch_that_an_idempotent_producer_sends_again_is_written_once() {
     assert_eq!(client.produce("t", 0, of(5)).await.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     let forgotten = client.produce("t", 0, of_other(given.producer_id + 1, 5)).await;
     assert_eq!((forgotten.error_code, forgotten.base_offset), (ErrorCode::NONE, 2));
-    let transactional =
-        init_producer_id::Request { transactional_id: Some("t".into()), ..Default::default() };
-    assert_eq!(client.ask(4, &transactional).await.error_code, ErrorCode::INVALID_REQUEST);
 }
 
 #[tokio::test]

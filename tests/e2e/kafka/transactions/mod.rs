@@ -1,0 +1,72 @@
+//! Transactions, in the versions of old clients and in those of KIP-890.
+
+mod ends;
+mod offsets;
+mod operators;
+mod producer;
+mod readers;
+
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::{describe_transactions, fetch};
+use caudal_proto::batch::{self, Marker};
+
+use self::producer::TEMPORARY;
+use super::client::{Client, fetch_request};
+use crate::load::pause;
+
+const UNCOMMITTED: i8 = 0;
+const COMMITTED: i8 = 1;
+
+/// Reads a partition of `t` from its start, in one response.
+async fn fetch(client: &mut Client, partition: i32, isolation_level: i8) -> fetch::PartitionResult {
+    let request = fetch::Request { isolation_level, ..fetch_request("t", partition, 0, 0) };
+    client.ask(12, &request).await.responses.remove(0).partitions.remove(0)
+}
+
+/// The values of the records, with `COMMIT` and `ABORT` for markers.
+fn values(result: &fetch::PartitionResult) -> Vec<String> {
+    let mut values = Vec::new();
+    for batch in batch::batches(&result.records.0.concat().into()) {
+        let batch = batch.unwrap();
+        match Marker::parse(&batch) {
+            Some(marker) => values.push(if marker.commit { "COMMIT" } else { "ABORT" }.to_owned()),
+            None => values.extend(
+                batch::records(&batch, 1 << 20)
+                    .unwrap()
+                    .map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()),
+            ),
+        }
+    }
+    values
+}
+
+/// Waits until the last stable offset is at least `end`, and returns what a reader of committed records then gets.
+async fn read_committed(client: &mut Client, partition: i32, end: i64) -> Vec<String> {
+    while fetch(client, partition, COMMITTED).await.last_stable_offset < end {
+        pause(10);
+    }
+    values(&fetch(client, partition, COMMITTED).await)
+}
+
+async fn describe(client: &mut Client, id: &str) -> describe_transactions::Transaction {
+    let request = describe_transactions::Request { transactional_ids: vec![id.into()] };
+    loop {
+        let described = client.ask(0, &request).await.transaction_states.remove(0);
+        if !TEMPORARY.contains(&described.error_code) {
+            return described;
+        }
+        pause(10);
+    }
+}
+
+/// Waits until all markers of a transaction are written, and returns its state.
+async fn completed(client: &mut Client, id: &str) -> String {
+    loop {
+        let described = describe(client, id).await;
+        assert_eq!(described.error_code, ErrorCode::NONE);
+        if described.transaction_state.starts_with("Complete") {
+            return described.transaction_state.to_string();
+        }
+        pause(10);
+    }
+}

@@ -1,0 +1,113 @@
+//! What readers of each isolation level see.
+
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::list_offsets;
+use caudal_proto::batch::Codec;
+
+use super::producer::{Producer, Protocol};
+use super::{COMMITTED, UNCOMMITTED, fetch, read_committed, values};
+use crate::batches::{WHEN, batch};
+use crate::kafka::at;
+use crate::kafka::client::{Client, fetch_request};
+use crate::kafka::group_client::start;
+
+#[tokio::test]
+async fn committed_readers_see_only_committed_records_in_every_partition() {
+    for protocol in Protocol::ALL {
+        let (stage, mut reader) = start().await;
+        let mut producer = Producer::start(&stage, protocol, "id").await;
+        assert_eq!(producer.epoch, 0, "Flink recognizes an unused id by this");
+        for (value, commit) in [("first", true), ("aborted", false), ("last", true)] {
+            producer.write(0, value).await;
+            producer.write(1, value).await;
+            assert_eq!(producer.end(commit).await, ErrorCode::NONE);
+        }
+        assert_eq!(producer.epoch, protocol.select([0, 0, 3]));
+        for partition in [0, 1] {
+            let committed = read_committed(&mut reader, partition, 6).await;
+            assert_eq!(committed, ["first", "COMMIT", "ABORT", "last", "COMMIT"], "{protocol:?}");
+            let all = values(&fetch(&mut reader, partition, UNCOMMITTED).await);
+            assert_eq!(all, ["first", "COMMIT", "aborted", "ABORT", "last", "COMMIT"], "{protocol:?}");
+        }
+    }
+}
+
+/// The results of `ListOffsets` for the start, the end, and the time of every record.
+async fn listed(client: &mut Client, isolation_level: i8) -> Vec<i64> {
+    let mut offsets = Vec::new();
+    for timestamp in [-2, -1, WHEN] {
+        let request = list_offsets::Request { isolation_level, ..at("t", timestamp) };
+        let result = client.ask(7, &request).await.topics.remove(0).partitions.remove(0);
+        assert_eq!(result.error_code, ErrorCode::NONE);
+        offsets.push(result.offset);
+    }
+    offsets
+}
+
+#[tokio::test]
+async fn an_open_transaction_is_the_end_of_the_log_for_committed_readers() {
+    let (stage, mut reader) = start().await;
+    let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
+    producer.write(0, "open").await;
+    reader.produce("t", 0, batch(&[b"plain"], Codec::None)).await;
+    for (level, expected) in [(COMMITTED, &[][..]), (UNCOMMITTED, &["open", "plain"])] {
+        let result = fetch(&mut reader, 0, level).await;
+        assert_eq!(
+            (result.error_code, result.last_stable_offset, result.high_watermark),
+            (ErrorCode::NONE, 0, 2)
+        );
+        assert_eq!(values(&result), expected);
+    }
+    assert_eq!(listed(&mut reader, COMMITTED).await, [0, 0, -1]);
+    assert_eq!(listed(&mut reader, UNCOMMITTED).await, [0, 2, 0]);
+
+    let request = fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, 0, 60_000) };
+    let waiting = reader.send(12, &request).await;
+    producer.commit().await;
+    let response = reader.answer::<fetch::Request>(12, waiting).await;
+    assert_eq!(values(&response.responses[0].partitions[0]), ["open", "plain", "COMMIT"]);
+    assert_eq!(listed(&mut reader, COMMITTED).await, [0, 3, 0]);
+}
+
+#[tokio::test]
+async fn a_reader_advances_past_aborted_records_that_an_open_transaction_follows() {
+    let (stage, mut reader) = start().await;
+    let mut aborted = Producer::start(&stage, Protocol::Kip890, "aborted").await;
+    let mut open = Producer::start(&stage, Protocol::Old, "open").await;
+    aborted.write(0, "aborted").await;
+    open.write(0, "open").await;
+    aborted.abort().await;
+    assert!(read_committed(&mut reader, 0, 1).await.is_empty());
+    let gap = fetch(&mut reader, 0, COMMITTED).await.records.0.concat();
+    assert_eq!(caudal_proto::batch::Header::parse(&gap).unwrap().last_offset(), 0);
+    open.commit().await;
+    assert_eq!(read_committed(&mut reader, 0, 4).await, ["open", "ABORT", "COMMIT"]);
+}
+
+#[tokio::test]
+async fn a_fetch_session_follows_the_last_stable_offset_and_the_isolation_level() {
+    let (stage, mut reader) = start().await;
+    let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
+    producer.write(0, "first").await;
+    let first =
+        fetch::Request { isolation_level: COMMITTED, session_epoch: 0, ..fetch_request("t", 0, 0, 0) };
+    let session_id = reader.ask(12, &first).await.session_id;
+    let next = |session_epoch, isolation_level, max_wait_ms| fetch::Request {
+        session_id,
+        session_epoch,
+        isolation_level,
+        max_wait_ms,
+        min_bytes: 1,
+        ..Default::default()
+    };
+    assert!(reader.ask(12, &next(1, COMMITTED, 0)).await.responses.is_empty());
+    let other_level = reader.ask(12, &next(2, UNCOMMITTED, 0)).await;
+    assert_eq!(values(&other_level.responses[0].partitions[0]), ["first"]);
+    assert!(reader.ask(12, &next(3, COMMITTED, 0)).await.responses.is_empty());
+
+    let waiting = reader.send(12, &next(4, COMMITTED, 60_000)).await;
+    producer.commit().await;
+    let result = reader.answer::<fetch::Request>(12, waiting).await.responses.remove(0).partitions.remove(0);
+    assert_eq!(values(&result), ["first", "COMMIT"]);
+    assert_eq!(result.last_stable_offset, 2);
+}
