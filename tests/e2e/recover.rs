@@ -103,7 +103,8 @@ fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
     for () in polls() {
         // The one that is left goes on leading until it misses the others.
-        if run(&cluster, &dry, "").0 == 0 {
+        let (code, planned, _) = run(&cluster, &[&dry[..], &["--json"]].concat(), "");
+        if code == 0 && planned.matches("\"lost-log\"").count() == 2 {
             break;
         }
     }
