@@ -4,7 +4,6 @@ use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, Kind, ProducerFrame};
 use caudal_broker_state::{Catalog, Reply as ControlReply};
-
 use caudal_proto::peer;
 
 use super::waiters::Awaited;

@@ -43,7 +43,10 @@ fn one(kafka: &Kafka, key: ByteString, key_type: i8) -> Coordinator {
         GROUP => kafka.context.coordinator(&key),
         TRANSACTION => kafka.context.transaction_coordinator(&key),
         _ => {
-            return refused(ErrorCode::INVALID_REQUEST, "only groups and transactional ids have coordinators");
+            return refused(
+                ErrorCode::INVALID_REQUEST,
+                "only groups and transactional ids have coordinators",
+            );
         }
     };
     let leader = match found {
