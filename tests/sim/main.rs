@@ -25,6 +25,7 @@ mod rot;
 mod scenes;
 mod sharing;
 mod trace;
+mod transactions;
 mod words;
 mod world;
 mod writer;

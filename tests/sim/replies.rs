@@ -1,5 +1,8 @@
 //! What the broker answers to the writers, and what they make of it.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use caudal_broker::node::{Acks, Reply, Ticket};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::state;
@@ -27,7 +30,11 @@ pub(crate) enum Waiting {
     },
     /// The scene looks at it.
     Scene,
+    /// The sender has the other reference. If the broker crashes, it has the only one.
+    Slot(Slot),
 }
+
+pub(crate) type Slot = Rc<RefCell<Option<Reply>>>;
 
 impl World {
     pub(crate) fn take_replies(&mut self, host: usize) {
@@ -62,6 +69,7 @@ impl World {
                 }
                 (Some(Waiting::Other), _) => {}
                 (Some(Waiting::Scene), reply) => self.answers.push(reply),
+                (Some(Waiting::Slot(slot)), reply) => *slot.borrow_mut() = Some(reply),
                 (waiting, reply) => {
                     self.wrong.push(format!(
                         "{reply:?} answers {}",

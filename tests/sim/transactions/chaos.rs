@@ -1,0 +1,198 @@
+//! One seeded run: transactional clients, zombies, plain writers, committed readers, and all faults of the simulator.
+
+use std::collections::BTreeMap;
+
+use caudal_broker::ids::{Offset, PartitionId, Term};
+use caudal_broker::log::ReadError;
+use caudal_broker::node::{Call, Input};
+use caudal_broker::runtime::shard::ShardInput;
+
+use super::client::{Client, GROUPS, Shared};
+use super::cluster::Cluster;
+use super::session::group_home;
+use crate::agreement::partitions;
+use crate::broker::SHARDS;
+use crate::hosts::node;
+use crate::replies::{Slot, Waiting};
+use crate::rng::Rng;
+use crate::world::{PARTITIONS, World, partition_id};
+
+/// The transactional ids, on both coordinators.
+pub(super) const IDS: [&str; 3] = ["a", "b", "d"];
+
+struct Chaos {
+    cluster: Cluster,
+    shared: Shared,
+    /// One for each id, and one that was replaced and does not know it yet.
+    clients: Vec<Client>,
+    offset_requests: Vec<(Slot, Vec<usize>)>,
+    /// The highest last stable offset that a reader has seen, and the leader's term.
+    stable: BTreeMap<PartitionId, (Term, Offset)>,
+}
+
+/// Returns the cluster after healing. Its world lists what went wrong.
+pub(super) fn run(seed: u64, brokers: usize, steps: u64) -> Cluster {
+    let (mut world, mut rng) = (World::new(seed, brokers), Rng::new(seed, "transactions"));
+    world.memory |= seed % 8 == 7;
+    world.heavy = false;
+    let compacts = seed.is_multiple_of(4);
+    let settings =
+        [("segment.ms", "1500"), ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
+    let mut cluster = Cluster::new(world, &settings[..if compacts { 3 } else { 1 }]);
+    cluster.world.network.faulty = true;
+    let clients = IDS.iter().map(|id| Client::new(id, &mut rng)).collect();
+    let shared = Shared { rng, late: Vec::new(), owners: BTreeMap::new() };
+    let mut chaos = Chaos { cluster, shared, clients, offset_requests: Vec::new(), stable: BTreeMap::new() };
+    for _ in 0..steps {
+        if chaos.cluster.world.wrong.is_empty() {
+            chaos.step(!compacts);
+        }
+    }
+    let mut cluster = chaos.cluster;
+    cluster
+        .counts
+        .extend([("crashes", cluster.world.coverage.counts.crashes), ("snapshots", cluster.snapshots.get())]);
+    cluster.heal();
+    cluster
+}
+
+impl Chaos {
+    fn step(&mut self, trims: bool) {
+        let (world, rng) = (&mut self.cluster.world, &mut self.shared.rng);
+        world.steps += 1;
+        let at = rng.below(world.hosts.len() as u64) as usize;
+        let host = &world.hosts[at];
+        if host.broker.is_none()
+            && (world.founders == 1 || (host.down_until <= world.steps && rng.once_in(6)))
+        {
+            world.start(at);
+        }
+        let runs = !world.hosts[at].paused;
+        match rng.below(200) {
+            0..8 => world.produce(),
+            8..12 => world.repeat(),
+            12..32 if runs => world.pass(at, rng.below(u64::from(SHARDS)) as usize),
+            32..42 if runs => world.sync(at),
+            42..62 if runs => world.round_trip(at),
+            62..76 => self.read(),
+            76..80 => self.request_offsets(),
+            80..92 => self.deliver_late_request(),
+            92..102 => self.deliver_late_message(),
+            102..104 => self.disturb_client(),
+            104..107 if trims => world.trim(),
+            107..109 => self.transfer(at),
+            109..112 if world.founders > 3 => world.operate(),
+            112 if world.may_lose_records() && world.founders > 1 => world.cut_power_before_sync(),
+            113..119 => world.fault(),
+            119 => self.cluster.reconnect(),
+            _ => self.cluster.pulses(1),
+        }
+        self.cluster.world.deliver();
+        (0..self.cluster.world.hosts.len()).for_each(|at| self.cluster.world.take_replies(at));
+        self.step_clients();
+        let world = &mut self.cluster.world;
+        world.wrong.extend(world.agreement.check(&world.hosts).err());
+        world.wrong.append(&mut self.cluster.ledger.wrong);
+        world.coverage.look(&world.hosts);
+        if world.founders > 3 {
+            world.switch_off();
+        }
+    }
+
+    fn step_clients(&mut self) {
+        for (at, client) in self.clients.iter_mut().enumerate() {
+            if client.is_fenced && at < IDS.len() {
+                *client = Client::new(IDS[at], &mut self.shared.rng);
+            }
+            if !client.is_fenced && client.sleeps_until_ms <= self.cluster.world.now.mono_ms {
+                client.step(&mut self.cluster, &mut self.shared);
+            }
+        }
+    }
+
+    /// A client stalls, and perhaps another one takes its id over.
+    fn disturb_client(&mut self) {
+        let rng = &mut self.shared.rng;
+        let at = rng.below(IDS.len() as u64) as usize;
+        self.clients[at].sleeps_until_ms = self.cluster.world.now.mono_ms + rng.below(2000);
+        if rng.once_in(2) {
+            let zombie = std::mem::replace(&mut self.clients[at], Client::new(IDS[at], rng));
+            self.clients.truncate(IDS.len());
+            self.clients.push(zombie);
+        }
+    }
+
+    /// A request on a connection can only reach the process that accepted it. Others are also repeated to a later leader.
+    fn deliver_late_request(&mut self) {
+        let Shared { rng, late, .. } = &mut self.shared;
+        if late.is_empty() {
+            return;
+        }
+        let (mut request, at, lives) =
+            late.remove(late.len() - 1 - rng.below(late.len().min(6) as u64) as usize);
+        let to = match request.1.accepted_micros() {
+            Some(_) => Some(at).filter(|at| self.cluster.world.hosts[*at].lives == lives),
+            None => self.cluster.leaders(request.0).pop(),
+        };
+        if let Some(to) = to {
+            self.cluster.send(to, &request);
+            self.cluster.count("late requests");
+        }
+    }
+
+    fn deliver_late_message(&mut self) {
+        let age = self.shared.rng.below(120) as usize;
+        let message = self.cluster.messages.borrow().iter().nth_back(age).cloned();
+        if let Some(message) = message {
+            self.cluster.replay(&message);
+            self.cluster.count("late messages");
+        }
+    }
+
+    /// A coordinator or a participant is replaced without a crash.
+    fn transfer(&mut self, to: usize) {
+        let all = partitions();
+        let partition = all[1 + self.shared.rng.below(all.len() as u64 - 1) as usize];
+        let Some(at) = self.cluster.leaders(partition).pop() else { return };
+        let ticket = self.cluster.world.ticket(at, Waiting::Other);
+        let call = Call::Transfer { partition, to: node(to) };
+        self.cluster.world.input(at, partition, ShardInput::Machine(Input::Call(ticket, call)));
+    }
+
+    /// Reads on every broker that considers itself the leader.
+    fn read(&mut self) {
+        let (cluster, rng) = (&mut self.cluster, &mut self.shared.rng);
+        let id = partition_id(rng.below(PARTITIONS as u64) as u32);
+        for at in cluster.leaders(id) {
+            let Some(view) = cluster.published(at, id).filter(|view| view.ready) else { continue };
+            // After damage a replica may not know that a transaction has ended, until the marker is repaired.
+            let is_damaged = cluster.world.rotten.contains_key(&id);
+            let highest = self.stable.entry(id).or_insert((view.epoch, view.last_stable));
+            if view.epoch >= highest.0 && view.last_stable < highest.1 && !is_damaged {
+                cluster
+                    .ledger
+                    .wrong
+                    .push(format!("the last stable offset of {id} falls from {highest:?}: {view:?}"));
+            }
+            *highest = (view.epoch, view.last_stable).max(*highest);
+            let from = if rng.once_in(4) { 0 } else { view.last_stable.0 - rng.below(40) as i64 };
+            match cluster.read(at, id, from) {
+                Ok(_) => cluster.count("reads"),
+                // The records are being repaired or fetched; after healing all must be there.
+                Err(ReadError::Damaged { .. }) if cluster.world.founders > 1 => {}
+                Err(_) if cluster.world.hosts[at].planned => {}
+                Err(error) => cluster.ledger.wrong.push(format!("broker {at} cannot read {id}: {error}")),
+            }
+        }
+    }
+
+    fn request_offsets(&mut self) {
+        for request in std::mem::take(&mut self.offset_requests) {
+            self.cluster.receive_offsets(&request);
+        }
+        let group = self.shared.rng.below(GROUPS as u64) as usize;
+        for at in self.cluster.leaders(group_home(group)) {
+            self.offset_requests.push(self.cluster.request_offsets(at, group));
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Transactions with paced syncs, snapshots, damage and compaction.
+
+use std::path::Path;
+
+use caudal_broker::ids::Offset;
+use caudal_broker::log::{Fs, OpenMode, paths};
+use caudal_harness::lying_fs::ROOT;
+use caudal_proto::batch::Marker;
+
+use super::*;
+use crate::rot::segments;
+
+impl Cluster {
+    fn stall_disks(&mut self, stalls: bool) {
+        self.world.hosts.iter_mut().for_each(|host| host.slow_until = if stalls { u64::MAX } else { 0 });
+    }
+
+    fn trim(&mut self, before: i64) {
+        let (at, partition) = (self.leader(partition()), partition());
+        let (ticket, before) = (self.world.ticket(at, Waiting::Other), Offset(before));
+        let call = Call::Trim { partition, before, validate_only: false };
+        self.world.input(at, partition, ShardInput::Machine(Input::Call(ticket, call)));
+    }
+
+    /// Changes a bit in the first marker on a broker's disk.
+    fn damage_marker(&mut self, at: usize) {
+        let fs = &self.world.hosts[at].fs;
+        for path in segments(&**fs, &paths::partition_home(Path::new(ROOT), partition())).expect("segments") {
+            let mut bytes = vec![0; 1 << 14];
+            fs.open(&path, OpenMode::Read).and_then(|file| file.read_at(&mut bytes, 0)).expect("a segment");
+            let is_marker = |start: &usize| {
+                bytes[*start - 72..].starts_with(b"CDLF") && Marker::parse(&bytes[*start..]).is_some()
+            };
+            if let Some(start) = (72..bytes.len()).find(is_marker) {
+                fs.flip(&path, start as u64 + 65, 1).expect("a changed bit");
+                self.world.rotten.insert(partition(), (at, self.world.newest_replica(at)));
+                return;
+            }
+        }
+        panic!("there is no marker");
+    }
+}
+
+#[test]
+fn a_batch_of_a_memory_topic_is_neither_acknowledged_nor_stable_before_its_sync() {
+    let mut cluster = cluster(&[("durability", "memory"), ("memory.sync", "paced")]);
+    let mut session = cluster.session("a", Style::Old);
+    cluster.add(&session, partition());
+    cluster.pulses(30);
+    cluster.stall_disks(true);
+    // Only the first waits for the join, and the last asks for the leader's acknowledgement alone.
+    let batches = [(); 3].map(|()| cluster.one_record(&mut session));
+    let slots = batches.each_ref().map(|batch| (cluster.post(&session, batch), cluster.pulses(1)).0);
+    cluster.pulses(1);
+    assert!(slots.iter().all(|slot| slot.borrow().is_none()));
+    assert_eq!(cluster.ends(), (0, 3));
+    cluster.stall_disks(false);
+    for (slot, batch) in slots.iter().zip(&batches) {
+        cluster.response(slot, &session, batch).expect("an acknowledgement");
+    }
+    cluster.end(&mut session, true);
+    cluster.finish();
+}
+
+#[test]
+fn a_replica_that_began_with_a_snapshot_knows_open_transactions_and_the_last_marker() {
+    for restarts in [false, true] {
+        let mut cluster = cluster(&[("segment.ms", "300")]);
+        let (mut session, mut filler) = (cluster.session("a", Style::Old), cluster.session("b", Style::New));
+        cluster.stop(THIRD);
+        cluster.write(&mut session);
+        cluster.end(&mut session, true);
+        for _ in 0..3 {
+            cluster.pulses(12);
+            cluster.write(&mut filler);
+            cluster.end(&mut filler, true);
+        }
+        cluster.pulses(12);
+        let (first, _) = cluster.ends();
+        // More batches than a snapshot has of one producer.
+        (0..12).for_each(|_| cluster.write(&mut session));
+        cluster.trim(first);
+        cluster.pulses(15);
+        let start = cluster.world.probe(LEADER, partition()).expect("a leader").first;
+        assert!(start > cluster.world.probe(LEADER, partition_id(1)).expect("a replica").first);
+        cluster.world.start(THIRD);
+        cluster.pulses(15);
+        if restarts {
+            cluster.stop(THIRD);
+            cluster.world.start(THIRD);
+        }
+        cluster.lead(partition(), THIRD);
+        cluster.replay_all(TransactionKind::Mark);
+        assert_eq!(cluster.ends(), (first, first + 12), "restarts: {restarts}");
+        cluster.end(&mut session, false);
+        cluster.finish();
+    }
+}
+
+#[test]
+fn a_replica_whose_marker_was_repaired_serves_the_transaction() {
+    for commit in [false, true] {
+        let mut cluster = cluster(&[]);
+        let (mut session, mut filler) = (cluster.session("a", Style::New), cluster.session("b", Style::New));
+        for session in [&mut session, &mut filler] {
+            cluster.write(session);
+            cluster.end(session, commit);
+            cluster.pulses(30);
+        }
+        cluster.stop(THIRD);
+        cluster.damage_marker(THIRD);
+        cluster.world.start(THIRD);
+        cluster.pulses(50);
+        cluster.lead(partition(), THIRD);
+        cluster.until("readers reach the end", |cluster| cluster.ends() == (4, 4));
+        assert_eq!(cluster.visible(), if commit { vec![0, 2] } else { vec![] });
+        cluster.finish();
+    }
+}
