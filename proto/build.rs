@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 9] =
-    ["access", "cluster", "error", "fetch", "group", "metadata", "produce", "record", "topic"];
+const FILES: [&str; 10] =
+    ["access", "cluster", "error", "fetch", "group", "metadata", "produce", "record", "topic", "transaction"];
 
 const PEER: &str = "caudal/peer/v1/peer.proto";
 

@@ -181,7 +181,7 @@ pub(crate) async fn fetch_stream(
     credit_bytes: u64,
 ) -> (Sender<FetchStreamRequest>, Streaming<caudal_proto::v1::FetchStreamResponse>) {
     let (to, from) = channel(64);
-    let open = FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes };
+    let open = FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes, isolation: 0 };
     to.send(ask(Ask::Open(open))).await.unwrap();
     let mut told = api.fetch.clone().fetch_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
     let first = told.message().await.unwrap().and_then(|m| m.message);

@@ -18,7 +18,7 @@ async fn wait(
         |partition| v1::FetchItem { topic: named("t"), partition: Some(partition), ..Default::default() };
     let items = (0..partitions).map(item).collect();
     let format = v1::FetchFormat::Records.into();
-    let request = v1::FetchRequest { items, max_wait_ms, min_bytes, max_bytes: 0, format };
+    let request = v1::FetchRequest { items, max_wait_ms, min_bytes, max_bytes: 0, format, isolation: 0 };
     clients.fetch.fetch(request).await.unwrap().into_inner().results
 }
 

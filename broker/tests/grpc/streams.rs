@@ -154,7 +154,7 @@ struct Reading {
 impl Reading {
     async fn open(clients: &mut Clients, credit_bytes: u64) -> Reading {
         let (requests, receiver) = mpsc::channel(1000);
-        let open = v1::FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes };
+        let open = v1::FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes, isolation: 0 };
         requests.send(v1::FetchStreamRequest { message: Some(Ask::Open(open)) }).await.unwrap();
         let mut responses =
             clients.fetch.fetch_stream(ReceiverStream::new(receiver)).await.unwrap().into_inner();

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::header::MAGIC;
+use super::header::{MAGIC, TRANSACTIONAL_BIT};
 use super::{Codec, Error, HEADER_BYTES, Header, compression, varint};
 
 /// The largest size of a batch that its length field can express.
@@ -182,7 +182,19 @@ impl Builder {
     /// # Errors
     /// [`Error::Count`] for an empty batch, [`Error::Producer`] for a producer with a negative number,
     /// [`Error::CodecNotBuilt`], [`Error::Deflate`].
-    pub fn finish(mut self, codec: Codec, producer: Option<Producer>) -> Result<Bytes, Error> {
+    pub fn finish(self, codec: Codec, producer: Option<Producer>) -> Result<Bytes, Error> {
+        self.seal(codec, producer, 0)
+    }
+
+    /// As [`Builder::finish`], for a batch that belongs to the producer's transaction.
+    ///
+    /// # Errors
+    /// As [`Builder::finish`].
+    pub fn finish_transactional(self, codec: Codec, producer: Producer) -> Result<Bytes, Error> {
+        self.seal(codec, Some(producer), TRANSACTIONAL_BIT as i16)
+    }
+
+    fn seal(mut self, codec: Codec, producer: Option<Producer>, mut attributes: i16) -> Result<Bytes, Error> {
         if self.count == 0 {
             return Err(Error::Count { count: 0, last_offset_delta: -1 });
         }
@@ -191,12 +203,11 @@ impl Builder {
         if producer.is_some() && (id < 0 || epoch < 0 || sequence < 0) {
             return Err(Error::Producer { id, epoch, sequence });
         }
-        let mut attributes = 0;
         if codec != Codec::None {
             let smaller = compression::deflate(codec, &self.buffer, HEADER_BYTES)?;
             if smaller.len() < self.buffer.len() {
                 self.buffer = smaller;
-                attributes = codec as i16;
+                attributes |= codec as i16;
             }
         }
         let header = Header {

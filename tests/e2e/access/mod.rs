@@ -222,7 +222,7 @@ fn produce(topic: &str) -> v1::ProduceRequest {
 /// The messages that open a fetch stream and subscribe to these topics.
 fn subscribe(topics: &[&str]) -> Vec<v1::FetchStreamRequest> {
     use v1::fetch_stream_request::Message::{Open, Subscribe};
-    let open = Open(v1::FetchOpen { credit_bytes: 1 << 20, heartbeat_ms: 30_000, max_bytes: 0 });
+    let open = Open(v1::FetchOpen { credit_bytes: 1 << 20, heartbeat_ms: 30_000, ..Default::default() });
     let subscriptions = (0..).zip(topics).map(|(subscription, topic)| {
         Subscribe(v1::FetchSubscribe {
             subscription,

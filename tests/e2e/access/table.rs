@@ -20,6 +20,8 @@ macro_rules! with {
     }};
 }
 
+mod grpc_transactions;
+
 /// Users that have a set of rules, each made once.
 struct Users<'a>(&'a Secured, BTreeMap<String, ClientConfig>);
 
@@ -200,7 +202,8 @@ async fn with_a_group() -> Secured {
 async fn every_grpc_call_needs_its_rights_and_no_others() {
     let secured = with_a_group().await;
     let mut users = Users(&secured, BTreeMap::new());
-    let calls = [grpc_on_topics(), grpc_on_groups(), grpc_on_the_cluster()].concat();
+    let calls =
+        [grpc_transactions::calls(), grpc_on_topics(), grpc_on_groups(), grpc_on_the_cluster()].concat();
     let tried: BTreeSet<&str> = calls.iter().map(|call| call.0).chain(["Authenticate", "unknown"]).collect();
     assert_eq!(tried, caudal_broker::grpc::METHODS.iter().map(|method| &*method.name).collect());
     assert!(secured.plaintext().ask::<()>("/grpc.health.v1.Health/Check", ()).await.is_ok());
@@ -211,7 +214,10 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
     for call @ (method, rights, _) in &calls {
         // These leave out what their caller may not see.
         let listed = match *method {
-            "ListTopics" | "ListPartitions" | "FetchOffsets" | "DescribeGroup" => TOPIC,
+            "ListTopics" | "ListPartitions" | "FetchOffsets" | "FetchStableOffsets" | "DescribeGroup" => {
+                TOPIC
+            }
+            "ListTransactions" => grpc_transactions::ID,
             "ListGroups" => GROUP,
             _ => "",
         };

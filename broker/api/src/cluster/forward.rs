@@ -12,6 +12,7 @@ use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
+use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
@@ -91,6 +92,7 @@ services! {
     metadata MetadataServiceClient;
     produce ProduceServiceClient;
     topics TopicServiceClient;
+    transactions TransactionServiceClient;
 }
 
 /// The answer to a forwarded request. If the other broker was not reached, nothing was done and the caller may ask again. If

@@ -1,5 +1,6 @@
 //! `ExplainGroup`: says why a group is where it is. It compares two descriptions of the group; `causes.rs` interprets them.
 
+mod blocked;
 mod causes;
 mod pace;
 mod words;
@@ -65,7 +66,7 @@ pub(super) async fn explain(
 ) -> Result<v1::ExplainGroupResponse, Refusal> {
     if let Some(before) = remembered(context, group) {
         let now = describe::describe(context, group).await?;
-        return Ok(GroupHistory { now: &now, before: &before }.explain());
+        return Ok(compare(context, &now, &before).await);
     }
     let first = describe::describe(context, group).await?;
     let since = context.clock.now().mono_ms;
@@ -77,7 +78,17 @@ pub(super) async fn explain(
         let id = PartitionId::of_fields(&one.topic_id, one.partition)?;
         Some((id, Mark { committed, high_watermark, stood_ms: ago_ms }))
     });
-    Ok(GroupHistory { now: &now, before: &Before { ago_ms, partitions: marks.collect() } }.explain())
+    let before = Before { ago_ms, partitions: marks.collect() };
+    Ok(compare(context, &now, &before).await)
+}
+
+async fn compare(
+    context: &RequestContext,
+    now: &v1::DescribeGroupResponse,
+    before: &Before,
+) -> v1::ExplainGroupResponse {
+    let blocked = blocked::find(context, now, before).await;
+    GroupHistory { now, before, blocked }.explain()
 }
 
 /// The group as it was last observed for the metrics.

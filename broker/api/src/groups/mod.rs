@@ -17,10 +17,11 @@ mod list;
 mod membership;
 mod offsets;
 mod requests;
-mod responses;
+pub(crate) mod responses;
 mod seek;
 mod subscribing;
 pub(crate) mod survey;
+mod transactional;
 
 pub use caudal_broker_state::{
     Assignment, Beat, CONSUMER, ClassicPhase, ClassicRequest, ClassicView, CommittedOffset, ConsumerMetadata,

@@ -20,7 +20,7 @@ pub(super) fn topic(views: &Views, id: TopicId) -> (Bytes, String) {
 }
 
 /// Partitions by topic.
-pub(super) fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPartitions> {
+pub(crate) fn partitions(views: &Views, ids: &[PartitionId]) -> Vec<v1::TopicPartitions> {
     let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
     for id in ids {
         topics.entry(id.topic).or_default().push(id.partition);

@@ -106,6 +106,7 @@ pub(crate) async fn find(
         reading::check_opened(view, &view.state())?;
     }
     let (mut timestamp_ms, mut append_time_ms) = (NONE, NONE);
+    let last_stable = view.last_stable();
     let (log_start, high_watermark) = (view.log_start(), view.high_watermark());
     let offset = match at {
         At::Anchor(anchor) => match v1::OffsetAnchor::try_from(anchor) {
@@ -141,6 +142,7 @@ pub(crate) async fn find(
         append_time_ms,
         log_start: log_start.0,
         high_watermark: high_watermark.0,
+        last_stable_offset: Some(last_stable.0),
     })
 }
 

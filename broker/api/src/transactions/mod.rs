@@ -2,6 +2,7 @@
 
 mod admin;
 mod producer;
+mod service;
 
 pub use caudal_broker_base::refusal::TransactionRefusal;
 pub use caudal_broker_state::{Commit, Producer, ProducerFrame, TransactionDescription, TransactionState};

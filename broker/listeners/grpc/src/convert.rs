@@ -4,7 +4,7 @@ use bytes::Bytes;
 use caudal_broker_api::cluster::{NodeId, ReplicaId};
 use caudal_broker_api::errors::{Refusal, check_count, invalid};
 use caudal_broker_api::listener::Now;
-use caudal_broker_api::records::{Acks, Receipt, leader_epoch};
+use caudal_broker_api::records::{Acks, Receipt, Visibility, leader_epoch};
 use caudal_broker_api::topics::topic_id_bytes;
 use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1;
@@ -20,6 +20,15 @@ pub(crate) fn acks(acks: i32) -> Result<Acks, Refusal> {
         Err(_) => {
             Err(invalid("acks", format!("invalid value {acks}: expected ACKS_ALL, ACKS_LEADER or ACKS_NONE")))
         }
+    }
+}
+
+/// Which batches a reader gets.
+pub(crate) fn visibility(isolation: i32) -> Result<Visibility, Refusal> {
+    match v1::Isolation::try_from(isolation) {
+        Ok(v1::Isolation::Unspecified | v1::Isolation::Committed) => Ok(Visibility::COMMITTED_RECORDS),
+        Ok(v1::Isolation::Uncommitted) => Ok(Visibility { committed_only: false, markers: false }),
+        Err(_) => Err(invalid("isolation", format!("{isolation} is not a valid Isolation"))),
     }
 }
 

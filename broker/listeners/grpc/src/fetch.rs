@@ -5,15 +5,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility};
+use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes};
 use caudal_broker_api::topics::topic_id_bytes;
+use caudal_proto::batch;
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_service_server::FetchService;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::answers::Answers;
 use super::status::status;
-use super::{fetch_stream, own_body, plain};
+use super::{convert, fetch_stream, own_body, plain};
 use crate::call::{reply, split};
 use crate::limits;
 
@@ -77,7 +78,7 @@ impl<'a> Call<'a> {
             min_bytes: request.min_bytes as usize,
             max_bytes: at_most(request.max_bytes),
             sizes: Sizes::About,
-            visibility: Visibility::COMMITTED_RECORDS,
+            visibility: convert::visibility(request.isolation)?,
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
         };
@@ -101,7 +102,14 @@ impl<'a> Call<'a> {
         };
 
         match found {
-            PollResult::Nothing | PollResult::Damage | PollResult::Gap(_) | PollResult::NoRoom => {}
+            PollResult::Nothing | PollResult::Damage | PollResult::NoRoom => {}
+            PollResult::Gap(next) => {
+                result.next_offset = Some(next.0);
+                // Older clients advance only by batches.
+                if self.format != v1::FetchFormat::Records {
+                    result.batches = vec![batch::gap(item.offset.0..next.0, result.leader_epoch)];
+                }
+            }
             PollResult::Leaderless => result.error = Some(partition_error(&Refusal::LeaderNotReady)),
             PollResult::Refused(refusal) => result.error = Some(partition_error(&refusal)),
             PollResult::Batches(batches) if self.format != v1::FetchFormat::Records => {
@@ -155,12 +163,12 @@ fn at_most(bytes: u32) -> usize {
 
 /// An empty result with the offsets and the epoch of a partition.
 fn without_records(view: &PartitionHandle) -> v1::FetchResult {
-    let high_watermark = view.high_watermark().0;
+    let (last_stable_offset, high_watermark) = (view.last_stable().0, view.high_watermark().0);
     v1::FetchResult {
         topic_id: topic_id_bytes(view.id().topic),
         partition: view.id().partition,
         high_watermark,
-        last_stable_offset: high_watermark,
+        last_stable_offset,
         log_start: view.log_start().0,
         leader_epoch: view.leader_epoch(),
         ..v1::FetchResult::default()

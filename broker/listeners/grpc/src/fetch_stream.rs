@@ -21,7 +21,7 @@ use tonic::{Status, Streaming};
 use super::answers::Outlet;
 use super::status::status;
 use super::subscription::Subscription;
-use crate::limits;
+use crate::{convert, limits};
 
 /// Serves one stream until the client ends it, a request is malformed, or the broker stops.
 ///
@@ -82,6 +82,7 @@ struct Stream {
     /// Bytes that may be sent. The last batch may exceed the credit, which makes this negative.
     credit: i64,
     max_bytes: usize,
+    visibility: Visibility,
     silence: Duration,
     heartbeat: Pin<Box<Sleep>>,
     /// The current read, while `reading` is set.
@@ -122,6 +123,7 @@ impl Stream {
             turns: VecDeque::new(),
             credit: i64::try_from(open.credit_bytes).unwrap_or(i64::MAX),
             max_bytes,
+            visibility: convert::visibility(open.isolation)?,
             silence,
             heartbeat: Box::pin(sleep(silence)),
             read: Box::pin(std::future::pending()),
@@ -277,12 +279,8 @@ impl Stream {
             if watched {
                 subscription.watch = Some(self.context.watch(&subscription.view, &self.watcher, number));
             }
-            let readable = self.context.readable(
-                &subscription.view,
-                from,
-                subscription.epoch,
-                Visibility::COMMITTED_RECORDS,
-            );
+            let readable =
+                self.context.readable(&subscription.view, from, subscription.epoch, self.visibility);
             if let Some(readable) = readable.map_err(|refusal| (generation, refusal))? {
                 subscription.watch = None;
                 subscription.queued = true;
@@ -301,7 +299,11 @@ impl Stream {
         let is_wanted = !subscription.paused
             && (subscription.generation, subscription.next) == (next_read.generation, next_read.from);
         match is_wanted.then(|| self.context.deliver(&subscription.view, read)) {
-            Some(Ok(StreamRead::Batches { batches, bytes, next })) => {
+            Some(Ok(StreamRead::Batches { mut batches, mut bytes, next })) => {
+                if let Some(gap) = subscription.gap(&batches, next) {
+                    bytes += gap.len();
+                    batches.push(gap);
+                }
                 self.credit = self.credit.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
                 let batches = subscription.batches(number, batches, next);
                 self.tell(Told::Batches(batches));

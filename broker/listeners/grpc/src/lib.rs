@@ -34,6 +34,7 @@ mod shapes;
 mod status;
 mod subscription;
 mod topics;
+mod transactions;
 pub mod waiting;
 mod weight;
 
@@ -51,6 +52,7 @@ use caudal_proto::v1::group_service_server::GroupServiceServer;
 use caudal_proto::v1::metadata_service_server::MetadataServiceServer;
 use caudal_proto::v1::produce_service_server::ProduceServiceServer;
 use caudal_proto::v1::topic_service_server::TopicServiceServer;
+use caudal_proto::v1::transaction_service_server::TransactionServiceServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::ServingStatus;
@@ -59,7 +61,7 @@ use tonic_health::server::HealthReporter;
 pub use self::counted::METHODS;
 
 /// The names of the services, for the health service.
-const SERVICES: [&str; 7] = [
+const SERVICES: [&str; 8] = [
     "caudal.v1.AccessService",
     "caudal.v1.ProduceService",
     "caudal.v1.FetchService",
@@ -67,6 +69,7 @@ const SERVICES: [&str; 7] = [
     "caudal.v1.MetadataService",
     "caudal.v1.ClusterService",
     "caudal.v1.GroupService",
+    "caudal.v1.TransactionService",
 ];
 
 const STANDARD_SERVICES: [&str; 3] = [
@@ -136,6 +139,7 @@ async fn serve(
         .add_service(limited!(TopicServiceServer::new(topics::Topics)))
         .add_service(limited!(ClusterServiceServer::new(cluster::Cluster)))
         .add_service(limited!(GroupServiceServer::new(groups::Groups)))
+        .add_service(limited!(TransactionServiceServer::new(transactions::Transactions)))
         .add_service(limited!(MetadataServiceServer::new(metadata::Metadata)))
         .add_service(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         .add_service(described().build_v1()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))

@@ -15,7 +15,7 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
         "Authenticate" => Needs::Nothing,
         "DescribeCluster" | "ServerReflectionInfo" => Needs::Login,
         "Fetch" | "FetchStream" => Needs::Topic(Read),
-        "Produce" | "ProduceStream" => Needs::Topic(Write),
+        "Produce" | "ProduceStream" | "ProduceInTransaction" => Needs::Topic(Write),
         "InitProducer" => Needs::Producer,
         "GetMetadata" | "ListTopics" | "DescribeTopics" | "ListPartitions" | "ListOffsets" => {
             Needs::Topic(Describe)
@@ -31,6 +31,15 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
             Needs::Group(Describe, Describe)
         }
         "DeleteGroups" | "DeleteOffsets" => Needs::Group(Delete, Read),
+        // The broker checks the permission on the transactional id in addition to what this table says.
+        "FindTransactionCoordinator"
+        | "InitTransactions"
+        | "EndTransaction"
+        | "ListTransactions"
+        | "DescribeTransaction" => Needs::Login,
+        "CommitOffsetsInTransaction" => Needs::Group(Read, Read),
+        "FetchStableOffsets" => Needs::Group(Describe, Describe),
+        "AbortTransaction" => Needs::Cluster(Alter),
         "ListProblems" | "Scrub" => Needs::Cluster(Describe),
         "MovePartition" | "CancelMove" | "TransferLeader" | "DrainNode" | "RemoveNode"
         | "RecoverPartition" | "SkipLostOffsets" => Needs::Cluster(Alter),

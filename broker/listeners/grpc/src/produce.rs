@@ -76,7 +76,7 @@ fn bytes_of(record: &v1::Record) -> usize {
     record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len)
 }
 
-fn result(outcome: Result<Receipt, Refusal>) -> v1::produce_result::Result {
+pub(crate) fn result(outcome: Result<Receipt, Refusal>) -> v1::produce_result::Result {
     match outcome {
         Ok(receipt) => v1::produce_result::Result::Receipt(convert::receipt(&receipt)),
         Err(refusal) => v1::produce_result::Result::Error(partition_error(&refusal)),

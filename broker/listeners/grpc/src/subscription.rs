@@ -1,6 +1,7 @@
 //! The state of one partition in a fetch stream: its position, and whether it waits, is paused, or has its turn.
 
 use caudal_broker_api::records::{Offset, PartitionHandle, Watch};
+use caudal_proto::batch::{self, Header};
 use caudal_proto::v1;
 
 /// One subscription.
@@ -38,6 +39,16 @@ impl Subscription {
         }
     }
 
+    /// A batch without records for the offsets that were skipped after these batches, such as the marker of a transaction. The
+    /// SDK moves its position, and so the offset that it commits, only to the end of the last batch that it has handed out.
+    pub(crate) fn gap(&self, batches: &[bytes::Bytes], next: Offset) -> Option<bytes::Bytes> {
+        let from = match batches.last() {
+            Some(last) => Header::parse(last).ok()?.last_offset() + 1,
+            None => self.next.0,
+        };
+        (from < next.0).then(|| batch::gap(from..next.0, self.view.leader_epoch()))
+    }
+
     /// The message for batches that were read; the subscription then continues after them.
     pub(crate) fn batches(
         &mut self,
@@ -46,12 +57,12 @@ impl Subscription {
         next: Offset,
     ) -> v1::FetchBatches {
         self.next = next;
-        let high_watermark = self.view.high_watermark().0;
+        let (last_stable_offset, high_watermark) = (self.view.last_stable().0, self.view.high_watermark().0);
         v1::FetchBatches {
             subscription,
             generation: self.generation,
             high_watermark,
-            last_stable_offset: high_watermark,
+            last_stable_offset,
             log_start: self.view.log_start().0,
             batches,
             next_offset: next.0,

@@ -4,6 +4,7 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_proto::v1;
 
 use super::Before;
+use super::blocked::Blocked;
 use super::pace::judge;
 use super::words::{count, list, number, time};
 
@@ -20,16 +21,18 @@ const STUCK_MS: i64 = 30_000;
 pub(super) struct GroupHistory<'a> {
     pub(super) now: &'a v1::DescribeGroupResponse,
     pub(super) before: &'a Before,
+    pub(super) blocked: Blocked,
 }
 
 /// Explains a cause; `None` if it does not apply.
 type Cause = fn(&GroupHistory<'_>) -> Option<String>;
 
 /// The most important first. If none applies, the group's pace is the answer.
-const CAUSES: [(&str, Cause); 7] = [
+const CAUSES: [(&str, Cause); 8] = [
     ("no_members", no_members),
     ("no_partitions", no_partitions),
     ("partition_unavailable", partition_unavailable),
+    ("open_transaction", open_transaction),
     ("releasing", releasing),
     ("not_polling", not_polling),
     ("stuck", stuck),
@@ -136,6 +139,10 @@ fn partition_unavailable(seen: &GroupHistory<'_>) -> Option<String> {
     Some(format!("Cannot read {}: {}.", list(&all), error.message))
 }
 
+fn open_transaction(seen: &GroupHistory<'_>) -> Option<String> {
+    (!seen.blocked.partitions.is_empty()).then(|| seen.blocked.text.clone())
+}
+
 fn releasing(seen: &GroupHistory<'_>) -> Option<String> {
     let holding = seen.now.members.iter().filter(|member| !member.releasing.is_empty());
     let each = holding.map(|member| {
@@ -179,7 +186,8 @@ fn not_polling(seen: &GroupHistory<'_>) -> Option<String> {
 
 fn stuck(seen: &GroupHistory<'_>) -> Option<String> {
     let stands = seen.now.partitions.iter().filter_map(|now| {
-        let before = seen.before.partitions.get(&PartitionId::of_fields(&now.topic_id, now.partition)?)?;
+        let id = PartitionId::of_fields(&now.topic_id, now.partition)?;
+        let before = seen.before.partitions.get(&id).filter(|_| !seen.blocked.partitions.contains(&id))?;
         let waits = !now.member_id.is_empty() && now.lag_records.is_some_and(|records| records > 0);
         let for_ms = before.stood_ms.min(now.lag_ms?);
         let at = now.committed_offset.unwrap_or(now.log_start).max(now.log_start);

@@ -7,6 +7,7 @@ mod requests;
 mod session;
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::groups::group_name;
 use caudal_proto::v1;
@@ -26,7 +27,7 @@ impl GroupService for Groups {
         request: Request<v1::FindCoordinatorRequest>,
     ) -> Reply<v1::FindCoordinatorResponse> {
         let (context, request) = split(request);
-        reply(coordinator(&context, &request.group_id))
+        reply(context.coordinator(&request.group_id).and_then(|node| with_address(&context, node)))
     }
 
     type ConsumerSessionStream = Answers<v1::ConsumerSessionResponse>;
@@ -109,9 +110,12 @@ impl GroupService for Groups {
     }
 }
 
-/// The coordinator of a group, with its address.
-fn coordinator(context: &RequestContext, group: &str) -> Result<v1::FindCoordinatorResponse, Refusal> {
-    let node = context.coordinator(group)?.ok_or(Refusal::LeaderNotReady)?;
+/// A coordinator with its address.
+pub(crate) fn with_address(
+    context: &RequestContext,
+    node: Option<NodeId>,
+) -> Result<v1::FindCoordinatorResponse, Refusal> {
+    let node = node.ok_or(Refusal::LeaderNotReady)?;
     let broker = context.brokers().into_iter().find(|broker| broker.id == node && !broker.address.is_empty());
     Ok(v1::FindCoordinatorResponse {
         node_id: node.0,

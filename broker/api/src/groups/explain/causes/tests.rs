@@ -66,7 +66,9 @@ fn said(now: &DescribeGroupResponse, marks: &[(i64, i64)]) -> (String, String) {
     };
     let ids = (0..).map(|partition| PartitionId::of_fields(&topic_id(), partition).unwrap());
     let partitions: BTreeMap<_, _> = ids.zip(marks.iter().map(mark)).collect();
-    let explained = GroupHistory { now, before: &Before { ago_ms: 10_000, partitions } }.explain();
+    let explained =
+        GroupHistory { now, before: &Before { ago_ms: 10_000, partitions }, blocked: Blocked::default() }
+            .explain();
     (explained.cause, explained.text)
 }
 
@@ -196,7 +198,7 @@ fn what_is_not_known_is_said() {
     let mark = Mark { committed: Some(1_000), high_watermark: 19_000, stood_ms: 10_000 };
     let id = PartitionId::of_fields(&topic_id(), 0).unwrap();
     let before = Before { ago_ms: 10_000, partitions: BTreeMap::from([(id, mark)]) };
-    let explained = GroupHistory { now: &now, before: &before }.explain();
+    let explained = GroupHistory { now: &now, before: &before, blocked: Blocked::default() }.explain();
     assert_eq!(explained.cause, "unknown", "{}", explained.text);
 }
 
