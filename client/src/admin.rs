@@ -9,6 +9,7 @@ mod groups;
 mod rules;
 mod security;
 mod topic_builder;
+mod transactions;
 mod users;
 
 use caudal_proto::v1 as wire;
@@ -25,11 +26,13 @@ pub use group_state::{
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, ToleratedClient};
 pub use topic_builder::TopicBuilder;
+pub use transactions::{TransactionDescription, TransactionList, TransactionState};
 pub use users::{Quota, User, UserBuilder};
 
 use crate::client::{Client, Repeat};
 use crate::config::GRPC_MESSAGE_BYTES_MAX;
 use crate::connection::Channel;
+use crate::consumer::Isolation;
 use crate::error::Error;
 use crate::offsets;
 use crate::topic::{
@@ -232,7 +235,22 @@ impl Admin {
         spec: OffsetSpec,
     ) -> Result<EachPartition<ListedOffset>, Error> {
         let wanted: Vec<(i32, OffsetSpec)> = partitions.iter().map(|&p| (p, spec)).collect();
-        offsets::list(&self.client, topic, &wanted).await
+        offsets::list(&self.client, topic, &wanted, Isolation::Uncommitted).await
+    }
+
+    /// The ends of partitions for a consumer with this isolation level. With [`Isolation::Committed`] that is the last stable
+    /// offset, where the oldest unfinished transaction begins. Otherwise it is the high watermark, like [`OffsetSpec::End`].
+    ///
+    /// # Errors
+    /// See [`Admin::list_offsets`].
+    pub async fn list_end_offsets(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+        isolation: Isolation,
+    ) -> Result<EachPartition<ListedOffset>, Error> {
+        let wanted: Vec<(i32, OffsetSpec)> = partitions.iter().map(|&p| (p, OffsetSpec::End)).collect();
+        offsets::list(&self.client, topic, &wanted, isolation).await
     }
 
     /// The numbers of a topic's partitions.

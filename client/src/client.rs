@@ -23,6 +23,7 @@ use crate::error::{Error, ErrorKind};
 use crate::producer::ProducerBuilder;
 use crate::retry;
 use crate::security::{Profile, Security};
+use crate::transaction::{ProcessorBuilder, TransactionalProducerBuilder};
 use crate::unreached::Unreached;
 
 pub use builder::ClientBuilder;
@@ -146,6 +147,19 @@ impl Client {
     /// Builds a consumer: set what differs from the defaults, then call `build`.
     pub fn consumer(&self) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone())
+    }
+
+    /// Builds a producer of transactions. Its transactional id has 1 to 1024 bytes, and only one producer can have it at a time.
+    pub fn transactional_producer(
+        &self,
+        transactional_id: impl Into<String>,
+    ) -> TransactionalProducerBuilder {
+        TransactionalProducerBuilder::new(self.clone(), transactional_id.into())
+    }
+
+    /// Builds an exactly-once processor with this transactional id: set its `group`, `subscribe` to its input, then call `build`.
+    pub fn processor(&self, transactional_id: impl Into<String>) -> ProcessorBuilder {
+        ProcessorBuilder::new(self.clone(), transactional_id.into())
     }
 
     /// Manages topics, partitions, offsets, brokers and consumer groups.

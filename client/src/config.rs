@@ -97,6 +97,21 @@ pub(crate) const SETTINGS_FILE_BYTES_MAX: u64 = 1024 * 1024;
 pub(crate) const TOKEN_AGE_MAX: Duration = Duration::from_secs(3600);
 /// How long a client with a certificate waits for a refusal of it before it speaks first; see `security/connector.rs`.
 pub(crate) const CERTIFICATE_PATIENCE: Duration = Duration::from_millis(200);
+/// How long a transaction may be open; like Kafka's `transaction.timeout.ms`.
+pub(crate) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for a processor, whose transactions are short. It bounds how long others wait after a crash.
+pub(crate) const PROCESSOR_TIMEOUT: Duration = Duration::from_secs(10);
+/// A request of a transaction is repeated after this time without a response, and then waits twice as long. Coordinators hold a
+/// request for up to a second.
+pub(crate) const TRANSACTION_PATIENCE: Duration = Duration::from_secs(2);
+/// A transactional producer sends its batches when they have this many bytes together, so that they fit into one request.
+pub(crate) const TRANSACTION_BUFFER_BYTES: usize = 8 * 1024 * 1024;
+/// It also sends them when there are this many.
+pub(crate) const TRANSACTION_BATCHES_MAX: usize = 1000;
+/// The most input records in one transaction of a processor. It bounds the memory, and the work that a failure repeats.
+pub(crate) const PROCESSOR_INPUT_RECORDS: usize = 10_000;
+/// The same in bytes of keys and values.
+pub(crate) const PROCESSOR_INPUT_BYTES: usize = 4 * 1024 * 1024;
 
 /// How to reach a cluster.
 #[derive(Debug, Clone)]

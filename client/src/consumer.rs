@@ -36,6 +36,7 @@ use crate::record::Record;
 pub use decode::RecordBatch;
 pub use grouped::ConsumerEvent;
 pub use records::Records;
+pub(crate) use session::find as find_coordinator;
 
 /// Builds a [`Consumer`].
 #[derive(Debug, Clone)]
@@ -51,6 +52,7 @@ struct Settings {
     config: ConsumerConfig,
     /// A batch that no reader can decode is an error, instead of being skipped.
     stops_at_unreadable: bool,
+    isolation: Isolation,
 }
 
 impl ConsumerBuilder {
@@ -97,6 +99,12 @@ impl ConsumerBuilder {
         self
     }
 
+    /// Which records of transactions are read. The default is [`Isolation::Committed`].
+    pub fn isolation(mut self, isolation: Isolation) -> Self {
+        self.settings.isolation = isolation;
+        self
+    }
+
     /// What to do if the requested offset is not in the log.
     pub fn out_of_range(mut self, policy: OutOfRange) -> Self {
         self.settings.config.out_of_range = policy;
@@ -139,6 +147,17 @@ impl ConsumerBuilder {
         }
         Ok(Consumer { handle, current: None })
     }
+}
+
+/// Which records of transactions a consumer gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Isolation {
+    /// Records outside transactions, and those of committed transactions. Reading waits where the oldest unfinished transaction
+    /// of a partition begins, and that offset is also [`Start::End`].
+    #[default]
+    Committed,
+    /// All records as soon as they are written, even if their transaction is open or aborted.
+    Uncommitted,
 }
 
 /// The place where reading starts.
@@ -201,6 +220,7 @@ pub struct Tail {
 /// limits what is fetched in advance. [`GroupConfig`] has the timeouts and all other settings.
 ///
 /// # Stronger than at least once
+/// * **If the results are records**, a [`Processor`](crate::Processor) writes them exactly once.
 /// * **Make it harmless to handle a record twice.** Topic, partition and offset identify a record uniquely: use them as the key
 ///   of what you write.
 /// * **Store the offset together with the result**, in one transaction of your database. Switch automatic commits off, read

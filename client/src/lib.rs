@@ -8,7 +8,9 @@
 //! * [`Producer`] batches, compresses and retries. By default each record is written only once, and synced on a majority.
 //! * [`Consumer`] reads partitions from an offset, a time, or an end, or shares topics with the other members of a group. It
 //!   continues after lost connections and changes of the leader.
-//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, users and ACLs.
+//! * [`TransactionalProducer`] writes to several partitions atomically. [`Processor`] reads, transforms and writes records
+//!   exactly once.
+//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, transactions, users and ACLs.
 //! * [`Error`] describes a failure: [`ErrorKind`] is a closed set.
 //!
 //! # Compatibility
@@ -20,7 +22,7 @@
 //! # Structure
 //! These modules make decisions and do no input or output; time and random numbers are arguments: `batcher`, `partitioner`,
 //! `partition_queue`, `sequence`, `retry`, `metadata`, `cursor`, `membership`, `commits`. These modules do the input and
-//! output: `client`, `connection`, `security`, `producer/`, `consumer/`, `admin`, `offsets`.
+//! output: `client`, `connection`, `security`, `producer/`, `consumer/`, `transaction/`, `admin`, `offsets`.
 
 mod admin;
 mod alarm;
@@ -51,6 +53,7 @@ mod security;
 mod sequence;
 mod topic;
 mod topic_wire;
+mod transaction;
 mod unreached;
 
 pub use admin::{
@@ -58,13 +61,14 @@ pub use admin::{
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
     GroupSummary, NodeScrub, NodeState, Operation, PartitionState, Problem, Quota, Recovery, RecoveryDetails,
     RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition, ToleratedClient,
-    TopicBuilder, TopicPartitions, User, UserBuilder,
+    TopicBuilder, TopicPartitions, TransactionDescription, TransactionList, TransactionState, User,
+    UserBuilder,
 };
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
 pub use config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig};
-pub use consumer::{Consumer, ConsumerBuilder, ConsumerEvent, RecordBatch, Records, Start, Tail};
+pub use consumer::{Consumer, ConsumerBuilder, ConsumerEvent, Isolation, RecordBatch, Records, Start, Tail};
 pub use delivery::{BatchReceipt, Deliveries, Delivery, Receipt, Replica, SendAllError};
 pub use error::{Error, ErrorKind};
 pub use group::{Assignor, GroupConfig, NewOffset, Subscription};
@@ -76,4 +80,7 @@ pub use topic::{
     CreatedTopic, DeletedTopic, Each, EachPartition, ListedOffset, NewTopic, OffsetSpec, PartitionCompaction,
     PartitionDescription, TopicAlteration, TopicDescription, TopicDetails, TopicId, TopicSummary, TrimBefore,
     TrimmedPartition,
+};
+pub use transaction::{
+    OutputRecord, Processor, ProcessorBuilder, TransactionalProducer, TransactionalProducerBuilder,
 };

@@ -11,7 +11,7 @@ use wire::list_offsets_item::At;
 use crate::client::Client;
 use crate::clock;
 use crate::config::{GRPC_MESSAGE_BYTES_MAX, METADATA_PATIENCE};
-use crate::consumer::Start;
+use crate::consumer::{Isolation, Start};
 use crate::error::{Error, ErrorKind};
 use crate::metadata::{Metadata, Topic};
 use crate::retry;
@@ -54,8 +54,9 @@ pub(crate) async fn list(
     client: &Client,
     topic: &str,
     wanted: &[(i32, OffsetSpec)],
+    isolation: Isolation,
 ) -> Result<EachPartition<ListedOffset>, Error> {
-    list_within(client, topic, None, wanted, client.config().request_timeout).await
+    list_within(client, topic, None, wanted, isolation, client.config().request_timeout).await
 }
 
 /// Like [`list`], but a partition whose leader does not answer within `patience` gets an error. `known` leaders are asked
@@ -65,6 +66,7 @@ async fn list_within(
     topic: &str,
     mut known: Option<&Leaders>,
     wanted: &[(i32, OffsetSpec)],
+    isolation: Isolation,
     patience: Duration,
 ) -> Result<EachPartition<ListedOffset>, Error> {
     let deadline = clock::now() + patience;
@@ -72,8 +74,10 @@ async fn list_within(
     let mut done: BTreeMap<i32, Result<ListedOffset, Error>> = BTreeMap::new();
     for round in 0u32.. {
         let failed = match known.take() {
-            Some(known) => ask_leaders(client, known, &mut open, &mut done).await?,
-            None => ask_leaders(client, &leaders(client, topic).await?, &mut open, &mut done).await?,
+            Some(known) => ask_leaders(client, known, isolation, &mut open, &mut done).await?,
+            None => {
+                ask_leaders(client, &leaders(client, topic).await?, isolation, &mut open, &mut done).await?
+            }
         };
         if open.is_empty() {
             break;
@@ -104,11 +108,12 @@ pub(crate) async fn each_start(
     known: Option<&Leaders>,
     partitions: &[i32],
     start: Start,
+    isolation: Isolation,
     patience: Duration,
 ) -> Result<BTreeMap<i32, Result<i64, Error>>, Error> {
     let ask = async |spec| -> Result<BTreeMap<i32, Result<Option<i64>, Error>>, Error> {
         let wanted: Vec<_> = partitions.iter().map(|&partition| (partition, spec)).collect();
-        let answers = list_within(client, topic, known, &wanted, patience).await?.into_iter();
+        let answers = list_within(client, topic, known, &wanted, isolation, patience).await?.into_iter();
         Ok(answers.map(|(partition, answer)| (partition, answer.map(|found| found.offset))).collect())
     };
     let found = match start {
@@ -155,6 +160,7 @@ pub(crate) fn no_leader(topic: &str, partition: i32) -> Error {
 async fn ask_leaders(
     client: &Client,
     Leaders { topic: known, metadata }: &Leaders,
+    isolation: Isolation,
     open: &mut BTreeMap<i32, OffsetSpec>,
     done: &mut BTreeMap<i32, Result<ListedOffset, Error>>,
 ) -> Result<BTreeMap<i32, Error>, Error> {
@@ -174,8 +180,11 @@ async fn ask_leaders(
         let partitions: Vec<i32> = items.iter().filter_map(|item| item.partition).collect();
         match ask(client, known, &address, items).await {
             Ok(results) => {
-                for result in results {
+                for mut result in results {
                     let partition = result.partition;
+                    if isolation == Isolation::Committed && open.get(&partition) == Some(&OffsetSpec::End) {
+                        result.offset = result.last_stable_offset.unwrap_or(result.offset);
+                    }
                     match convert(result) {
                         Err(error) if error.is_retriable() => {
                             failed.insert(partition, error);

@@ -17,7 +17,7 @@ pub enum Resource {
     Group = wire::ResourceType::Group as isize,
     /// Brokers, users and ACLs. Its name is empty.
     Cluster = wire::ResourceType::Cluster as isize,
-    /// Transactional ids of Kafka's producers.
+    /// Transactional ids of producers.
     TransactionalId = wire::ResourceType::TransactionalId as isize,
 }
 

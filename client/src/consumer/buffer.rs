@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use super::claims::{BatchProgress, Change, Claim, Group};
 use super::lease::Lease;
-use super::{Settings, Tail};
+use super::{Isolation, Settings, Tail};
 use crate::clock;
 use crate::config::ConsumerConfig;
 use crate::cursor::{Cursor, Window};
@@ -30,6 +30,7 @@ pub(super) struct Shared {
     pub(super) config: ConsumerConfig,
     /// A batch that no reader can decode is an error, instead of being skipped.
     pub(super) stops_at_unreadable: bool,
+    pub(super) isolation: Isolation,
     state: Mutex<State>,
     /// Wakes the task: the state has changed, credit can be returned, or the consumer ends.
     pub(super) wake: Notify,
@@ -106,11 +107,12 @@ pub(super) enum Next {
 
 impl Shared {
     pub(super) fn new(settings: Settings) -> Arc<Self> {
-        let Settings { config, stops_at_unreadable } = settings;
+        let Settings { config, stops_at_unreadable, isolation } = settings;
         let lease = Lease::new(clock::session_now());
         Arc::new(Shared {
             config,
             stops_at_unreadable,
+            isolation,
             state: Mutex::default(),
             wake: Notify::new(),
             member: Notify::new(),

@@ -68,6 +68,8 @@ impl BatchProgress {
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) progress: Arc<BatchProgress>,
+    /// Where reading began.
+    pub(super) first: i64,
     committed: Option<i64>,
     leaving: Leaving,
 }
@@ -94,6 +96,12 @@ pub(super) enum Change {
 pub(super) struct Group {
     pub(super) subscription: Subscription,
     pub(super) commits: Commits,
+    pub(super) member_id: String,
+    /// The epoch of the last assignment.
+    pub(super) epoch: i32,
+    /// The epoch when the application took its last batch. A transaction commits offsets with it, so that the coordinator
+    /// rejects them if the partition has had another owner since.
+    pub(super) taken_epoch: i32,
     /// Offsets are committed automatically.
     commits_itself: bool,
     /// Receives the result of leaving the group.
@@ -122,6 +130,9 @@ impl Group {
         Group {
             subscription,
             commits: Commits::default(),
+            member_id: String::new(),
+            epoch: 0,
+            taken_epoch: 0,
             commits_itself,
             leave_result: None,
             leaves_for_good: false,
@@ -152,7 +163,12 @@ impl State {
     /// The group has assigned a partition to this consumer.
     pub(super) fn claim(&mut self, key: &Key, topic_id: TopicId, offset: i64, committed: Option<i64>) {
         let mut part = Part::new(topic_id, Cursor::new(offset, None));
-        part.claim = Some(Claim { progress: BatchProgress::new(offset), committed, leaving: Leaving::No });
+        part.claim = Some(Claim {
+            progress: BatchProgress::new(offset),
+            first: offset,
+            committed,
+            leaving: Leaving::No,
+        });
         self.assign(key.clone(), part);
         if let Some(group) = &mut self.group {
             match group.changes.back_mut() {
@@ -299,7 +315,8 @@ impl State {
     pub(super) fn hands_out(&mut self, key: &Key, from: i64) -> Option<Arc<BatchProgress>> {
         let progress = self.parts.get(key)?.claim.as_ref()?.progress.clone();
         progress.set(from);
-        self.group.as_mut()?.at_hand = Some(key.clone());
+        let group = self.group.as_mut()?;
+        (group.at_hand, group.taken_epoch) = (Some(key.clone()), group.epoch);
         Some(progress)
     }
 

@@ -2,9 +2,11 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 use super::Consumer;
 use super::claims::Change;
+use crate::client::Client;
 use crate::error::Error;
 use crate::group::{NewOffset, Subscription};
 use crate::record::Record;
@@ -51,6 +53,28 @@ impl Consumer {
         self.settle();
         tokio::task::consume_budget().await;
         std::future::poll_fn(|cx| self.poll_event(cx, true)).await
+    }
+
+    /// The next event, if there is one without waiting.
+    pub(crate) fn try_next_event(&mut self) -> Result<Option<ConsumerEvent>, Error> {
+        match self.poll_event(&mut Context::from_waker(Waker::noop()), true) {
+            Poll::Ready(event) => event,
+            Poll::Pending => Ok(None),
+        }
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        self.handle.client()
+    }
+
+    /// The group's name, the member's id, and its epoch when the last record was taken.
+    pub(crate) fn membership(&self) -> Result<(String, String, i32), Error> {
+        self.handle.membership()
+    }
+
+    /// Where reading began when the group assigned the partition; `None` if it is not assigned.
+    pub(crate) fn first_offset(&self, partition: &(Arc<str>, i32)) -> Option<i64> {
+        self.handle.first_offset(partition)
     }
 
     /// Replaces the topics of the subscription: names, or a [`Subscription`] with a pattern. If the coordinator rejects them,

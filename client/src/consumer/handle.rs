@@ -71,6 +71,23 @@ impl Handle {
         }
     }
 
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// The group's name, the member's id, and its epoch when the application took its last batch.
+    pub(super) fn membership(&self) -> Result<(String, String, i32), Error> {
+        let state = self.shared.lock();
+        let (config, group) =
+            self.shared.config.group.as_ref().zip(state.group.as_ref()).ok_or_else(no_group)?;
+        Ok((config.name.clone(), group.member_id.clone(), group.taken_epoch))
+    }
+
+    /// Where reading began when the group assigned the partition.
+    pub(super) fn first_offset(&self, key: &Key) -> Option<i64> {
+        Some(self.shared.lock().parts.get(key)?.claim.as_ref()?.first)
+    }
+
     /// Changes the subscription.
     pub(super) fn subscribe(&self, subscription: Subscription) -> Result<(), Error> {
         self.group(|state| {
@@ -84,8 +101,7 @@ impl Handle {
     fn group(&self, change: impl FnOnce(&mut State)) -> Result<(), Error> {
         let mut state = self.shared.lock();
         if state.group.is_none() {
-            let message = "the consumer is not in a group: call `group` and `subscribe` on its builder";
-            return Err(Error::new(ErrorKind::Invalid, message));
+            return Err(no_group());
         }
         change(&mut state);
         drop(state);
@@ -195,8 +211,16 @@ impl Handle {
             _ => {}
         }
         let patience = self.client.config().request_timeout;
-        let mut offsets =
-            offsets::each_start(&self.client, topic, known, &[partition], start, patience).await?;
+        let mut offsets = offsets::each_start(
+            &self.client,
+            topic,
+            known,
+            &[partition],
+            start,
+            self.shared.isolation,
+            patience,
+        )
+        .await?;
         let offset = offsets.remove(&partition);
         offset.ok_or_else(|| crate::topic_wire::malformed("no offset for a requested partition"))?
     }
@@ -307,6 +331,13 @@ impl Handle {
     pub(super) fn assignment(&self) -> Vec<Key> {
         self.shared.lock().parts.keys().cloned().collect()
     }
+}
+
+fn no_group() -> Error {
+    Error::new(
+        ErrorKind::Invalid,
+        "the consumer is not in a group: call `group` and `subscribe` on its builder",
+    )
 }
 
 /// Waits for the result of a commit.

@@ -263,6 +263,9 @@ impl Member {
                 let interval = Duration::from_millis(u64::from(assignment.heartbeat_interval_ms));
                 self.membership.assigned(now, assignment.member_epoch, interval);
                 self.to_ack = Some(assignment.member_epoch);
+                if let Some(group) = &mut self.shared.lock().group {
+                    (group.member_id, group.epoch) = (self.id.clone(), assignment.member_epoch);
+                }
                 match super::sharing::given(assignment) {
                     Ok(given) if self.parting.is_none() => self.given = given,
                     Ok(_) => {}

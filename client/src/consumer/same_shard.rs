@@ -34,12 +34,11 @@ impl Task {
             (link.shard, link.shards.min(SHARDS_MAX) * ATTEMPTS_PER_SHARD, link.credit);
         let Some(wanted) = self.only_shard(address).filter(|shard| *shard != here) else { return };
         let (client, drained, address) = (self.client.clone(), self.drained.clone(), address.clone());
-        let heartbeat = self.shared.config.heartbeat;
+        let settings = (self.shared.config.heartbeat, self.shared.isolation);
         self.jobs.spawn(async move {
             for _ in 0..attempts {
                 // Without credit: the old stream has it.
-                match streams::open(&client, address.clone(), heartbeat, credit, credit, drained.clone())
-                    .await
+                match streams::open(&client, address.clone(), settings, credit, credit, drained.clone()).await
                 {
                     Ok(opened) if opened.0.shard == wanted => {
                         return Job::Moved(address, Some(Box::new(opened)));

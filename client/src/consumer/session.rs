@@ -38,7 +38,7 @@ fn groups(channel: Channel) -> GroupServiceClient<Channel> {
 }
 
 /// Asks any broker for the address of the broker that coordinates a group.
-pub(super) async fn find(client: &Client, group: &str) -> Result<String, Error> {
+pub(crate) async fn find(client: &Client, group: &str) -> Result<String, Error> {
     let call = client.call(Repeat::AtOnce, |channel| {
         let request = wire::FindCoordinatorRequest { group_id: group.to_owned() };
         async move { groups(channel).find_coordinator(request).await }

@@ -133,10 +133,19 @@ impl Member {
             self.begin_at = None;
             for (topic, partitions) in unknown {
                 self.beginning.extend(partitions.iter().map(|&partition| (topic.clone(), partition)));
-                let (client, begin) = (self.client.clone(), self.config.begin);
+                let (client, begin, isolation) =
+                    (self.client.clone(), self.config.begin, self.shared.isolation);
                 self.jobs.spawn(async move {
-                    let offsets =
-                        offsets::each_start(&client, &topic, None, &partitions, begin, BACKOFF_MAX).await;
+                    let offsets = offsets::each_start(
+                        &client,
+                        &topic,
+                        None,
+                        &partitions,
+                        begin,
+                        isolation,
+                        BACKOFF_MAX,
+                    )
+                    .await;
                     Job::Begun(StartOffsets { topic, partitions, offsets })
                 });
             }

@@ -10,6 +10,7 @@ use tokio_stream::StreamExt as _;
 use wire::fetch_stream_request::Message;
 use wire::fetch_stream_response::Message as Answer;
 
+use super::Isolation;
 use crate::client::Client;
 use crate::config::FETCH_QUEUE_MESSAGES;
 use crate::error::Error;
@@ -63,15 +64,24 @@ impl Link {
 pub(super) async fn open(
     client: &Client,
     address: Arc<str>,
-    heartbeat: Duration,
+    (heartbeat, isolation): (Duration, Isolation),
     credit: u64,
     held: u64,
     drained: Arc<Notify>,
 ) -> Result<(Link, Answers), Error> {
     let (drained, heartbeat_ms) = (&drained, u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX).max(1));
+    let isolation = match isolation {
+        Isolation::Committed => wire::Isolation::Committed as i32,
+        Isolation::Uncommitted => wire::Isolation::Uncommitted as i32,
+    };
     let opening = client.open(&address, "fetch stream", |channel| async move {
         let (queue, requests) = outgoing::queue(FETCH_QUEUE_MESSAGES, drained.clone());
-        let open = wire::FetchOpen { max_bytes: 0, heartbeat_ms, credit_bytes: credit.saturating_sub(held) };
+        let open = wire::FetchOpen {
+            max_bytes: 0,
+            heartbeat_ms,
+            credit_bytes: credit.saturating_sub(held),
+            isolation,
+        };
         queue.put(wire::FetchStreamRequest { message: Some(Message::Open(open)) });
         let call = |channel| async { FetchServiceClient::new(channel).fetch_stream(requests).await };
         let mut answers = Incoming::open(channel, call).await?;

@@ -137,11 +137,11 @@ impl Task {
             let share = self.shared.config.buffer_bytes / self.metadata.brokers().max(1);
             let credit = share.max(CREDIT_BYTES_MIN) as u64;
             let held = self.shared.lock().begin_credit(address, credit);
-            let heartbeat = self.shared.config.heartbeat;
+            let settings = (self.shared.config.heartbeat, self.shared.isolation);
             let (client, drained) = (self.client.clone(), self.drained.clone());
             let address = address.clone();
             self.jobs.spawn(async move {
-                let open = streams::open(&client, address.clone(), heartbeat, credit, held, drained);
+                let open = streams::open(&client, address.clone(), settings, credit, held, drained);
                 let opened = client.watch(&address, open).await;
                 Job::Stream(address, Box::new(opened))
             });

@@ -1,0 +1,192 @@
+//! The requests of a transactional producer. Each is repeated until it has a definite result, or the request timeout is over.
+
+use std::time::{Duration, Instant};
+
+use caudal_proto::v1 as wire;
+use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
+use tonic::{Response, Status};
+
+use crate::client::{Client, Repeat};
+use crate::config::{GRPC_MESSAGE_BYTES_MAX, TRANSACTION_PATIENCE};
+use crate::connection::Channel;
+use crate::consumer::find_coordinator;
+use crate::error::{Error, ErrorKind};
+use crate::topic_wire::malformed;
+use crate::{clock, retry};
+
+pub(crate) fn service(channel: Channel) -> TransactionServiceClient<Channel> {
+    TransactionServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
+}
+
+/// Whether the same request may succeed later.
+pub(super) fn is_transient(error: &Error) -> bool {
+    use ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
+    matches!(error.kind(), Busy | Unreachable | TimedOut | UnknownOutcome)
+}
+
+/// The attempts of one request.
+pub(super) struct Attempts {
+    deadline: Instant,
+    round: u32,
+    patience: Duration,
+}
+
+impl Attempts {
+    pub(super) fn new(client: &Client) -> Attempts {
+        Attempts {
+            deadline: clock::now() + client.config().request_timeout,
+            round: 0,
+            patience: TRANSACTION_PATIENCE,
+        }
+    }
+
+    /// How long the next attempt may take.
+    pub(super) fn patience(&self) -> Duration {
+        self.patience.min(self.deadline.saturating_duration_since(clock::now()))
+    }
+
+    /// Waits before the next attempt. Returns the error if there is no time for one.
+    pub(super) async fn pause(&mut self, error: Error) -> Result<(), Error> {
+        let wait = retry::backoff(self.round, clock::random()).max(error.retry_after().unwrap_or_default());
+        if clock::now() + wait >= self.deadline {
+            return Err(error);
+        }
+        if error.kind() == ErrorKind::TimedOut {
+            self.patience = self.patience.saturating_mul(2);
+        }
+        tracing::debug!(%error, "repeating a request of a transaction");
+        self.round += 1;
+        tokio::time::sleep(wait).await;
+        Ok(())
+    }
+}
+
+/// One attempt on one broker.
+pub(super) async fn attempt<T, Fut>(
+    client: &Client,
+    address: &str,
+    patience: Duration,
+    call: impl Fn(Channel) -> Fut,
+) -> Result<T, Error>
+where
+    Fut: Future<Output = Result<Response<T>, Status>>,
+{
+    let request = async {
+        let connection = client.watch(address, client.connection(address)).await?;
+        client.request(address, connection, call).await
+    };
+    let result = tokio::time::timeout(patience, request).await.unwrap_or_else(|_| {
+        Err(Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {patience:.1?}")))
+    });
+    if result
+        .as_ref()
+        .is_err_and(|error| matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut))
+    {
+        client.lost(address);
+    }
+    result.map(Response::into_inner)
+}
+
+/// The coordinator of a transactional id or a group, wherever it moves.
+pub(super) struct Coordinator {
+    client: Client,
+    name: String,
+    is_of_group: bool,
+    address: Option<String>,
+}
+
+impl Coordinator {
+    pub(super) fn of_transaction(client: Client, name: String) -> Coordinator {
+        Coordinator { client, name, is_of_group: false, address: None }
+    }
+
+    pub(super) fn of_group(client: Client, name: String) -> Coordinator {
+        Coordinator { client, name, is_of_group: true, address: None }
+    }
+
+    pub(super) async fn init(
+        &mut self,
+        timeout_ms: u32,
+        current: Option<wire::ProducerEpoch>,
+    ) -> Result<wire::ProducerEpoch, Error> {
+        let request =
+            &wire::InitTransactionsRequest { transactional_id: self.name.clone(), timeout_ms, current };
+        let call = |channel| async move { service(channel).init_transactions(request.clone()).await };
+        self.call(&mut false, call).await?.producer.ok_or_else(|| malformed("no producer id"))
+    }
+
+    /// Returns the id and epoch for the next transaction. Sets `in_doubt` if an attempt that failed may have had an effect.
+    pub(super) async fn end(
+        &mut self,
+        producer: wire::ProducerEpoch,
+        commit: bool,
+        in_doubt: &mut bool,
+    ) -> Result<wire::ProducerEpoch, Error> {
+        let request = &wire::EndTransactionRequest {
+            transactional_id: self.name.clone(),
+            producer: Some(producer),
+            commit,
+        };
+        let call = |channel| async move { service(channel).end_transaction(request.clone()).await };
+        let next = self.call(in_doubt, call).await?.producer;
+        *in_doubt = true;
+        next.ok_or_else(|| malformed("no producer id"))
+    }
+
+    pub(super) async fn commit_offsets(
+        &mut self,
+        request: &wire::CommitOffsetsInTransactionRequest,
+    ) -> Result<(), Error> {
+        let call =
+            |channel| async move { service(channel).commit_offsets_in_transaction(request.clone()).await };
+        self.call(&mut false, call).await.map(drop)
+    }
+
+    pub(super) async fn stable_offsets(&mut self) -> Result<wire::FetchStableOffsetsResponse, Error> {
+        let request = &wire::FetchOffsetsRequest { group_id: self.name.clone(), topics: Vec::new() };
+        let call = |channel| async move { service(channel).fetch_stable_offsets(request.clone()).await };
+        self.call(&mut false, call).await
+    }
+
+    async fn call<T, Fut>(&mut self, in_doubt: &mut bool, call: impl Fn(Channel) -> Fut) -> Result<T, Error>
+    where
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let mut attempts = Attempts::new(&self.client);
+        loop {
+            let error = match self.find().await {
+                Ok(address) => match attempt(&self.client, &address, attempts.patience(), &call).await {
+                    Ok(response) => {
+                        self.address = Some(address);
+                        return Ok(response);
+                    }
+                    Err(error) => {
+                        *in_doubt |= is_transient(&error) || error.kind() == ErrorKind::Internal;
+                        error
+                    }
+                },
+                Err(error) => error,
+            };
+            if !is_transient(&error) {
+                return Err(error);
+            }
+            // The broker that named the coordinator may be cut off from the others.
+            self.client.doubt_answer();
+            attempts.pause(error).await?;
+        }
+    }
+
+    /// The coordinator's address. It is remembered only after a request has succeeded there.
+    async fn find(&mut self) -> Result<String, Error> {
+        if let Some(address) = self.address.take() {
+            return Ok(address);
+        }
+        if self.is_of_group {
+            return find_coordinator(&self.client, &self.name).await;
+        }
+        let request = &wire::FindTransactionCoordinatorRequest { transactional_id: self.name.clone() };
+        let call =
+            |channel| async move { service(channel).find_transaction_coordinator(request.clone()).await };
+        Ok(self.client.call(Repeat::AtOnce, call).await?.address)
+    }
+}
