@@ -7,7 +7,8 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
 use crate::{
-    access, bench, cluster, completions, consume, group, log, produce, security, serve, topic, user,
+    access, bench, cluster, completions, consume, group, log, produce, security, serve, topic, transaction,
+    user,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -99,6 +100,8 @@ pub(crate) enum Command {
     Consume(consume::Args),
     #[command(alias = "groups")]
     Group(group::Args),
+    #[command(alias = "transactions")]
+    Transaction(transaction::Args),
     Security(security::Args),
     #[command(alias = "users")]
     User(user::Args),

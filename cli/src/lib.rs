@@ -31,6 +31,7 @@ mod table;
 mod tally;
 mod threads;
 mod topic;
+mod transaction;
 mod user;
 mod values;
 mod version;
@@ -109,6 +110,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Topic(args) => block_on(interruptible(topic::run(&context, args))),
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
+        Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),
         Command::User(args) => block_on(interruptible(user::run(&context, args))),
         Command::Access(args) => block_on(interruptible(access::run(&context, args))),

@@ -22,7 +22,7 @@ pub(super) struct Rights {
     /// A consumer group name, 'PREFIX*' or '*'
     #[arg(short, long, value_name = "GROUP")]
     group: Vec<String>,
-    /// A Kafka transactional ID, 'PREFIX*' or '*'
+    /// A transactional ID, 'PREFIX*' or '*'
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
     /// The cluster: describe covers metrics, users and ACLs; alter covers brokers, users and ACLs

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, ErrorKind, OffsetSpec};
+use caudal_client::{Admin, ErrorKind, Isolation};
 
 use crate::failure::Failure;
 
@@ -16,11 +16,16 @@ pub(super) struct Ends {
 
 impl Ends {
     /// The ends of these topics, which must exist.
-    pub(super) async fn of(admin: &Admin, group: &str, topics: &[String]) -> Result<Ends, Failure> {
+    pub(super) async fn of(
+        admin: &Admin,
+        group: &str,
+        topics: &[String],
+        isolation: Isolation,
+    ) -> Result<Ends, Failure> {
         let mut ends = BTreeMap::new();
         for topic in topics {
             let partitions = admin.partitions(topic).await?;
-            for (partition, answer) in admin.list_offsets(topic, &partitions, OffsetSpec::End).await? {
+            for (partition, answer) in admin.list_end_offsets(topic, &partitions, isolation).await? {
                 let answer =
                     answer.map_err(|error| Failure::from(error).about(format_args!("{topic}:{partition}")));
                 ends.insert((topic.clone(), partition), answer?.offset.unwrap_or(0));
@@ -30,11 +35,11 @@ impl Ends {
     }
 
     /// The ends of all topics that the group reads.
-    pub(super) async fn of_all(admin: &Admin, group: &str) -> Result<Ends, Failure> {
+    pub(super) async fn of_all(admin: &Admin, group: &str, isolation: Isolation) -> Result<Ends, Failure> {
         let mut topics: Vec<String> =
             admin.describe_group(group).await?.partitions.into_iter().map(|place| place.topic).collect();
         topics.dedup();
-        Ends::of(admin, group, &topics).await
+        Ends::of(admin, group, &topics, isolation).await
     }
 
     /// Whether the group has committed everything before the ends. If a partition has no committed offset, there may be nothing

@@ -96,7 +96,7 @@ async fn join(
     let client = context.connect().await?;
     let admin = client.admin();
     let name = config.name.clone();
-    let mut ends = None;
+    let (mut ends, isolation) = (None, args.isolation.into());
     let subscription = if args.regex {
         matching(&args.topics)
     } else {
@@ -105,16 +105,16 @@ async fn join(
             admin.partitions(topic).await?;
         }
         if args.exit_at_end {
-            ends = Some(Ends::of(&admin, &name, &args.topics).await?);
+            ends = Some(Ends::of(&admin, &name, &args.topics, isolation).await?);
         }
         args.topics.clone().into()
     };
     let consumer = client.consumer().group(config).subscribe(subscription).stop_at_unreadable();
-    let consumer = consumer.build().await?;
+    let consumer = consumer.isolation(isolation).build().await?;
     context.detail(&format!("joined group {name}"));
     if args.exit_at_end && args.regex {
         // Only the group knows which topics match.
-        ends = Some(Ends::of_all(&admin, &name).await?);
+        ends = Some(Ends::of_all(&admin, &name, isolation).await?);
     }
     Ok(Reading { admin, consumer, output, damage: Damage::default(), ends, waiting: BTreeMap::new() })
 }

@@ -72,7 +72,7 @@ pub(crate) struct Args {
     /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Option<String>,
-    /// Isolation level; transactions are not supported, so both levels return all records
+    /// Which records of transactions are read
     #[arg(long, value_enum, value_name = "LEVEL", default_value_t = Isolation::Committed)]
     isolation: Isolation,
 }
@@ -135,6 +135,15 @@ impl FromStr for RecordForm {
 enum Isolation {
     /// Non-transactional records and records of committed transactions
     Committed,
-    /// All records.
+    /// All records, including those of open and aborted transactions
     Uncommitted,
+}
+
+impl From<Isolation> for caudal_client::Isolation {
+    fn from(isolation: Isolation) -> Self {
+        match isolation {
+            Isolation::Committed => caudal_client::Isolation::Committed,
+            Isolation::Uncommitted => caudal_client::Isolation::Uncommitted,
+        }
+    }
 }

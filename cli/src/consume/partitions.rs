@@ -15,7 +15,8 @@ use crate::failure::Failure;
 /// Prints records until there is nothing more to read.
 pub(super) async fn run(context: &Context, args: &Args, output: Output) -> Result<(), Failure> {
     let client = context.connect().await?;
-    let mut consumer = client.consumer().stop_at_unreadable().build().await?;
+    let mut consumer =
+        client.consumer().isolation(args.isolation.into()).stop_at_unreadable().build().await?;
     let assigned = assign(context, &client, &mut consumer, args).await?;
     if assigned.is_empty() {
         return Ok(());
@@ -49,8 +50,16 @@ async fn assign(
             partitions.sort_unstable();
             partitions.dedup();
         }
-        let courses =
-            plan::courses(&admin, topic, &partitions, args.offset, args.exit_at_end, now_ms).await?;
+        let courses = plan::courses(
+            &admin,
+            topic,
+            &partitions,
+            args.offset,
+            args.exit_at_end,
+            args.isolation.into(),
+            now_ms,
+        )
+        .await?;
         for course in courses {
             let partition = course.partition;
             let first = match course.stop {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, EachPartition, Error, ErrorKind, ListedOffset, OffsetSpec, Start};
+use caudal_client::{Admin, EachPartition, Error, ErrorKind, Isolation, ListedOffset, OffsetSpec, Start};
 
 use crate::failure::Failure;
 use crate::values::{Begin, OffsetRange, Until};
@@ -27,13 +27,18 @@ pub(super) async fn courses(
     partitions: &[i32],
     range: OffsetRange,
     exit_at_end: bool,
+    isolation: Isolation,
     now_ms: i64,
 ) -> Result<Vec<Course>, Failure> {
     let look_up = async |spec| offsets(topic, admin.list_offsets(topic, partitions, spec).await?);
     let needs_end = exit_at_end || range.to.is_some() || matches!(range.from, Begin::BeforeEnd(_));
     let needs_start = matches!(range.from, Begin::BeforeEnd(_) | Begin::AfterStart(_));
     let starts = if needs_start { look_up(OffsetSpec::Start).await? } else { BTreeMap::new() };
-    let ends = if needs_end { look_up(OffsetSpec::End).await? } else { BTreeMap::new() };
+    let ends = if needs_end {
+        offsets(topic, admin.list_end_offsets(topic, partitions, isolation).await?)?
+    } else {
+        BTreeMap::new()
+    };
     let stops = match range.to {
         Some(Until::Time(time)) => look_up(OffsetSpec::TimestampMs(time.resolve(now_ms))).await?,
         _ => BTreeMap::new(),
