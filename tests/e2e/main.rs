@@ -41,3 +41,4 @@ mod share;
 mod streams;
 mod tls;
 mod topics;
+mod transactions;

@@ -1,0 +1,114 @@
+//! The gRPC methods, without the SDK.
+
+use caudal_proto::batch::{Builder, Codec, Header, Producer};
+use caudal_proto::v1::fetch_service_client::FetchServiceClient;
+use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
+use caudal_proto::v1::{self, FetchFormat, Reason};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use super::*;
+use crate::api::named;
+
+pub(super) struct Raw {
+    service: TransactionServiceClient<Channel>,
+    producer: v1::ProducerEpoch,
+}
+
+const ID: &str = "raw";
+
+/// Repeats a call while the broker says to try again.
+async fn served<T>(mut call: impl AsyncFnMut() -> Result<tonic::Response<T>, Status>) -> Result<T, Status> {
+    let mut last = None;
+    eventually("a response", async || {
+        !last.insert(call().await).as_ref().is_err_and(|status| status.code() == Code::Unavailable)
+    })
+    .await;
+    last.unwrap().map(tonic::Response::into_inner)
+}
+
+impl Raw {
+    pub(super) async fn init(setup: &Setup) -> Raw {
+        let mut service = TransactionServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+        let request =
+            v1::InitTransactionsRequest { transactional_id: ID.into(), timeout_ms: 3_600_000, current: None };
+        let response = served(async || service.init_transactions(request.clone()).await).await;
+        Raw { producer: response.unwrap().producer.unwrap(), service }
+    }
+
+    pub(super) async fn commit_offset(&mut self, offset: i64) -> Result<(), Status> {
+        let request = v1::CommitOffsetsInTransactionRequest {
+            transactional_id: ID.into(),
+            producer: Some(self.producer),
+            group_id: "g".into(),
+            offsets: vec![v1::OffsetToCommit { topic: "in".into(), offset, ..Default::default() }],
+            ..Default::default()
+        };
+        served(async || self.service.commit_offsets_in_transaction(request.clone()).await).await.map(drop)
+    }
+
+    pub(super) async fn end(&mut self, commit: bool) -> Result<v1::EndTransactionResponse, Status> {
+        let request =
+            v1::EndTransactionRequest { transactional_id: ID.into(), producer: Some(self.producer), commit };
+        served(async || self.service.end_transaction(request.clone()).await).await
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_end_gets_the_same_response_and_bad_requests_are_rejected() {
+    let setup = Setup::start(1).await;
+    let mut raw = Raw::init(&setup).await;
+    let mut builder = Builder::new();
+    builder.push(1, None, Some(b"outside"), []).unwrap();
+    let batch =
+        builder.finish(Codec::None, Some(Producer { id: raw.producer.producer_id, epoch: 0, sequence: 0 }));
+    let data = Some(v1::produce_item::Data::Batch(batch.unwrap()));
+    let items = vec![v1::ProduceItem { topic: Some(named("out")), partition: Some(0), data }];
+    let request = v1::ProduceInTransactionRequest { transactional_id: ID.into(), items };
+    let result =
+        raw.service.produce_in_transaction(request).await.unwrap().into_inner().results.remove(0).result;
+    assert!(
+        matches!(&result, Some(v1::produce_result::Result::Error(error)) if error.reason() == Reason::InvalidArgument),
+        "{result:?}"
+    );
+    assert_eq!(raw.commit_offset(5).await.unwrap_err().code(), Code::OutOfRange);
+
+    raw.commit_offset(0).await.unwrap();
+    let next = raw.end(true).await.unwrap();
+    assert_eq!(next.producer.unwrap().epoch, raw.producer.epoch + 1);
+    assert_eq!(raw.end(true).await.unwrap(), next);
+    assert_eq!(raw.end(false).await.unwrap_err().code(), Code::FailedPrecondition);
+    raw.producer.epoch = 1 << 16;
+    assert_eq!(raw.end(true).await.unwrap_err().code(), Code::InvalidArgument);
+}
+
+#[tokio::test]
+async fn a_fetch_without_an_isolation_level_advances_without_aborted_records_or_markers() {
+    let setup = Setup::start(1).await;
+    let mut producer = setup.producer("p").await;
+    write(&mut producer, "kept").await;
+    producer.commit().await.unwrap();
+    write(&mut producer, "aborted").await;
+    producer.abort().await.unwrap();
+    write(&mut producer, "open").await;
+    let mut service = FetchServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+    let mut fetch = async |offset, format: FetchFormat, isolation: i32| {
+        let item =
+            v1::FetchItem { topic: Some(named("out")), partition: Some(0), offset, ..Default::default() };
+        let request =
+            v1::FetchRequest { items: vec![item], format: format.into(), isolation, ..Default::default() };
+        service.fetch(request).await.map(|response| response.into_inner().results.remove(0))
+    };
+    let offsets = |result: &v1::FetchResult| result.records.iter().map(|one| one.offset).collect::<Vec<_>>();
+    let committed = fetch(0, FetchFormat::Records, 0).await.unwrap();
+    assert_eq!(
+        (offsets(&committed), committed.last_stable_offset, committed.high_watermark),
+        (vec![0], 4, 5)
+    );
+    let all = fetch(0, FetchFormat::Records, v1::Isolation::Uncommitted.into()).await.unwrap();
+    assert_eq!(offsets(&all), [0, 2, 4]);
+    assert_eq!(fetch(1, FetchFormat::Records, 0).await.unwrap().next_offset, Some(4));
+    let gap = Header::parse(&fetch(1, FetchFormat::Batches, 0).await.unwrap().batches[0]).unwrap();
+    assert_eq!((gap.count, gap.last_offset(), gap.is_control()), (0, 3, false));
+    assert_eq!(fetch(0, FetchFormat::Batches, 9).await.unwrap_err().code(), Code::InvalidArgument);
+}

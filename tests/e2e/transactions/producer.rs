@@ -1,0 +1,125 @@
+//! The transactional producer, and what consumers get from it.
+
+use caudal_client::{ConsumerEvent, ErrorKind, GroupConfig, NewOffset, Reason, TransactionState};
+
+use super::*;
+
+#[tokio::test]
+async fn consumers_get_committed_records_in_every_partition_and_no_others() {
+    let setup = Setup::start(3).await;
+    let mut producer = setup.producer("p").await;
+    write(&mut producer, "first").await;
+    // A second batch continues the sequence.
+    producer.send(NewRecord::to("out").partition(0).value("more")).await.unwrap();
+    producer.commit().await.unwrap();
+    write(&mut producer, "aborted").await;
+    producer.abort().await.unwrap();
+    write(&mut producer, "last").await;
+    assert_eq!(setup.values(1, Isolation::Committed).await, ["first"]);
+    assert_eq!(setup.values(1, Isolation::Uncommitted).await, ["first", "aborted", "last"]);
+    producer.commit().await.unwrap();
+    setup.completed().await;
+    assert_eq!(setup.values(0, Isolation::Committed).await, ["first", "more", "last"]);
+    assert_eq!(setup.values(1, Isolation::Committed).await, ["first", "last"]);
+}
+
+#[tokio::test]
+async fn a_consumer_reaches_the_high_watermark_after_markers_and_aborted_records() {
+    let setup = Setup::start(1).await;
+    let mut producer = setup.producer("p").await;
+    write(&mut producer, "kept").await;
+    producer.commit().await.unwrap();
+    write(&mut producer, "aborted").await;
+    producer.abort().await.unwrap();
+    setup.completed().await;
+    let mut consumer = setup.client.consumer().build().await.unwrap();
+    consumer.assign("out", 0, Start::Start).await.unwrap();
+    assert_eq!(consumer.next().await.unwrap().unwrap().offset, 0);
+    eventually("the end", async || {
+        assert_eq!(consumer.try_next().unwrap(), None);
+        (consumer.position("out", 0), consumer.lag("out", 0)) == (Some(4), Some(0))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_new_producer_aborts_and_fences_the_previous_one() {
+    let setup = Setup::start(1).await;
+    let mut zombie = setup.producer("p").await;
+    write(&mut zombie, "zombie").await;
+    let mut successor = setup.producer("p").await;
+    zombie.send(NewRecord::to("out").partition(0).value("late")).await.unwrap();
+    assert_eq!(zombie.commit().await.unwrap_err().kind(), ErrorKind::Fenced);
+    write(&mut successor, "successor").await;
+    assert_eq!(zombie.abort().await.unwrap_err().reason(), Some(Reason::ProducerFenced));
+    assert_eq!(zombie.begin().unwrap_err().kind(), ErrorKind::Fenced);
+    successor.commit().await.unwrap();
+    setup.completed().await;
+    assert_eq!(setup.values(0, Isolation::Committed).await, ["successor"]);
+    assert_eq!(setup.values(0, Isolation::Uncommitted).await, ["zombie", "successor"]);
+}
+
+#[tokio::test]
+async fn a_transaction_with_a_failed_send_or_an_operators_abort_cannot_commit() {
+    let setup = Setup::start(1).await;
+    let (mut producer, admin) = (setup.producer("p").await, setup.client.admin());
+    assert_eq!(producer.send(NewRecord::to("out")).await.unwrap_err().kind(), ErrorKind::Invalid);
+    write(&mut producer, "half").await;
+    assert_eq!(
+        producer.send(NewRecord::to("out").partition(2)).await.unwrap_err().kind(),
+        ErrorKind::NotFound
+    );
+    assert!(producer.commit().await.unwrap_err().message().contains("must be aborted"));
+    producer.abort().await.unwrap();
+
+    write(&mut producer, "stopped").await;
+    assert_eq!(admin.abort_transaction("p", false).await.unwrap().state, TransactionState::Ongoing);
+    assert_eq!(producer.commit().await.unwrap_err().reason(), Some(Reason::InvalidTransactionState));
+    producer.abort().await.unwrap();
+
+    write(&mut producer, "whole").await;
+    producer.commit().await.unwrap();
+    setup.completed().await;
+    assert_eq!(setup.values(0, Isolation::Committed).await, ["whole"]);
+}
+
+#[tokio::test]
+async fn a_commit_follows_the_coordinator_and_the_leaders() {
+    let mut setup = Setup::start(3).await;
+    let mut producer = setup.producer("p").await;
+    write(&mut producer, "before").await;
+    let node = setup.client.admin().describe_transaction("p").await.unwrap().coordinator;
+    let brokers = setup.client.admin().describe_cluster().await.unwrap().brokers;
+    let address = brokers.into_iter().find(|broker| broker.node_id == node).unwrap().address;
+    setup.cluster.brokers.iter_mut().find(|broker| broker.address() == address).unwrap().kill().unwrap();
+    for partition in [0, 1] {
+        producer.send(NewRecord::to("out").partition(partition).value("after")).await.unwrap();
+    }
+    producer.commit().await.unwrap();
+    setup.completed().await;
+    for partition in [0, 1] {
+        assert_eq!(setup.values(partition, Isolation::Committed).await, ["before", "after"]);
+    }
+}
+
+#[tokio::test]
+async fn offsets_of_a_member_that_has_left_are_rejected_with_their_transaction() {
+    let setup = Setup::start(1).await;
+    caudal(&setup.cluster.addresses(), &["produce", "in"], b"x\n").unwrap();
+    let group = GroupConfig::new("g").auto_commit(None);
+    let mut consumer = setup.client.consumer().group(group).subscribe(["in"]).build().await.unwrap();
+    let record = loop {
+        if let Some(ConsumerEvent::Record(record)) = done("a record", consumer.next_event()).await.unwrap() {
+            break record;
+        }
+    };
+    let mut producer = setup.producer("p").await;
+    write(&mut producer, "zombie").await;
+    producer.send_offsets(&consumer, vec![NewOffset::after(&record)]).unwrap();
+    consumer.close().await.unwrap();
+    let reason = producer.commit().await.unwrap_err().reason();
+    assert!(matches!(reason, Some(Reason::UnknownMember | Reason::UnknownGroup)), "{reason:?}");
+    producer.abort().await.unwrap();
+    setup.completed().await;
+    assert_eq!(setup.values(0, Isolation::Committed).await, [""; 0]);
+}
