@@ -30,8 +30,8 @@ pub(super) async fn find(
     let standing = now.partitions.iter().filter_map(|one| {
         let id = PartitionId::of_fields(&one.topic_id, one.partition)?;
         let mark = before.partitions.get(&id).filter(|mark| mark.committed == one.committed_offset)?;
-        // Markers and aborted records may lie between the committed offset and the next record.
-        let next = one.committed_offset.unwrap_or(0).max(one.high_watermark - one.lag_records?);
+        // A consumer that commits the offset after its last record stands before that record's marker.
+        let next = one.committed_offset.unwrap_or(0).max(one.high_watermark - one.lag_records?) + 1;
         (one.committed_offset.unwrap_or(one.log_start) < mark.high_watermark).then_some((id, one, mark, next))
     });
     let standing: Vec<_> = standing.collect();
