@@ -203,7 +203,8 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
     let secured = with_a_group().await;
     let mut users = Users(&secured, BTreeMap::new());
     let calls =
-        [grpc_transactions::calls(), grpc_on_topics(), grpc_on_groups(), grpc_on_the_cluster()].concat();
+        [grpc_transactions::calls(&secured).await, grpc_on_topics(), grpc_on_groups(), grpc_on_the_cluster()]
+            .concat();
     let tried: BTreeSet<&str> = calls.iter().map(|call| call.0).chain(["Authenticate", "unknown"]).collect();
     assert_eq!(tried, caudal_broker::grpc::METHODS.iter().map(|method| &*method.name).collect());
     assert!(secured.plaintext().ask::<()>("/grpc.health.v1.Health/Check", ()).await.is_ok());

@@ -71,7 +71,8 @@ async fn a_repeated_end_gets_the_same_response_and_bad_requests_are_rejected() {
         matches!(&result, Some(v1::produce_result::Result::Error(error)) if error.reason() == Reason::InvalidArgument),
         "{result:?}"
     );
-    assert_eq!(raw.commit_offset(5).await.unwrap_err().code(), Code::OutOfRange);
+    let beyond = raw.commit_offset(5).await.unwrap_err();
+    assert!(beyond.message().contains("in:0") && beyond.message().contains("out of range"), "{beyond}");
 
     raw.commit_offset(0).await.unwrap();
     let next = raw.end(true).await.unwrap();

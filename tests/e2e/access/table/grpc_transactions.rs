@@ -4,7 +4,10 @@ use super::*;
 
 pub(super) const ID: &str = "transfers";
 
-pub(super) fn calls() -> Vec<GrpcCall> {
+/// Creates the transactional id, so that lists show it.
+pub(super) async fn calls(secured: &Secured) -> Vec<GrpcCall> {
+    let init = with!(v1::InitTransactionsRequest { transactional_id: ID, timeout_ms: 1000_u32 });
+    until(async || secured.operator().ask::<()>("InitTransactions", init.clone()).await.ok()).await;
     let [write, describe] =
         [Write, Describe].map(|operation| rule(ResourceType::TransactionalId, ID, operation));
     let id = || with!(v1::DescribeTransactionRequest { transactional_id: ID });
@@ -27,11 +30,7 @@ pub(super) fn calls() -> Vec<GrpcCall> {
     let (writes, describes) = ([write.clone()], [describe]);
     vec![
         call("FindTransactionCoordinator", &describes, id()),
-        call(
-            "InitTransactions",
-            &writes,
-            with!(v1::InitTransactionsRequest { transactional_id: ID, timeout_ms: 1000_u32 }),
-        ),
+        call("InitTransactions", &writes, init),
         call(
             "ProduceInTransaction",
             &[write.clone(), on_topic(Write)],
