@@ -28,6 +28,9 @@ log.dirs=$scratch/kafka
 num.partitions=$1
 offsets.topic.num.partitions=1
 offsets.topic.replication.factor=1
+transaction.state.log.num.partitions=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
 END
     java kafka.tools.StorageTool format --standalone -t "$(java kafka.tools.StorageTool random-uuid)" \
         -c "$scratch/server.properties" >"$scratch/format.log" 2>&1
