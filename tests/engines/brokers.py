@@ -1,5 +1,8 @@
 """Three Caudal brokers with Kafka listeners, and what the scenarios do to them: kill a leader, and have topics cleaned."""
 
+import signal
+import time
+
 import clients
 from checks import check, say, wait_until
 from cluster import Cluster, free_ports, loopback_settings
@@ -61,6 +64,26 @@ class Brokers(Cluster):
         self.wait_until_well()
         say(f"broker {node} is in sync again")
         self.wait_for_records(topic, count)
+
+    def kill_in_transaction(self, program, topic):
+        """Kills a program while `topic` has records of an open transaction."""
+
+        def paused_in_transaction():
+            program.process.send_signal(signal.SIGSTOP)
+            # Time for a commit that is on its way.
+            time.sleep(1)
+            if self.topics.ends(topic, "read_uncommitted") != self.topics.ends(topic):
+                return True
+            program.process.send_signal(signal.SIGCONT)
+            return False
+
+        wait_until(f"{program.name} is paused in a transaction", paused_in_transaction)
+        program.stop(signal.SIGKILL)
+        say(f"killed {program.name}")
+
+    def check_aborted(self, topic):
+        aborted = len(self.topics.read(topic, "read_uncommitted")) - len(self.topics.read(topic))
+        check(f"{topic} has {aborted} aborted records, which were not counted", aborted > 0)
 
     def wait_until_cleaned(self, topic, written):
         """Waits until each key has one record. At least `written` records were written, and fewer must remain."""

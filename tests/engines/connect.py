@@ -86,15 +86,15 @@ def removable_tombstones(brokers):
     return sum(record.value is None and record.offset < last[record.partition] for record in records)
 
 
-def run(brokers, programs, worker_overrides=(), connector_overrides=()):
+def run(brokers, programs):
     api, statements = Api(), changes()
-    settings = worker_settings(brokers, programs, api) | dict(worker_overrides)
+    settings = worker_settings(brokers, programs, api)
     with postgres.running(programs) as database:
         database.query(f"CREATE TABLE stock (id int PRIMARY KEY, units int); INSERT INTO stock SELECT generate_series(0, {ROWS - 1}), 1")
         worker = start_worker(programs, api, settings)
         for topic in INTERNAL.values():
             brokers.wait_for_topic(topic, "compact")
-        connector = connector_settings(database) | dict(connector_overrides)
+        connector = connector_settings(database)
         api.call("PUT", "/connectors/shop/config", connector)
         brokers.wait_for_topic(TOPIC, "compact")
         wait_for_copy(brokers, database)

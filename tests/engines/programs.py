@@ -52,12 +52,18 @@ class Programs:
         with open(self.directory / f"{name}.log", "a") as log:
             return Program(name, subprocess.Popen(command, stdin=stdin, stdout=log, stderr=log, **options))
 
-    def java(self, engine, main, settings, *arguments):
+    def compile(self, engine, source):
+        """Compiles a job whose classes the engine loads by name, and returns its main class."""
+        output("javac", "-proc:none", "-cp", self.jars / engine / "*", "-d", self.directory / "classes", source)
+        return source.stem
+
+    def java(self, engine, main, settings, *arguments, options=()):
         """Starts a class or a source file with the jars of `engine`. Its first argument is a file with `settings`."""
         path = self.directory / f"{engine}.properties"
         path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         logging = "-Dorg.slf4j.simpleLogger.showDateTime=true"
-        return self.start(engine, "java", logging, "-cp", self.jars / engine / "*", main, path, *arguments)
+        classpath = f"{self.directory}/classes:{self.jars / engine}/*"
+        return self.start(engine, "java", logging, *options, "-cp", classpath, main, path, *arguments)
 
     def close(self):
         while checks.watched:

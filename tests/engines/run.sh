@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Unmodified programs that keep their state in Kafka topics, each on three brokers of which one is killed midway.
 #
-#   run.sh [connect | samza | streams | mirror | registry]…
+#   run.sh [SCENARIO…]     without arguments, all of them
 #
-# Needs a JDK, Maven and kcat; `connect` also needs PostgreSQL, and `registry` Java 21 or later. The jars are kept in the target
+# Needs a JDK, Maven and kcat; Connect also needs PostgreSQL, and `registry` Java 21 or later. The jars are kept in the target
 # directory. CAUDAL_BIN: see ../../examples/brokers.sh.
 set -Eeuo pipefail
 engines=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -24,26 +24,26 @@ fetch() {
     cp "$pom" "$kept/$1.pom"
 }
 
-# scenario NAME [ARGUMENT…]
-scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$1" "${@:2}"; }
+# scenario MODULE [ARGUMENT…]
+scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$name" "${@:2}"; }
 
 # `with_both` also passes the address of a single Caudal broker; the scenario starts its own three.
 mirror_from() { scenario mirror "$1"; }
 
-if [ $# -eq 0 ]; then set -- connect samza streams mirror registry; fi
+all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry)
+if [ $# -eq 0 ]; then set -- "${all[@]}"; fi
 for name in "$@"; do
-    case $name in
-    connect | samza | streams | mirror | registry) ;;
-    *) echo "unknown scenario \"$name\"; choose connect, samza, streams, mirror or registry" >&2 && exit 2 ;;
-    esac
+    [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown scenario \"$name\"; choose from: ${all[*]}" >&2; exit 2; }
 done
 
 for name in "$@"; do
     echo "--- $name"
-    fetch "$name"
+    fetch "${name%%-*}"
     case $name in
-    connect) fetch debezium; scenario connect ;;
+    connect*) fetch debezium; scenario "${name//-/_}" ;;
+    flink5-pooling) scenario flink flink5 POOLING ;;
+    flink*) scenario flink "$name" INCREMENTING ;;
     mirror) fetch_kafka; with_both 3 mirror_from ;;
-    *) scenario "$name" ;;
+    *) scenario "${name//-/_}" ;;
     esac
 done

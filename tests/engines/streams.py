@@ -41,11 +41,11 @@ def finish(brokers, job, load, sales):
         brokers.wait_until_cleaned(changelog, sales.count)
 
 
-def run(brokers, programs, overrides=()):
+def run(brokers, programs):
     for topic in ("sales", "by-product", "by-window"):
         brokers.create(topic, 2)
     sales, state = Sales(), programs.directory / "state"
-    settings = job_settings(brokers, state) | dict(overrides)
+    settings = job_settings(brokers, state)
     job = programs.java("streams", JOB, settings)
     for changelog, policy in ((PRODUCTS, "compact"), (WINDOWS, "compact,delete")):
         brokers.wait_for_topic(changelog, policy)

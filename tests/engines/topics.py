@@ -25,9 +25,9 @@ class Topics:
         """The command of an idempotent producer that reads lines of KEY=VALUE. An empty value is a tombstone."""
         return [*self.kcat, "-P", "-t", topic, "-K=", "-Z", "-X", "enable.idempotence=true"]
 
-    def read(self, topic):
-        """All committed records, in the order of their offsets within each partition."""
-        options = ["-o", "beginning", "-e", "-X", "fetch.wait.max.ms=20", "-X", "check.crcs=true"]
+    def read(self, topic, level="read_committed"):
+        """All records, in the order of their offsets within each partition."""
+        options = ["-o", "beginning", "-e", "-X", "fetch.wait.max.ms=20", "-X", "check.crcs=true", "-X", f"isolation.level={level}"]
         data = output(*self.kcat, "-C", "-t", topic, *options, "-f", r"%p %o %K %S\n%k%s")
         records, at, last = [], 0, {}
         while at < len(data):
@@ -46,9 +46,9 @@ class Topics:
         values = {record.key: record.value for record in self.read(topic)}
         return {key.decode(): value.decode() for key, value in values.items() if value is not None}
 
-    def ends(self, topic):
+    def ends(self, topic, level="read_committed"):
         """For each partition that has records, the offset after the last one."""
-        return {record.partition: record.offset + 1 for record in self.read(topic)}
+        return {record.partition: record.offset + 1 for record in self.read(topic, level)}
 
 
 def newest(records):
