@@ -4,6 +4,8 @@
 
 mod apply;
 mod request;
+#[cfg(test)]
+mod tests;
 pub(crate) mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
