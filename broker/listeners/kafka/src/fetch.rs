@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility};
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
@@ -145,6 +146,9 @@ impl<'a> FetchCall<'a> {
                 last_stable_offset: item.offset.0,
                 ..result(PollResult::Nothing, item)
             },
+            PollResult::Gap(next) if self.request.isolation_level == READ_COMMITTED => {
+                result(PollResult::Batches(vec![filler(next, item)]), item)
+            }
             found => result(found, item),
         };
         if !self.is_by_id() {
@@ -185,6 +189,16 @@ fn result(found: PollResult, item: &Item) -> PartitionResult {
         records,
         ..PartitionResult::default()
     }
+}
+
+/// An abort marker that takes a reader of committed records to `next`, past aborted batches whose own marker it may not read yet.
+/// An empty batch would not do: librdkafka takes it for a record that is too large, and fails after the tenth.
+fn filler(next: Offset, item: &Item) -> Bytes {
+    let epoch = item.view.as_ref().map_or(-1, |view| view.leader_epoch());
+    let marker = batch::Marker { producer_id: i64::MAX, epoch: 0, number: 0, commit: false };
+    let mut batch = marker.to_batch(-1).to_vec();
+    batch::stamp(&mut batch, next.0 - 1, epoch);
+    batch.into()
 }
 
 /// The batches that a request reads. Kafka's clients need the markers to advance past them.

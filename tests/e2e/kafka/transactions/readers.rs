@@ -77,7 +77,8 @@ async fn a_reader_advances_past_aborted_records_that_an_open_transaction_follows
     aborted.write(0, "aborted").await;
     open.write(0, "open").await;
     aborted.abort().await;
-    assert!(read_committed(&mut reader, 0, 1).await.is_empty());
+    // The real marker is at offset 2. The broker sends another, because librdkafka fails on empty batches.
+    assert_eq!(read_committed(&mut reader, 0, 1).await, ["ABORT"]);
     let gap = fetch(&mut reader, 0, COMMITTED).await.records.0.concat();
     assert_eq!(caudal_proto::batch::Header::parse(&gap).unwrap().last_offset(), 0);
     open.commit().await;
