@@ -316,3 +316,20 @@ impl Reading {
         is_refused || before != ends || !result.records.0.is_empty()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_last_stable_offset_that_moves_alone_is_sent_to_the_client() {
+        let (topic, topic_id, wanted) = Default::default();
+        let mut reading = Reading { topic, topic_id, wanted, view: None, told: None, watch: None };
+        let result = |last_stable_offset| PartitionResult {
+            high_watermark: 9,
+            last_stable_offset,
+            ..Default::default()
+        };
+        assert_eq!([3, 3, 9].map(|offset| reading.is_news(&result(offset))), [true, false, true]);
+    }
+}

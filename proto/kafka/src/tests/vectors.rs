@@ -85,6 +85,16 @@ fn newest_versions() {
     );
 }
 
+#[test]
+fn write_txn_markers_version_2() {
+    check::<write_txn_markers::Request>(
+        Api::WriteTxnMarkers,
+        2,
+        "02000000000000000100020102027402000000030000000004020000",
+        r#"producer_id: 1, producer_epoch: 2, transaction_result: true, name: "t", partition_indexes: 3, coordinator_epoch: 4, transaction_version: 2"#,
+    );
+}
+
 /// Kafka 4 cannot write these, because they contained records of older formats. They can be read, so that they can be refused.
 #[test]
 fn produce_before_version_3() {

@@ -1,5 +1,6 @@
 //! Transactions, in the versions of old clients and in those of KIP-890.
 
+mod cluster;
 mod ends;
 mod offsets;
 mod operators;
@@ -42,10 +43,14 @@ fn values(result: &fetch::PartitionResult) -> Vec<String> {
 
 /// Waits until the last stable offset is at least `end`, and returns what a reader of committed records then gets.
 async fn read_committed(client: &mut Client, partition: i32, end: i64) -> Vec<String> {
-    while fetch(client, partition, COMMITTED).await.last_stable_offset < end {
+    loop {
+        let is_stable = fetch(client, partition, COMMITTED).await.last_stable_offset >= end;
+        let result = fetch(client, partition, COMMITTED).await;
+        if is_stable && result.error_code == ErrorCode::NONE {
+            return values(&result);
+        }
         pause(10);
     }
-    values(&fetch(client, partition, COMMITTED).await)
 }
 
 async fn describe(client: &mut Client, id: &str) -> describe_transactions::Transaction {

@@ -18,7 +18,8 @@ use crate::load::pause;
 pub(super) const HOUR_MS: i32 = 3_600_000;
 
 /// The codes after which clients repeat a request.
-pub(super) const TEMPORARY: [ErrorCode; 6] = [
+pub(super) const TEMPORARY: [ErrorCode; 7] = [
+    ErrorCode::REQUEST_TIMED_OUT,
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode::COORDINATOR_NOT_AVAILABLE,
     ErrorCode::NOT_COORDINATOR,
@@ -46,8 +47,9 @@ impl Protocol {
 }
 
 pub(super) struct Producer {
-    address: String,
-    pub(super) client: Client,
+    /// The brokers, which it tries in turn. It is connected to the first.
+    addresses: Vec<String>,
+    client: Client,
     protocol: Protocol,
     name: String,
     pub(super) id: i64,
@@ -58,10 +60,13 @@ pub(super) struct Producer {
 impl Producer {
     /// A producer that is not initialized.
     pub(super) async fn connect(stage: &Stage, protocol: Protocol, name: &str) -> Producer {
-        let address = stage.broker.ready("kafka").unwrap().to_owned();
-        let client = Client::connect_to(&address).await;
+        Producer::connect_to(vec![stage.broker.ready("kafka").unwrap().to_owned()], protocol, name).await
+    }
+
+    pub(super) async fn connect_to(addresses: Vec<String>, protocol: Protocol, name: &str) -> Producer {
+        let client = Client::connect_to(&addresses[0]).await;
         Producer {
-            address,
+            addresses,
             client,
             protocol,
             name: name.into(),
@@ -79,8 +84,12 @@ impl Producer {
 
     /// Changes to a new connection, and returns the previous one.
     pub(super) async fn reconnect(&mut self, stage: &Stage) -> Client {
-        self.address = stage.broker.ready("kafka").unwrap().to_owned();
-        std::mem::replace(&mut self.client, Client::connect_to(&self.address).await)
+        self.move_to(vec![stage.broker.ready("kafka").unwrap().to_owned()]).await
+    }
+
+    pub(super) async fn move_to(&mut self, addresses: Vec<String>) -> Client {
+        self.addresses = addresses;
+        std::mem::replace(&mut self.client, Client::connect_to(&self.addresses[0]).await)
     }
 
     async fn call<R: Request>(
@@ -94,7 +103,7 @@ impl Producer {
             self.client.send(version, request).await;
             // The coordinator closes a connection that was accepted before it was elected.
             let Some(frame) = self.client.frame().await else {
-                self.client = Client::connect_to(&self.address).await;
+                self.client = Client::connect_to(&self.addresses[0]).await;
                 continue;
             };
             let (_, response) = read_response(version, frame).unwrap();
@@ -102,6 +111,8 @@ impl Producer {
                 return (code(&response), response);
             }
             pause(20);
+            self.addresses.rotate_left(1);
+            self.client = Client::connect_to(&self.addresses[0]).await;
         }
     }
 
