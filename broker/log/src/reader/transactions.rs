@@ -1,5 +1,8 @@
 //! Decides which batches of transactions a read returns.
 
+#[cfg(test)]
+mod tests;
+
 use caudal_broker_base::ids::Offset;
 use caudal_proto::batch::Header;
 

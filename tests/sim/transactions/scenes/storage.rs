@@ -117,3 +117,32 @@ fn a_replica_whose_marker_was_repaired_serves_the_transaction() {
         cluster.finish();
     }
 }
+
+#[test]
+fn the_cleaner_drops_aborted_records_and_markers_and_stops_at_an_open_transaction() {
+    let mut cluster =
+        cluster(&[("cleanup.policy", "compact"), ("segment.ms", "1000"), ("min.cleanable.dirty.ratio", "0")]);
+    let mut session = cluster.session_with_timeout("a", Style::New, 600_000);
+    // Three records with the same key: committed, aborted and open.
+    for commit in [Some(true), Some(false), None] {
+        // The cleaner takes whole segments.
+        cluster.pulses(15);
+        let batch = cluster.batch(&mut session, partition(), &[Some(1)]);
+        cluster.call(&session, &batch).expect("an acknowledgement");
+        commit.map(|commit| cluster.end(&mut session, commit));
+    }
+    let stored = |cluster: &Cluster, at: usize| {
+        let reader = cluster.world.reader_at(at, partition()).expect("a log");
+        let read = reader.read(Offset(0), reader.written_end(), usize::MAX, true).expect("batches");
+        let offsets =
+            read.batches.iter().map(|batch| caudal_proto::batch::check(batch).expect("a batch").base_offset);
+        (reader.clean_status().clean_end.0, offsets.collect::<Vec<_>>())
+    };
+    cluster.until("what has ended is cleaned", |cluster| (0..3).all(|at| stored(cluster, at).0 >= 4));
+    cluster.pulses(150);
+    (0..3).for_each(|at| assert_eq!(stored(&cluster, at), (4, vec![0, 4])));
+    cluster.end(&mut session, false);
+    cluster.until("the rest is cleaned", |cluster| (0..3).all(|at| stored(cluster, at).0 >= 5));
+    assert_eq!(cluster.visible(), [0]);
+    cluster.finish();
+}

@@ -1,0 +1,105 @@
+//! Committed reads of a log with transactions.
+
+use bytes::Bytes;
+use caudal_proto::batch::Marker;
+
+use super::*;
+use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
+use crate::{Entry, LogConfig, ReadLimit};
+
+const END: i64 = 29;
+
+/// Producer 1 aborts offset 0 with the marker at 16, and commits 17 with that at 19. Producer 2 commits 2 with that at 20. The
+/// batch at 21 stays open, and the others have no producer.
+fn log(config: LogConfig) -> Rig {
+    let (mut rig, mut script) = (Rig::new(config), Script::start());
+    let batch = |script: &mut Script, id| {
+        let entry = script.produced(id, 0);
+        let mut payload = entry.payload.to_vec();
+        payload[ATTRIBUTES.0] |= 0x10;
+        let crc = crc32c::crc32c(&payload[21..]);
+        payload[17..21].copy_from_slice(&crc.to_be_bytes());
+        Entry { payload: payload.into(), ..entry }
+    };
+    let marker = |script: &mut Script, producer_id, commit| {
+        let (entry, payload) =
+            (script.batch(), Marker { producer_id, epoch: 1, number: 1, commit }.to_batch(5));
+        script.offset -= 2;
+        Entry { count: 1, payload, ..entry }
+    };
+    let at = &mut script;
+    let entries = [
+        vec![batch(at, 1), batch(at, 2)],
+        at.batches(4),
+        vec![marker(at, 1, false), batch(at, 1), marker(at, 1, true), marker(at, 2, true), batch(at, 2)],
+        at.batches(4),
+    ];
+    rig.append(&entries.concat());
+    rig.mark();
+    assert!(config == BIG || rig.log.segments_len() > 2);
+    rig
+}
+
+fn read(rig: &Rig, from: i64, visibility: Visibility) -> Result<(Vec<i64>, i64), ReadError> {
+    let read = rig.log.reader().read_visible(
+        (Offset(from), Offset(END)),
+        ReadLimit::About(1 << 20),
+        true,
+        visibility,
+    )?;
+    let offset = |batch: &Bytes| Header::parse(batch).unwrap().base_offset;
+    Ok((read.batches.iter().map(offset).collect(), read.next_offset.0))
+}
+
+#[test]
+fn aborted_batches_are_dropped_across_segments_and_after_reopening() {
+    for config in [BIG, SMALL] {
+        let mut rig = log(config);
+        // While running, with index files, and without them.
+        for round in 0..3 {
+            let committed = vec![2, 4, 7, 10, 13, 17];
+            assert_eq!(read(&rig, 0, Visibility::COMMITTED_RECORDS).unwrap(), (committed.clone(), 21));
+            assert_eq!(
+                read(&rig, 16, Visibility { committed_only: true, markers: true }).unwrap().0,
+                [16, 17, 19, 20]
+            );
+            assert_eq!(
+                read(&rig, 0, Visibility { committed_only: false, markers: false }).unwrap().0.len(),
+                10
+            );
+            let scanned = rig.log.reader().scan(Offset(0), Offset(21), usize::MAX).unwrap();
+            assert_eq!(scanned.batches.len(), committed.len(), "what the cleaner keeps");
+            if round == 1 {
+                rig.remove_indexes();
+            }
+            rig.restart();
+        }
+    }
+}
+
+#[test]
+fn a_damaged_abort_marker_never_lets_the_next_commit_expose_its_batch() {
+    for (config, in_header, reopens) in
+        (0..8).map(|bits| ([BIG, SMALL][bits & 1], bits & 2 != 0, bits & 4 != 0))
+    {
+        let mut rig = log(config);
+        let mut frames = (1..=rig.log.segments_len() as u64)
+            .flat_map(|it| rig.frames(it).into_iter().map(move |frame| (it, frame)));
+        let (sequence, (position, _)) =
+            frames.find(|(_, (_, frame))| frame.base_offset == Offset(16)).unwrap();
+        // The byte that turns the abort into a commit, or one of the frame's header.
+        rig.damage(sequence, if in_header { position + 30 } else { payload_at(position) + 69 }, |bytes| {
+            bytes[0] ^= 1
+        });
+        if reopens {
+            rig.remove_indexes();
+            rig.restart();
+        }
+        match read(&rig, 0, Visibility::COMMITTED_RECORDS) {
+            // The outcome is still in memory, or the start has corrected the header.
+            Ok((offsets, _)) => assert!((!reopens || in_header) && offsets[0] == 2, "{offsets:?}"),
+            Err(error) => assert!(reopens && matches!(error, ReadError::Damaged { .. }), "{error}"),
+        }
+        assert_eq!(read(&rig, 17, Visibility::COMMITTED_RECORDS).unwrap(), (vec![17], 21));
+    }
+}
