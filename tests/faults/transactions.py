@@ -6,7 +6,7 @@ usage: transactions.py CAUDAL [TRANSACTIONS] [SEED]
 librdkafka uses the protocol from before KIP-890, and Java the newer one. Faults follow each other until each has happened and there
 were enough transactions. No transaction may be torn or lost, no aborted record may be read, and offsets must agree with the records.
 Two readers follow the topic throughout, one on each listener; they must reach its end, and see what a final read sees.
-Needs root, a JDK, Maven and kcat.
+Needs root, a JDK and Maven.
 """
 
 import itertools
@@ -185,9 +185,9 @@ def run(stack, binary, folder, count):
     def reader(name, *command):
         return stack.enter_context(closing(Reader(folder / name, *command)))
 
-    kcat = ["kcat", "-b", bootstrap, "-t", TOPIC, "-C", "-o", "beginning", "-E", "-u", "-q", "-f", r"%p %o %s\n", "-X"]
+    follow = [commands["librdkafka"][0], "-B", Path(__file__).with_name("librdkafka_reader.py"), bootstrap, TOPIC, str(PARTITIONS)]
     consume = [binary, "consume", TOPIC, "-b", cluster.address, "-f", r"%p %o %v\n"]
-    readers = [reader("kafka", *kcat, "isolation.level=read_committed"), reader("grpc", *consume)]
+    readers = [reader("kafka", *follow, "read_committed"), reader("grpc", *consume)]
     load = stack.enter_context(closing(Load(commands, folder, PRODUCERS_PER_CLIENT)))
     try:
         faults = write(cluster, disks, load, count)
@@ -198,8 +198,8 @@ def run(stack, binary, folder, count):
     for partition in range(PARTITIONS):
         cluster.must("produce", TOPIC, "-p", str(partition), stdin=f"{END}\n".encode())
     reads = {one.path.name: one.records() for one in readers}
-    reads["final"] = reader("final", *kcat, "isolation.level=read_committed").records()
-    records = verify(load, reads, reader("uncommitted", *kcat, "isolation.level=read_uncommitted").records())
+    reads["final"] = reader("final", *follow, "read_committed").records()
+    records = verify(load, reads, reader("uncommitted", *follow, "read_uncommitted").records())
     cluster.stop()
     print(f"transactions: {len(load.transactions)} {dict(load.outcomes())}, {faults} faults, {records} records read, no violation")
 
