@@ -9,12 +9,13 @@ type Reasons = RangeInclusive<usize>;
 const COMMON: [Reasons; 3] = [1..=5, 40..=44, 60..=65];
 
 /// Further reasons of single services.
-const OWN: [(&str, Reasons); 5] = [
+const OWN: [(&str, Reasons); 6] = [
     ("ClusterService", 70..=75),
     ("FetchService", 50..=51),
     ("GroupService", 80..=93),
     ("ProduceService", 30..=31),
     ("TopicService", 6..=13),
+    ("TransactionService", 110..=116),
 ];
 
 /// Reasons for which a producer's batch may be refused.
