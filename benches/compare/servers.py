@@ -116,6 +116,7 @@ class Kafka(Servers):
                 f"{KAFKA_SETTINGS}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
                 f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
                 f"min.insync.replicas={count // 2 + 1}\n"
+                f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"
             )
             storage = ["kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c"]
             output("java", "-XX:TieredStopAtLevel=1", "-cp", packages.classpath, *storage, settings)
