@@ -9,6 +9,7 @@ use caudal_broker_api::errors::{
 };
 use caudal_broker_api::records::Offset;
 use caudal_broker_api::topics::PartitionId;
+use caudal_broker_api::transactions::TransactionRefusal;
 use caudal_proto::batch::Error;
 
 use super::*;
@@ -71,6 +72,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::Internal { why: why() },
     ];
     samples.extend(of_groups().map(Refusal::Group));
+    samples.extend(of_transactions().map(Refusal::from));
     samples.extend(of_access().map(Refusal::Access));
     samples.extend(
         [
@@ -95,6 +97,24 @@ fn of_access() -> [AccessRefusal; 6] {
         AccessRefusal::UnknownUser { user: text() },
         AccessRefusal::UserExists { user: text() },
         AccessRefusal::SecurityDisabled,
+    ]
+}
+
+fn of_transactions() -> [TransactionRefusal; 13] {
+    [
+        TransactionRefusal::InvalidId { bytes: 0, limit: 1 },
+        TransactionRefusal::InvalidTimeout { timeout_ms: 0, limit: 1 },
+        TransactionRefusal::Unknown { id: text() },
+        TransactionRefusal::ProducerMismatch { id: text(), producer_id: 1 },
+        TransactionRefusal::Fenced { id: text() },
+        TransactionRefusal::NotAdded { id: text() },
+        TransactionRefusal::Aborted { id: text(), expired: true },
+        TransactionRefusal::Committed { id: text() },
+        TransactionRefusal::NotOpen { subject: text() },
+        TransactionRefusal::Concurrent { id: text() },
+        TransactionRefusal::Full { what: "x", limit: 1 },
+        TransactionRefusal::CoordinatorUnavailable { id: text() },
+        TransactionRefusal::StaleConnection,
     ]
 }
 
@@ -155,6 +175,10 @@ fn every_refusal_is_what_the_document_says() {
         let given: BTreeSet<&str> = metadata(&refusal).into_keys().collect();
         if refusal == Refusal::Batch(Error::Timestamps { max: 0, found: 1 }) {
             continue; // the same reason for two refusals; this one has no clock to tell of
+        }
+        if matches!(refusal.transaction(), Some(TransactionRefusal::Fenced { .. })) {
+            assert!(given.is_empty());
+            continue;
         }
         assert_eq!(given, said, "{refusal:?}");
     }
