@@ -47,6 +47,8 @@ pub struct ReadBatches {
     pub next_offset: Offset,
     /// The total size of the batches.
     pub bytes: usize,
+    /// Whether it passed markers, aborted batches or what compaction removed, as opposed to offsets that a leader skipped.
+    pub has_omitted: bool,
 }
 
 impl ReadBatches {
@@ -227,7 +229,7 @@ impl Reader {
         // its damage, missing records would look like a gap in the offsets.
         let known = self.shared.damage().clone();
         let mut segments = self.shared.segments();
-        let mut out = ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 };
+        let mut out = ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0, has_omitted: false };
         let mut reloaded = false;
         while out.next_offset < request.until && request.limit.allows(&out, 1) {
             // After the segments: it is updated before any of them is removed.
@@ -416,7 +418,7 @@ impl Reader {
                 appended(header.append_time);
                 out.push(header.next_offset(), batch);
             }
-            Verdict::Skip => out.next_offset = header.next_offset(),
+            Verdict::Skip => (out.next_offset, out.has_omitted) = (header.next_offset(), true),
             Verdict::Stop => return Ok(false),
             Verdict::Damaged(range) => return out.stop_at(range),
         }

@@ -49,7 +49,11 @@ pub enum PollResult {
     /// Whole batches; the first one contains the offset.
     Batches(Vec<Bytes>),
     /// The offsets before this one were skipped, and no record follows yet.
-    Gap(Offset),
+    Gap {
+        next: Offset,
+        /// Whether transactions or compaction left the gap.
+        has_omitted: bool,
+    },
     /// There are records, but the next batch does not fit. Only with [`Sizes::Exact`].
     NoRoom,
     /// The item cannot be read.
@@ -188,7 +192,7 @@ impl Poll<'_> {
 
     /// A gap may be sent as an empty batch, so it needs room too. Records come first.
     fn limit_gaps(&self, round: &mut Round) {
-        for found in round.found.iter_mut().filter(|found| matches!(found, PollResult::Gap(_))) {
+        for found in round.found.iter_mut().filter(|found| matches!(found, PollResult::Gap { .. })) {
             if round.left < HEADER_BYTES && round.left < self.max_bytes {
                 *found = PollResult::Nothing;
             }
@@ -213,7 +217,7 @@ impl Poll<'_> {
         let is_strict = matches!(limit, ReadLimit::AtMost(_));
         let wanted = Wanted { partition: view.id, reader, from, max_bytes, visibility: self.visibility };
         let read = if is_strict && max_bytes < HEADER_BYTES {
-            Ok(ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0 })
+            Ok(ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0, has_omitted: false })
         } else if let Some(ahead) = self.ahead
             && let Some(read) = ahead.take(&wanted).await
             && !(is_strict && read.bytes > max_bytes)
@@ -230,7 +234,7 @@ impl Poll<'_> {
                 Ok(PollResult::NoRoom)
             }
             Ok(read) if read.batches.is_empty() && read.next_offset > item.offset => {
-                Ok(PollResult::Gap(read.next_offset))
+                Ok(PollResult::Gap { next: read.next_offset, has_omitted: read.has_omitted })
             }
             Ok(read) => {
                 round.is_cut |= read.bytes > 0 && read.next_offset < readable.end;
@@ -265,7 +269,7 @@ impl PollResult {
             PollResult::Nothing
             | PollResult::Damage
             | PollResult::Leaderless
-            | PollResult::Gap(_)
+            | PollResult::Gap { .. }
             | PollResult::NoRoom
             | PollResult::Refused(_) => 0,
         }

@@ -23,7 +23,8 @@ pub struct FinishedRead {
 /// What to do with a finished read.
 pub enum StreamRead {
     /// Send these whole batches, and continue at `next`. There are none if the offsets before `next` were skipped.
-    Batches { batches: Vec<Bytes>, bytes: usize, next: Offset },
+    /// `has_omitted` says whether transactions or compaction left a gap.
+    Batches { batches: Vec<Bytes>, bytes: usize, next: Offset, has_omitted: bool },
     /// The records from this offset on are damaged: wait with [`RequestContext::watch_repair`].
     Repair(Offset),
 }
@@ -70,7 +71,8 @@ impl RequestContext {
             }
             Ok(read) => {
                 self.note_fetched(&partition.0, &read.batches);
-                Ok(StreamRead::Batches { batches: read.batches, bytes: read.bytes, next: read.next_offset })
+                let ReadBatches { batches, bytes, next_offset: next, has_omitted } = read;
+                Ok(StreamRead::Batches { batches, bytes, next, has_omitted })
             }
             Err(error) => match reading::failure(self, &partition.0, from, error) {
                 Failure::Repair(first) => Ok(StreamRead::Repair(first)),

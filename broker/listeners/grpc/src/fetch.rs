@@ -103,10 +103,10 @@ impl<'a> Call<'a> {
 
         match found {
             PollResult::Nothing | PollResult::Damage | PollResult::NoRoom => {}
-            PollResult::Gap(next) => {
+            PollResult::Gap { next, has_omitted } => {
                 result.next_offset = Some(next.0);
-                // Older clients advance only by batches.
-                if self.format != v1::FetchFormat::Records {
+                // Older clients advance only by batches. Offsets that a leader skipped never had one.
+                if has_omitted && self.format != v1::FetchFormat::Records {
                     result.batches = vec![batch::gap(item.offset.0..next.0, result.leader_epoch)];
                 }
             }

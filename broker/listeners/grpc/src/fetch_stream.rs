@@ -299,8 +299,8 @@ impl Stream {
         let is_wanted = !subscription.paused
             && (subscription.generation, subscription.next) == (next_read.generation, next_read.from);
         match is_wanted.then(|| self.context.deliver(&subscription.view, read)) {
-            Some(Ok(StreamRead::Batches { mut batches, mut bytes, next })) => {
-                if let Some(gap) = subscription.gap(&batches, next) {
+            Some(Ok(StreamRead::Batches { mut batches, mut bytes, next, has_omitted })) => {
+                if has_omitted && let Some(gap) = subscription.gap(&batches, next) {
                     bytes += gap.len();
                     batches.push(gap);
                 }

@@ -141,12 +141,12 @@ impl<'a> FetchCall<'a> {
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
         let mut result = match found {
             // To this client the partition ends here until a record follows the gap.
-            PollResult::Gap(_) if self.header.version < EMPTY_BATCHES_FROM => PartitionResult {
+            PollResult::Gap { .. } if self.header.version < EMPTY_BATCHES_FROM => PartitionResult {
                 high_watermark: item.offset.0,
                 last_stable_offset: item.offset.0,
                 ..result(PollResult::Nothing, item)
             },
-            PollResult::Gap(next) if self.request.isolation_level == READ_COMMITTED => {
+            PollResult::Gap { next, has_omitted: true } if self.request.isolation_level == READ_COMMITTED => {
                 result(PollResult::Batches(vec![filler(next, item)]), item)
             }
             found => result(found, item),
@@ -171,7 +171,7 @@ fn result(found: PollResult, item: &Item) -> PartitionResult {
         PollResult::Leaderless => refused(&Refusal::LeaderNotReady),
         PollResult::Refused(refusal) => refused(&refusal),
         // Without a batch the client would never reach the high watermark.
-        PollResult::Gap(next) => {
+        PollResult::Gap { next, .. } => {
             let epoch = item.view.as_ref().map_or(-1, |view| view.leader_epoch());
             (ErrorCode::NONE, Records(vec![batch::gap(item.offset.0..next.0, epoch)]))
         }

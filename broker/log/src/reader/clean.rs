@@ -102,6 +102,7 @@ impl Reader {
                 return Ok(false);
             }
         }
+        out.has_omitted |= out.next_offset < until;
         out.next_offset = out.next_offset.max(until);
         Ok(true)
     }
