@@ -44,7 +44,7 @@ const UNNEEDED: &[(&str, &str)] = &[
     ("process.roles", "remove it, because the brokers elect the controller among themselves"),
     ("default.replication.factor", "remove it, and set the replication factor when you create a topic"),
     ("offsets.topic.", "remove it, because the broker manages its internal topics"),
-    ("transaction.", "remove it, because transactions are not supported yet"),
+    ("transaction.", "remove it, because transactions need no broker settings"),
 ];
 
 /// What to do instead of setting `key`, if it is one of Kafka's broker settings.
