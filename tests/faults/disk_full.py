@@ -190,6 +190,9 @@ def run_compacted(broker, disk, history):
     table = keyed.Table()
     keyed.create(broker, min_compaction_lag_ms="1d")
     keyed.Producer(broker, table, 1000).finish()
+    # The cleaner notices a new topic within a second.
+    reserve = os.path.join(broker.data, "reserve.clean")
+    wait_until("the cleaner has its reserve", lambda: os.path.exists(reserve) and os.path.getsize(reserve) > 0)
     filler = fill(disk, COMPACTED_LEFT)
     producer = keyed.Producer(broker, table, COMPACTED_LEFT * 1500, hot_share=0.98)
     try:
