@@ -178,6 +178,9 @@ def compact(cluster, old, new):
 
     def is_named_after_downgrade():
         restart(first, old)
+        # The controller learns of the older version a moment later.
+        validate = ("topic", "create", keyed.TOPIC, "-c", "cleanup.policy=compact", "--dry-run")
+        keyed.wait_until(cluster, "the downgrade is noticed", lambda: cluster.run(*validate)[0] != 0)
         return compaction_is_rejected(cluster, old)
 
     for broker in others:
