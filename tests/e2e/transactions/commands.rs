@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::http::scrape;
 
 fn document(setup: &Setup, arguments: &[&str]) -> Value {
     serde_json::from_str(&setup.command(&[arguments, &["--json"]].concat())).unwrap()
@@ -57,4 +58,26 @@ async fn an_operator_finds_and_aborts_the_transaction_that_blocks_a_group() {
     // Both end although the last offsets hold no record for them.
     assert_eq!(setup.command(&["consume", "out", "-e"]), "kept\nkept\n");
     assert_eq!(setup.command(&["consume", "out", "-e", "-g", "g"]), "");
+}
+
+#[tokio::test]
+async fn metrics_show_an_open_transaction_and_its_marker_is_not_lag() {
+    let setup = Setup::start(1).await;
+    let metrics = || {
+        let page = scrape(&setup.cluster.brokers[0]);
+        (page["caudal_transactions_unfinished"], page["caudal_transaction_oldest_age_seconds"])
+    };
+    let mut producer = setup.producer("one").await;
+    write(&mut producer, "kept").await;
+    eventually("an open transaction", async || matches!(metrics(), (1.0, age) if age > 0.0)).await;
+    producer.commit().await.unwrap();
+    setup.completed().await;
+    eventually("no open transaction", async || matches!(metrics(), (0.0, 0.0))).await;
+
+    // Each partition has the record at offset 0, and the marker at offset 1.
+    for (offset, lag) in [("0", 2), ("1", 0)] {
+        setup.command(&["group", "seek", "g", "--topic", "out", "--to", offset, "--execute"]);
+        let group = document(&setup, &["group", "describe", "g"]);
+        assert_eq!(group["groups"][0]["partitions"][0]["lag_records"], lag, "{group}");
+    }
 }
