@@ -60,7 +60,7 @@ async fn every_input_has_its_outputs_once_while_processors_and_a_broker_are_kill
     const EACH: i32 = 200;
     let mut setup = Setup::start(3).await;
     let mut steady = processor(&setup.client, "steady").await;
-    let steady = tokio::spawn(async move { steady.run(copy).await });
+    let steady = tokio::spawn(async move { steady.run(copy).await.unwrap() });
     for round in 0..ROUNDS {
         let mut dropped = processor(&setup.client, "dropped").await;
         let calls = Arc::new(AtomicUsize::new(0));
@@ -72,6 +72,7 @@ async fn every_input_has_its_outputs_once_while_processors_and_a_broker_are_kill
                     copy(input)
                 })
                 .await
+                .unwrap()
         });
         eventually("both to have a partition", async || {
             let group = setup.client.admin().describe_group("g").await;

@@ -3,8 +3,10 @@
 //! Only requests that change the cluster are forwarded. Clients' records never are: they ask the broker that has them.
 
 use std::error::Error;
+use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
+use caudal_proto::v1::PartitionError;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
@@ -13,13 +15,14 @@ use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
+use tokio::time::timeout;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{ConnectError, Request, Response, Status, TimeoutExpired};
 
 use crate::RequestContext;
-use crate::errors::Failed;
+use crate::errors::{Failed, partition_error};
 use crate::limits::GRPC_MESSAGE_BYTES_MAX;
 
 /// Marks a forwarded request: it is not forwarded again.
@@ -109,6 +112,23 @@ pub(crate) async fn answered<T>(
     }
 }
 
+/// The response to a request that changes nothing. Such a request can always be repeated, so a lost connection is retriable.
+///
+/// # Errors
+/// What the other broker rejects; `LeaderNotReady` or `TimedOut` if there is no response.
+pub(crate) async fn queried<T>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
+    patience: Duration,
+) -> Result<T, PartitionError> {
+    match timeout(patience, answered(call)).await.unwrap_or(Err(Refusal::TimedOut.into())) {
+        Err(Failed::Here(Refusal::LeaderNotReady | Refusal::UnknownOutcome)) => Err(PartitionError {
+            message: "the connection to the broker failed".to_owned(),
+            ..partition_error(&Refusal::LeaderNotReady)
+        }),
+        response => response.map_err(|failed| failed.error()),
+    }
+}
+
 /// What a missing answer means; `None` if there is an answer.
 fn lost(error: &Status) -> Option<Refusal> {
     // Errors that the other broker sent have no local cause.
@@ -130,7 +150,6 @@ fn lost(error: &Status) -> Option<Refusal> {
 #[cfg(test)]
 mod tests {
     use crate::errors::reasons::DOMAIN;
-    use std::time::Duration;
 
     use caudal_proto::v1;
     use tonic::Code;
@@ -175,6 +194,21 @@ mod tests {
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let address = closed.local_addr().unwrap().to_string();
         assert_eq!(reason(&address, Duration::from_secs(3600)).await, "LEADER_NOT_READY");
+    }
+
+    #[tokio::test]
+    async fn a_query_is_retriable_if_the_other_broker_dies_before_or_during_it() {
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let dying = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addresses = [closed.local_addr().unwrap(), dying.local_addr().unwrap()];
+        tokio::spawn(async move { dying.accept().await.unwrap().0.readable().await });
+        for address in addresses {
+            let mut leader = fetch(Channel::from_shared(format!("http://{address}")).unwrap().connect_lazy());
+            let call = leader.list_offsets(v1::ListOffsetsRequest::default());
+            let error = queried(call, Duration::from_secs(3600)).await.unwrap_err();
+            assert_eq!((error.reason(), error.retriable), (v1::Reason::LeaderNotReady, true));
+        }
     }
 
     #[tokio::test]

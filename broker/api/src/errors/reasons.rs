@@ -319,7 +319,7 @@ pub fn partition_error(refusal: &Refusal) -> PartitionError {
 }
 
 /// The refusal of a whole call by another broker, as that of one partition.
-pub(crate) fn error_of(status: &Status) -> PartitionError {
+pub(super) fn error_of(status: &Status) -> PartitionError {
     let info = status.get_details_error_info();
     let retry = status.get_details_retry_info().and_then(|retry| retry.retry_delay);
     let reason = info.as_ref().and_then(|info| Reason::from_str_name(&info.reason));

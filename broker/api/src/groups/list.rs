@@ -7,13 +7,12 @@ use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_proto::v1;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 use super::{coordinator, responses};
 use crate::RequestContext;
 use crate::cluster::forward;
 use crate::errors::check_count;
-use crate::errors::reasons::{error_of, partition_error};
+use crate::errors::reasons::partition_error;
 use crate::limits::{GROUP_PLACES_WAIT_MS, ITEMS_PER_REQUEST_MAX};
 
 impl RequestContext {
@@ -82,11 +81,8 @@ async fn there(context: &RequestContext, node: NodeId, homes: &[PartitionId]) ->
     let mut coordinator = forward::groups(channel);
     let coordinators = homes.iter().map(|home| home.partition).collect();
     let asking = coordinator.list_groups(context.forward(v1::ListGroupsRequest { coordinators }));
-    match timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), asking).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        Ok(Err(status)) => unanswered(&error_of(&status)),
-        Err(_) => unanswered(&partition_error(&Refusal::TimedOut)),
-    }
+    let response = forward::queried(asking, Duration::from_millis(GROUP_PLACES_WAIT_MS)).await;
+    response.unwrap_or_else(|error| unanswered(&error))
 }
 
 /// The error that names coordinators whose groups are missing.

@@ -14,7 +14,7 @@ use tonic::Request;
 use super::list_offsets::{self, Times};
 use crate::RequestContext;
 use crate::cluster::forward;
-use crate::errors::reasons::{error_of, partition_error};
+use crate::errors::reasons::partition_error;
 use crate::limits::{GROUP_PLACES_PER_CALL, GROUP_PLACES_WAIT_MS};
 use crate::topics::locate;
 
@@ -112,11 +112,10 @@ async fn ask_there(context: &RequestContext, node: NodeId, places: Asked) -> Vec
         Err(refusal) => return refused(&places, &partition_error(&refusal)),
     };
     let mut leader = forward::fetch(channel);
-    let answer = timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), leader.list_offsets(request)).await;
-    let results = match answer {
-        Ok(Ok(answer)) => answer.into_inner().results,
-        Ok(Err(status)) => return refused(&places, &silent(node, &error_of(&status))),
-        Err(_) => return refused(&places, &silent(node, &partition_error(&Refusal::TimedOut))),
+    let patience = Duration::from_millis(GROUP_PLACES_WAIT_MS);
+    let results = match forward::queried(leader.list_offsets(request), patience).await {
+        Ok(answer) => answer.results,
+        Err(error) => return refused(&places, &silent(node, &error)),
     };
     let mut results = results.into_iter();
     let told = places.iter().map(|(at, ..)| {
