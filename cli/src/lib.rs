@@ -13,14 +13,11 @@ mod completions;
 mod confirm;
 mod consume;
 mod context;
-mod counted;
-mod escape;
 mod failure;
 mod format;
 mod glob;
 mod group;
 mod habits;
-mod json_text;
 mod log;
 mod private_file;
 mod produce;
@@ -40,6 +37,7 @@ mod warnings;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use caudal_display::{counted, escape, json_text};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 

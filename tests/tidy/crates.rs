@@ -12,16 +12,20 @@ const CRATE_LINES_MAX: usize = 20_000;
 
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
-    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka");
+    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display");
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
         "proto" | "proto/kafka" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => false,
-        "client" => other == "caudal-proto",
-        "cli" => matches!(other, "caudal-proto" | "caudal-client" | "caudal-broker" | "caudal-stamp"),
+        "client" | "display" => other == "caudal-proto",
+        "cli" => matches!(
+            other,
+            "caudal-proto" | "caudal-display" | "caudal-client" | "caudal-broker" | "caudal-stamp"
+        ),
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
-        _ if directory.starts_with("broker/listeners/") => {
+        "broker/listeners/http" if other == "caudal-broker-console" => true,
+        _ if directory == "broker/console" || directory.starts_with("broker/listeners/") => {
             is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())
         }
         _ => {
@@ -33,7 +37,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
 }
 
 /// The only files of `cli/` that may name the broker: `serve` runs it, `log dump|verify` read its files, the errors of
-/// both become exit codes, and `values` takes durations and sizes as the broker's configuration does.
+/// both become exit codes, and `values` reads files as the broker reads its configuration.
 const CLI_SEES_BROKER: &[&str] = &["cli/src/serve", "cli/src/log", "cli/src/values"];
 
 /// Every dependency that points the wrong way.

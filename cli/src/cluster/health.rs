@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_client::{Admin, ClusterState, ErrorKind, PartitionState};
+use caudal_client::{Admin, ClusterState, ErrorKind, PartitionState, ReplicaState};
+use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
+use caudal_proto::v1;
 use serde::Serialize;
 
 use crate::context::Context;
@@ -25,24 +27,12 @@ const EXAMPLES: &str = "Examples:
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {}
 
-/// A problem of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct Problem {
-    kind: String,
-    subject: String,
-    text: String,
-}
-
 #[derive(Serialize)]
 struct Document {
     healthy: bool,
     problems: Vec<Problem>,
     warnings: Vec<Problem>,
 }
-
-/// Problems that do no harm yet. They do not make the command fail, so a script that waits for a healthy cluster need not wait
-/// for them.
-const WARNINGS: &[&str] = &["disk-nearly-full", "control-rebuilt", "oidc-keys"];
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
@@ -92,7 +82,7 @@ fn keep_lasting(before: &[Problem], problems: &mut Vec<Problem>) {
 
 /// Separates warnings from problems.
 fn without_harm(found: Vec<Problem>) -> (Vec<Problem>, Vec<Problem>) {
-    found.into_iter().partition(|problem| WARNINGS.contains(&problem.kind.as_str()))
+    found.into_iter().partition(Problem::is_warning)
 }
 
 /// The present state of the cluster, and its problems.
@@ -100,12 +90,14 @@ async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<P
     let cluster = admin.cluster_state().await?;
     let partitions = admin.partition_states(None, true).await?;
     let mut problems = problems(&cluster, &partitions);
-    add(&mut problems, told(admin).await?);
+    let reported = told(admin).await?.into_iter().map(|one| v1::Problem {
+        node_id: one.node_id,
+        kind: one.kind,
+        subject: one.subject,
+        text: one.text,
+    });
+    health::add_reported(&mut problems, reported);
     Ok((cluster, partitions, problems))
-}
-
-fn problem(kind: &str, subject: String, text: impl Into<String>) -> Problem {
-    Problem { kind: kind.to_owned(), subject, text: text.into() }
 }
 
 /// The problems that brokers have found on themselves.
@@ -117,96 +109,44 @@ pub(crate) async fn told(admin: &Admin) -> Result<Vec<caudal_client::Problem>, c
     }
 }
 
-/// Adds the problems that brokers reported, except known ones: that a replica is closed can also be seen in the partition's
-/// state.
-fn add(problems: &mut Vec<Problem>, told: Vec<caudal_client::Problem>) {
-    for one in told {
-        let known = |problem: &Problem| problem.kind == one.kind && problem.subject == one.subject;
-        if problems.iter().any(known) {
-            continue;
-        }
-        let subject = match one.subject.is_empty() {
-            true => format!("node {}", one.node_id),
-            false => format!("{} on node {}", one.subject, one.node_id),
-        };
-        problems.push(Problem { kind: one.kind, subject, text: one.text });
-    }
-}
-
-/// All problems, brokers first. States that an administrator has requested (draining, moving) are listed too, because they are
-/// not the normal state.
+/// The problems that show in the state of the brokers and partitions.
 fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    if cluster.control_leader.is_none() {
-        let text = "there is no controller: topics cannot be created or changed until a majority of the voters is up";
-        problems.push(problem("no-leader", "the control partition".to_owned(), text));
-    }
-    for node in &cluster.nodes {
-        let subject = format!("node {}", node.node_id);
-        if !node.up {
-            problems.push(problem(
-                "node-down",
-                subject.clone(),
-                format!("{} is not responding", node.peer_address),
-            ));
-        }
-        let mut up = cluster.nodes.iter().filter(|other| other.up && other.node_id != node.node_id);
-        if node.up
-            && !node.address.is_empty()
-            && let Some(other) = up.find(|other| other.address == node.address)
-        {
-            let text = format!(
-                "advertises {}, the same address as node {}: set a unique grpc.advertise on each broker",
-                node.address, other.node_id
-            );
-            problems.push(problem("same-address", subject.clone(), text));
-        }
-        if node.removing {
-            problems.push(problem("node-removing", subject, "its replicas are moving to other nodes"));
-        } else if node.draining {
-            let leads = match node.leaders {
-                0 => "it leads no partitions".to_owned(),
-                some => format!(
-                    "it still leads {} until another replica can take over",
-                    counted(u64::from(some), "partition")
-                ),
-            };
-            problems.push(problem(
-                "node-draining",
-                subject,
-                format!("{leads}; no new replicas are assigned to it"),
-            ));
-        }
-    }
-    for state in partitions {
-        let subject = format!("{}:{}", state.topic, state.partition);
-        if !state.closed.is_empty() {
-            problems.push(problem("closed", subject.clone(), state.closed.clone()));
-        }
-        if state.leader_node.is_none() {
-            problems.push(problem(
-                "no-leader",
-                subject.clone(),
-                "a majority of its replicas must be up to elect a leader",
-            ));
-            continue;
-        }
-        let behind = state.replicas.iter().filter(|replica| !replica.in_step);
-        for replica in behind {
-            let text = format!("the replica on node {} is out of sync or not responding", replica.node_id);
-            problems.push(problem("behind", subject.clone(), text));
-        }
-        if !state.moving_to.is_empty() {
-            let to = super::topic_partition::numbers(&state.moving_to);
-            problems.push(problem("moving", subject, format!("its replicas are moving to nodes {to}")));
-        }
-    }
+    let nodes = cluster.nodes.iter().map(|node| v1::NodeDescription {
+        node_id: node.node_id,
+        address: node.address.clone(),
+        peer_address: node.peer_address.clone(),
+        rack: node.rack.clone(),
+        up: node.up,
+        draining: node.draining,
+        removing: node.removing,
+        leaders: node.leaders,
+        replicas: node.replicas,
+    });
+    let replica = |replica: &ReplicaState| v1::ReplicaState {
+        node_id: replica.node_id,
+        replica_id: replica.replica_id,
+        voter: replica.voter,
+        in_step: replica.in_step,
+    };
+    let partitions = partitions.iter().map(|state| v1::PartitionState {
+        topic: state.topic.clone(),
+        partition: state.partition,
+        leader_node: state.leader_node,
+        leader_epoch: state.leader_epoch,
+        replicas: state.replicas.iter().map(replica).collect(),
+        high_watermark: state.high_watermark,
+        moving_to: state.moving_to.clone(),
+        closed: state.closed.clone(),
+    });
+    let mut problems = health::of_brokers(cluster.control_leader, &nodes.collect::<Vec<_>>());
+    problems.extend(partitions.flat_map(|state| health::of_partition(&state)));
     problems
 }
 
 #[cfg(test)]
 mod tests {
-    use caudal_client::{NodeState, ReplicaState};
+    use caudal_client::NodeState;
+    use caudal_display::health::problem;
 
     use super::*;
 

@@ -1,55 +1,16 @@
 //! Prints a record as a JSON object on one line.
 
 use caudal_client::Record;
-use serde::Serialize;
-
-use crate::json_text::{json_optional, json_text};
-
-#[derive(Serialize)]
-struct Document<'a> {
-    topic: &'a str,
-    partition: i32,
-    offset: i64,
-    timestamp: i64,
-    key: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_encoding: Option<&'static str>,
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_encoding: Option<&'static str>,
-    headers: Vec<HeaderDocument>,
-}
-
-#[derive(Serialize)]
-struct HeaderDocument {
-    key: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_encoding: Option<&'static str>,
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_encoding: Option<&'static str>,
-}
+use caudal_display::record::Document;
 
 /// Appends the object and a newline.
 pub(super) fn write(record: &Record, out: &mut Vec<u8>) -> serde_json::Result<()> {
-    let (key, key_encoding) = json_optional(record.key.as_deref());
-    let (value, value_encoding) = json_optional(record.value.as_deref());
-    let headers = record.headers.iter().map(|header| {
-        let (key, key_encoding) = json_text(&header.key);
-        let (value, value_encoding) = json_optional(header.value.as_deref());
-        HeaderDocument { key, key_encoding, value, value_encoding }
-    });
-    let document = Document {
-        topic: &record.topic,
-        partition: record.partition,
-        offset: record.offset,
-        timestamp: record.timestamp_ms,
-        key,
-        key_encoding,
-        value,
-        value_encoding,
-        headers: headers.collect(),
-    };
+    let document = Document::new(
+        (&record.topic, record.partition, record.offset),
+        record.timestamp_ms,
+        (record.key.as_deref(), record.value.as_deref()),
+        record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
+    );
     serde_json::to_writer(&mut *out, &document)?;
     out.push(b'\n');
     Ok(())

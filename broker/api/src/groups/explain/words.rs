@@ -1,5 +1,7 @@
 //! Formats numbers, times and lists for people.
 
+pub(super) use caudal_display::counted::number;
+
 /// Names that a list contains; further ones are only counted.
 const NAMED_MAX: usize = 3;
 
@@ -13,19 +15,6 @@ pub(super) fn time(ms: i64) -> String {
         7200..172_800 => format!("{} h", (seconds + 1800) / 3600),
         _ => format!("{} days", (seconds + 43_200) / 86_400),
     }
-}
-
-/// A whole number in groups of three digits.
-pub(super) fn number(value: i64) -> String {
-    let digits = value.unsigned_abs().to_string();
-    let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    if value < 0 { format!("-{text}") } else { text }
 }
 
 /// A count with its noun: `1 record`, `2 records`.

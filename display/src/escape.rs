@@ -1,7 +1,7 @@
 //! Makes text from other users safe to print: it cannot move the cursor, change colours, or imitate other lines.
 
 /// The text, with an escape in place of every character that would control the terminal or be invisible.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
         if is_plain(c) {
@@ -14,13 +14,13 @@ pub(crate) fn escaped(text: &str) -> String {
 }
 
 /// Whether a character is visible in its place and has no other effect.
-pub(crate) fn is_plain(c: char) -> bool {
+pub fn is_plain(c: char) -> bool {
     // A combining mark is plain if it follows a letter, so it is tested after one.
     c == ' ' || c.is_ascii_graphic() || (!c.is_ascii() && format!("a{c}").escape_debug().nth(2).is_none())
 }
 
 /// The text as one word of a shell's command line.
-pub(crate) fn shell_word(text: &str) -> String {
+pub fn shell_word(text: &str) -> String {
     let is_bare =
         !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/@".contains(c));
     if is_bare { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }

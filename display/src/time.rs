@@ -7,14 +7,14 @@ use std::time::Duration;
 use jiff::civil::{Date, DateTime};
 use jiff::{Timestamp, tz::TimeZone};
 
-use super::parse_duration;
+use crate::units::parse_duration;
 
 /// The present century, in seconds since the epoch.
 const CENTURY: Range<i64> = 946_684_800..4_102_444_800;
 
 /// A point in time as it was typed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Time {
+pub enum Time {
     /// Milliseconds since the epoch.
     At(i64),
     /// This long before the command began.
@@ -23,7 +23,7 @@ pub(crate) enum Time {
 
 impl Time {
     /// Milliseconds since the epoch, for a command that began at `now_ms`.
-    pub(crate) fn resolve(self, now_ms: i64) -> i64 {
+    pub fn resolve(self, now_ms: i64) -> i64 {
         match self {
             Time::At(ms) => ms,
             Time::Ago(duration) => {
@@ -76,7 +76,7 @@ fn milliseconds(number: i64) -> i64 {
 }
 
 /// Writes milliseconds since the epoch as RFC 3339 in UTC. A number outside the calendar is written as it is.
-pub(crate) fn show_time(ms: i64) -> String {
+pub fn show_time(ms: i64) -> String {
     Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |timestamp| format!("{timestamp:.3}"))
 }
 

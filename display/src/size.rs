@@ -2,7 +2,7 @@
 
 /// Writes a size for people, with three digits and a unit.
 #[expect(clippy::cast_precision_loss, reason = "three digits are shown")]
-pub(crate) fn show_size(bytes: u64) -> String {
+pub fn show_size(bytes: u64) -> String {
     if bytes < 1024 {
         return format!("{bytes} B");
     }

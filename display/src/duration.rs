@@ -1,7 +1,7 @@
 //! Durations for people.
 
 /// Writes milliseconds for people, in one or two units.
-pub(crate) fn show_duration(ms: i64) -> String {
+pub fn show_duration(ms: i64) -> String {
     let seconds = ms / 1000;
     match seconds {
         _ if ms == 0 => "0s".to_owned(),

@@ -2,15 +2,15 @@
 
 use std::str::FromStr;
 
-use caudal_broker::config::plain_topic_value;
+use crate::units::plain_topic_value;
 
 /// A key and a value. The value may be empty, and may contain `=`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pair {
+pub struct Pair {
     /// Never empty.
-    pub(crate) key: String,
+    pub key: String,
     /// Everything after the first `=`.
-    pub(crate) value: String,
+    pub value: String,
 }
 
 impl FromStr for Pair {
@@ -27,7 +27,7 @@ impl FromStr for Pair {
 }
 
 /// Parses a pair of topic configuration, in which a duration or a size may have a unit. The broker gets a plain number.
-pub(crate) fn config_pair(text: &str) -> Result<Pair, String> {
+pub fn config_pair(text: &str) -> Result<Pair, String> {
     let Pair { key, value } = text.parse()?;
     Ok(Pair { value: plain_topic_value(&key, value), key })
 }

@@ -1,0 +1,3 @@
+//! The handlers that only read.
+
+pub(crate) mod overview;

@@ -1,0 +1,7 @@
+//! The parts of which pages are built. These functions only turn values into HTML.
+
+pub(crate) mod entrance;
+pub(crate) mod icons;
+pub(crate) mod layout;
+pub(crate) mod text;
+pub(crate) mod widgets;

@@ -1,0 +1,99 @@
+//! Names, messages, numbers and times as pages show them.
+
+use caudal_display::counted::number;
+use caudal_display::escape::is_plain;
+use caudal_display::size::show_size;
+use caudal_display::time::show_time;
+use maud::{Markup, html};
+
+/// Stands for a value that is unknown or does not apply.
+pub(crate) const NONE: &str = "–";
+
+/// Text that a client has chosen. Characters that are invisible, or that would reorder the text, appear as marked escapes.
+pub(crate) fn visible(text: &str) -> Markup {
+    let is_hidden = |c: char| !is_plain(c) && !matches!(c, '\n' | '\t');
+    html! {
+        @for part in text.split_inclusive(is_hidden) {
+            @match part.chars().next_back().filter(|last| is_hidden(*last)) {
+                Some(last) => { (part[..part.len() - last.len_utf8()]) span.escape { (last.escape_default()) } }
+                None => (part),
+            }
+        }
+    }
+}
+
+/// A message of the broker as a sentence. It keeps its case if it begins with a name, such as that of a setting.
+pub(crate) fn sentence(message: &str) -> String {
+    let mut text = message.to_owned();
+    let first = message.split(' ').next().unwrap_or_default();
+    if !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_lowercase()) {
+        text[..1].make_ascii_uppercase();
+    }
+    if !text.ends_with(['.', '?']) {
+        text.push('.');
+    }
+    text
+}
+
+/// An unsigned number in groups of three digits.
+pub(crate) fn count(value: impl TryInto<i64>) -> String {
+    number(value.try_into().unwrap_or(i64::MAX))
+}
+
+/// `1 record`, `1,000 records`.
+pub(crate) fn plural(value: impl TryInto<i64>, noun: &str) -> String {
+    let value = count(value);
+    format!("{value} {noun}{}", if value == "1" { "" } else { "s" })
+}
+
+/// A rate or a latency, with a decimal only if it is small.
+pub(crate) fn decimal(value: f64) -> String {
+    match value {
+        0.0 => "0".to_owned(),
+        ..0.1 => format!("{value:.2}"),
+        ..10.0 => format!("{value:.1}").trim_end_matches(".0").to_owned(),
+        _ => number(value.round() as i64),
+    }
+}
+
+pub(crate) fn byte_rate(bytes_per_second: f64) -> String {
+    format!("{}/s", show_size(bytes_per_second.round() as u64))
+}
+
+/// A time in UTC, as the CLI prints it, but with a space after the date.
+pub(crate) fn time(ms: i64) -> Markup {
+    let exact = show_time(ms);
+    html! {
+        @match exact.trim_end_matches('Z').split_once('T').filter(|_| ms >= 0) {
+            Some((date, time)) => time datetime=(exact) { span.faint { (date) } " " (time) },
+            None => (if ms == -1 { NONE } else { &exact }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn markup_stays_text_and_invisible_characters_are_shown() {
+        assert_eq!(
+            visible("<b a=\"1\">é\u{202e}\n\r").into_string(),
+            "&lt;b a=&quot;1&quot;&gt;é<span class=\"escape\">\\u{202e}</span>\n<span class=\"escape\">\\r</span>"
+        );
+    }
+
+    #[test]
+    fn a_sentence_keeps_the_case_of_names() {
+        let sentences = ["topic x exists", "retention.ms is invalid.", "élan", ""].map(sentence);
+        assert_eq!(sentences, ["Topic x exists.", "retention.ms is invalid.", "élan.", "."]);
+    }
+
+    #[test]
+    fn small_numbers_have_decimals() {
+        assert_eq!(
+            [0.0, 0.04, 2.0, 2.54, 9.99, 1234.5].map(decimal),
+            ["0", "0.04", "2", "2.5", "10", "1,235"]
+        );
+    }
+}
