@@ -25,6 +25,12 @@ pub const PRODUCE_IN_FLIGHT_MAX: usize = 4096;
 /// A smaller batch is copied out of the receive buffer: a slice of it would keep the whole buffer in memory.
 pub const COPY_BELOW_BYTES: usize = 4 * 1024;
 
+/// Plain records in one item of a unary produce: the shard's thread encodes them.
+pub const PLAIN_RECORDS_MAX: usize = 100_000;
+
+/// Uncompressed batches up to this size are made into plain records by the shard's thread, once for each fetch.
+pub const PLAIN_AT_ONCE_BYTES: usize = 4 * 1024;
+
 /// Bytes of batches in one fetch response.
 pub const FETCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 

@@ -3,11 +3,15 @@
 mod append;
 pub(crate) mod batches;
 pub(crate) mod cluster_offsets;
+pub mod convert;
 mod corrections;
 pub(crate) mod counted;
+mod fetch;
 pub(crate) mod list_offsets;
 mod partition;
+mod plain;
 mod poll;
+mod produce;
 mod producers;
 mod read_ahead;
 pub(crate) mod reading;

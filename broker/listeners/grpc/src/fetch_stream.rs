@@ -11,7 +11,7 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher};
+use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert};
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
@@ -21,7 +21,7 @@ use tonic::{Status, Streaming};
 use super::answers::Outlet;
 use super::status::status;
 use super::subscription::Subscription;
-use crate::{convert, limits};
+use crate::limits;
 
 /// Serves one stream until the client ends it, a request is malformed, or the broker stops.
 ///

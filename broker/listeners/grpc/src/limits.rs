@@ -8,12 +8,6 @@ pub const SMALL_MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// Subscriptions of one fetch stream.
 pub const SUBSCRIPTIONS_PER_STREAM_MAX: usize = 10_000;
 
-/// Plain records in one item of a unary produce: the shard's thread encodes them.
-pub const PLAIN_RECORDS_MAX: usize = 100_000;
-
-/// Uncompressed batches up to this size are made into plain records by the shard's thread, once for each fetch.
-pub const PLAIN_AT_ONCE_BYTES: usize = 4 * 1024;
-
 /// Bytes of batches in one message of a fetch stream: small enough that streams share a connection.
 pub const FETCH_STREAM_MESSAGE_BYTES: usize = 1024 * 1024;
 

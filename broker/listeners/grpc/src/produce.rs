@@ -1,18 +1,14 @@
 //! `ProduceService`: writes batches and returns receipts.
 
-use bytes::Bytes;
-use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{PartitionHandle, Receipt};
+use caudal_broker_api::errors::{Refusal, invalid};
 use caudal_proto::v1;
 use caudal_proto::v1::produce_service_server::ProduceService;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::answers::Answers;
+use super::produce_stream;
 use super::status::status;
-use super::{convert, produce_stream};
 use crate::call::{reply, split};
-use crate::limits;
 
 pub(crate) struct Produce;
 
@@ -23,13 +19,7 @@ impl ProduceService for Produce {
         request: Request<v1::ProduceRequest>,
     ) -> Result<Response<v1::ProduceResponse>, Status> {
         let (context, request) = split(request);
-        let acks = convert::acks(request.acks).map_err(|refusal| status(&refusal))?;
-        check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)
-            .map_err(|refusal| status(&refusal))?;
-        let outcomes =
-            context.append(request.items.into_iter().map(|item| batch_of(&context, item)), acks, None).await;
-        let results = outcomes.into_iter().map(|outcome| v1::ProduceResult { result: Some(result(outcome)) });
-        Ok(Response::new(v1::ProduceResponse { results: results.collect() }))
+        reply(context.produce(request).await)
     }
 
     type ProduceStreamStream = Answers<v1::ProduceStreamResponse>;
@@ -53,33 +43,6 @@ impl ProduceService for Produce {
             producer_id,
             producer_epoch: epoch.into(),
         }))
-    }
-}
-
-fn batch_of(context: &RequestContext, item: v1::ProduceItem) -> Result<(PartitionHandle, Bytes), Refusal> {
-    let view = context.partition(item.topic.as_ref(), item.partition)?;
-    let now = context.clock().now();
-    let bytes = match item.data {
-        Some(v1::produce_item::Data::Batch(bytes)) => bytes,
-        Some(v1::produce_item::Data::Records(plain)) => {
-            // Checked before the records are copied.
-            view.check_size(plain.records.iter().map(bytes_of).sum())?;
-            convert::plain_records(&plain.records, now)?
-        }
-        None => return Err(invalid("data", "a batch or records are required")),
-    };
-    Ok((view, bytes))
-}
-
-/// The size of keys and values. The batch will be a little larger.
-fn bytes_of(record: &v1::Record) -> usize {
-    record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len)
-}
-
-pub(crate) fn result(outcome: Result<Receipt, Refusal>) -> v1::produce_result::Result {
-    match outcome {
-        Ok(receipt) => v1::produce_result::Result::Receipt(convert::receipt(&receipt)),
-        Err(refusal) => v1::produce_result::Result::Error(partition_error(&refusal)),
     }
 }
 

@@ -11,7 +11,7 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::budget::LOOK;
 use caudal_broker_api::errors::{Refusal, invalid, partition_error};
-use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle, Receipt};
+use caudal_broker_api::records::{Acks, Appended, Appender, PartitionHandle, Receipt, convert};
 use caudal_proto::v1;
 use caudal_proto::v1::produce_stream_request::Message as Asked;
 use caudal_proto::v1::produce_stream_response::Message as Told;
@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
 use super::answers::Outlet;
-use super::convert;
 use super::in_order::InOrder;
 use super::status::status;
 use crate::limits;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, invalid};
-use caudal_broker_api::records::{Acks, PartitionHandle, Transaction};
+use caudal_broker_api::records::{Acks, PartitionHandle, Transaction, convert};
 use caudal_broker_api::transactions::{Ending, Producer};
 use caudal_proto::batch::Header;
 use caudal_proto::v1;
@@ -12,7 +12,7 @@ use tonic::{Request, Response};
 
 use crate::call::{Reply, reply, split};
 use crate::status::status;
-use crate::{groups, limits, produce};
+use crate::{groups, limits};
 
 pub(crate) struct Transactions;
 
@@ -49,9 +49,9 @@ impl TransactionService for Transactions {
         let transaction = Transaction { id: &request.transactional_id, adds: true };
         let batches = request.items.into_iter().map(|item| batch_of(&context, item));
         let outcomes = context.append(batches, Acks::All, Some(transaction)).await;
-        let results =
-            outcomes.into_iter().map(|outcome| v1::ProduceResult { result: Some(produce::result(outcome)) });
-        Ok(Response::new(v1::ProduceResponse { results: results.collect() }))
+        Ok(Response::new(v1::ProduceResponse {
+            results: outcomes.into_iter().map(convert::result).collect(),
+        }))
     }
 
     async fn commit_offsets_in_transaction(

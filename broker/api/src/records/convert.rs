@@ -1,18 +1,19 @@
-//! Converts between gRPC messages and the broker's types, where only this listener needs it.
+//! Converts between the gRPC messages about records and the broker's types.
 
 use bytes::Bytes;
-use caudal_broker_api::cluster::{NodeId, ReplicaId};
-use caudal_broker_api::errors::{Refusal, check_count, invalid};
-use caudal_broker_api::listener::Now;
-use caudal_broker_api::records::{Acks, Receipt, Visibility, leader_epoch};
-use caudal_broker_api::topics::topic_id_bytes;
+use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_log::Visibility;
+use caudal_broker_node::{Acks, Now, Receipt};
 use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1;
 
+use super::leader_epoch;
+use crate::errors::{Refusal, check_count, invalid, partition_error};
 use crate::limits;
+use crate::topics::topic_id_bytes;
 
 /// When a batch is answered.
-pub(crate) fn acks(acks: i32) -> Result<Acks, Refusal> {
+pub fn acks(acks: i32) -> Result<Acks, Refusal> {
     match v1::Acks::try_from(acks) {
         Ok(v1::Acks::Unspecified | v1::Acks::All) => Ok(Acks::All),
         Ok(v1::Acks::Leader) => Ok(Acks::Leader),
@@ -24,7 +25,7 @@ pub(crate) fn acks(acks: i32) -> Result<Acks, Refusal> {
 }
 
 /// Which batches a reader gets.
-pub(crate) fn visibility(isolation: i32) -> Result<Visibility, Refusal> {
+pub fn visibility(isolation: i32) -> Result<Visibility, Refusal> {
     match v1::Isolation::try_from(isolation) {
         Ok(v1::Isolation::Unspecified | v1::Isolation::Committed) => Ok(Visibility::COMMITTED_RECORDS),
         Ok(v1::Isolation::Uncommitted) => Ok(Visibility { committed_only: false, markers: false }),
@@ -64,8 +65,17 @@ pub(crate) fn fetched_record(record: batch::Record) -> v1::FetchedRecord {
     }
 }
 
+/// The outcome of a batch as a gRPC message.
+pub fn result(outcome: Result<Receipt, Refusal>) -> v1::ProduceResult {
+    let result = match outcome {
+        Ok(written) => v1::produce_result::Result::Receipt(receipt(&written)),
+        Err(refusal) => v1::produce_result::Result::Error(partition_error(&refusal)),
+    };
+    v1::ProduceResult { result: Some(result) }
+}
+
 /// A receipt as a gRPC message.
-pub(crate) fn receipt(receipt: &Receipt) -> v1::Receipt {
+pub fn receipt(receipt: &Receipt) -> v1::Receipt {
     v1::Receipt {
         topic_id: topic_id_bytes(receipt.partition.topic),
         partition: receipt.partition.partition,

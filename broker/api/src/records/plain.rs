@@ -1,11 +1,11 @@
 //! Decodes stored batches for clients that want plain records: as many as one request has room for.
 
 use bytes::Bytes;
-use caudal_broker_api::errors::partition_error;
 use caudal_proto::batch::{self, Codec, Header, Record};
 use caudal_proto::v1;
 
-use crate::convert;
+use super::convert;
+use crate::errors::partition_error;
 use crate::limits::{FETCH_BYTES_MAX, INFLATE_BYTES_MAX, PLAIN_AT_ONCE_BYTES};
 
 /// Decoded records, and the room left for the request's other partitions.

@@ -1,0 +1,43 @@
+//! `Produce`: writes batches or plain records to partitions that this broker leads.
+
+use bytes::Bytes;
+use caudal_proto::v1;
+
+use super::{PartitionHandle, convert};
+use crate::RequestContext;
+use crate::errors::{Refusal, check_count, invalid};
+use crate::limits::ITEMS_PER_REQUEST_MAX;
+
+impl RequestContext {
+    /// Returns a receipt or an error for each item.
+    ///
+    /// # Errors
+    /// There are too many items, or `acks` is invalid.
+    pub async fn produce(&self, request: v1::ProduceRequest) -> Result<v1::ProduceResponse, Refusal> {
+        let acks = convert::acks(request.acks)?;
+        check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
+        let outcomes =
+            self.append(request.items.into_iter().map(|item| batch_of(self, item)), acks, None).await;
+        Ok(v1::ProduceResponse { results: outcomes.into_iter().map(convert::result).collect() })
+    }
+}
+
+fn batch_of(context: &RequestContext, item: v1::ProduceItem) -> Result<(PartitionHandle, Bytes), Refusal> {
+    let view = context.partition(item.topic.as_ref(), item.partition)?;
+    let now = context.clock().now();
+    let bytes = match item.data {
+        Some(v1::produce_item::Data::Batch(bytes)) => bytes,
+        Some(v1::produce_item::Data::Records(plain)) => {
+            // Checked before the records are copied.
+            view.check_size(plain.records.iter().map(bytes_of).sum())?;
+            convert::plain_records(&plain.records, now)?
+        }
+        None => return Err(invalid("data", "a batch or records are required")),
+    };
+    Ok((view, bytes))
+}
+
+/// The size of keys and values. The batch will be a little larger.
+fn bytes_of(record: &v1::Record) -> usize {
+    record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len)
+}
