@@ -2,8 +2,19 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 10] =
-    ["access", "cluster", "error", "fetch", "group", "metadata", "produce", "record", "topic", "transaction"];
+const FILES: [&str; 11] = [
+    "access",
+    "cluster",
+    "error",
+    "fetch",
+    "group",
+    "metadata",
+    "produce",
+    "record",
+    "statistics",
+    "topic",
+    "transaction",
+];
 
 const PEER: &str = "caudal/peer/v1/peer.proto";
 

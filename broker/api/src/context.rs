@@ -20,9 +20,12 @@ use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
 use crate::cluster::channels::Channels;
 use crate::cluster::forward::ForwardHeaders;
+use crate::cluster::outages::Outages;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
+use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::server::About;
+use crate::statistics::sampler::Statistics;
 
 /// The broker, as one caller may use it. A listener gets one without a caller, and binds copies of it to its clients.
 #[derive(Clone)]
@@ -43,6 +46,12 @@ pub struct RequestContext {
     pub(crate) shard: ShardId,
     pub(crate) about: Arc<About>,
     pub(crate) channels: Arc<Channels>,
+    /// Other connections for records, which must not delay the rest.
+    pub(crate) relay_channels: Arc<Channels>,
+    /// Limits the long polls that are relayed at a time.
+    pub(crate) polling: Arc<Permits>,
+    pub(crate) outages: Arc<Outages>,
+    pub(crate) statistics: Arc<Statistics>,
     /// The ends of partitions, to check committed offsets.
     pub(crate) ends: Arc<Ends>,
     /// The last survey of the groups that this broker coordinates.
@@ -56,6 +65,19 @@ pub struct RequestContext {
 }
 
 impl RequestContext {
+    /// A handle for a listener with a thread of its own. A connection to another broker runs on the thread that opens it, so
+    /// the shards must not share that listener's connections, nor wait for its turns.
+    pub fn for_own_thread(&self) -> RequestContext {
+        let channels = || Arc::new(Channels::new(Arc::clone(self.about.directory.tls())));
+        RequestContext {
+            channels: channels(),
+            relay_channels: channels(),
+            turns: Turns::new(self.clock),
+            describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
+            ..self.clone()
+        }
+    }
+
     /// This broker's id; 0 until it is registered.
     pub fn node(&self) -> i32 {
         self.views.node().map_or(0, |node| node.0)

@@ -15,6 +15,9 @@
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
+//! The calls of [`records`] serve the partitions that this broker leads; `relay` serves any partition. `statistics` has sizes, rates
+//! and their history for the whole cluster.
+//!
 //! [`monitoring`] has the metrics and readiness. [`server`] is for the code that starts a broker.
 //!
 //! # Invariants
@@ -33,7 +36,9 @@ pub mod limits;
 pub mod listener;
 pub mod monitoring;
 pub mod records;
+mod relay;
 pub mod server;
+mod statistics;
 pub mod topics;
 pub mod transactions;
 

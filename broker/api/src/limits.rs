@@ -191,6 +191,45 @@ pub const MEMBERS_TOLD_MS: u64 = 2_000;
 /// How long a forwarded request may take: the client gives up before.
 pub const FORWARD_MS: u64 = 30_000;
 
+/// A broker that has been down for this long is not waited for. One that is merely slow counts as down for a shorter time.
+pub const DEAD_AFTER_MS: u64 = 2_000;
+
+/// How often a call to another broker checks that.
+pub const DEAD_CHECK_MS: u64 = 250;
+
+/// How long a gRPC request is relayed through elections. Most take less than a second.
+pub const RELAY_MS: u64 = 20_000;
+
+/// The pause between two attempts of the relay.
+pub const RELAY_PAUSE_MS: u64 = 50;
+
+/// The longest wait of a relayed long poll; less than [`FORWARD_MS`].
+pub const RELAY_POLL_MS_MAX: u32 = 25_000;
+
+/// Long polls that a broker relays at a time; further ones wait. Half of a connection's streams stay free for other calls.
+pub const RELAY_POLLS_MAX: usize = 512;
+
+/// The same for one client.
+pub const RELAY_POLLS_PER_CLIENT_MAX: usize = RELAY_POLLS_MAX / 4;
+
+/// The time between two samples of the statistics.
+pub const HISTORY_STEP_MS: u32 = 10_000;
+
+/// Samples that are kept: an hour.
+pub const HISTORY_SAMPLES: usize = 360;
+
+/// Topics whose history a broker keeps, at 5,760 bytes each.
+pub const HISTORY_TOPICS_MAX: usize = 100;
+
+/// Groups whose history a broker keeps, at 2,880 bytes each.
+pub const HISTORY_GROUPS_MAX: usize = 250;
+
+/// A sample is shown only when it is this old, because a sum would lack the brokers that have not taken theirs yet.
+pub const HISTORY_SETTLE_MS: i64 = 500;
+
+/// How long the statistics wait for the free space of a disk; after that they leave it out.
+pub const STATISTICS_DISK_WAIT_MS: u64 = 1_000;
+
 /// How long a request for records waits for their repair; then it is answered without them, and the client asks again.
 pub const REPAIR_WAIT_MS: u64 = 10_000;
 

@@ -32,9 +32,12 @@ pub use crate::cluster::members::newcomers;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::groups::survey;
-use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
+use crate::limits::{
+    DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
+};
 use crate::listener::Starting;
 pub use crate::monitoring::monitor::RunningBroker;
+use crate::statistics::sampler::{self, Statistics};
 
 static BUILD: OnceLock<String> = OnceLock::new();
 
@@ -84,6 +87,9 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let security = Arc::new(Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections));
     let (channels, ends) = (Arc::new(Channels::new(Arc::clone(tls))), Arc::<Ends>::default());
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
+    let relay_channels = Arc::new(Channels::new(Arc::clone(tls)));
+    let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
+    let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
@@ -98,6 +104,10 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         shard: ShardId(number),
         about: Arc::clone(&about),
         channels: Arc::clone(&channels),
+        relay_channels: Arc::clone(&relay_channels),
+        polling: Arc::clone(&polling),
+        outages: Arc::clone(&outages),
+        statistics: Arc::clone(&statistics),
         ends: Arc::clone(&ends),
         groups: Arc::clone(&meters.groups),
         meter: Arc::clone(meter),
@@ -108,12 +118,14 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     (0..).zip(&meters.shards).map(context).collect()
 }
 
-/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups for all.
+/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups and samples
+/// the statistics for all.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(survey::run(context.as_broker()));
+        tasks.spawn(sampler::run(context.as_broker()));
     }
     tasks
 }

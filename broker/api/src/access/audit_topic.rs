@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_node::Acks;
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_state::AUDIT_TOPIC;
 use caudal_proto::batch::{Builder, Codec};
@@ -15,10 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use super::audit::Counted;
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::Failed;
 use crate::limits::{ACCESS_TICK_MS, AUDIT_BATCH_BYTES, AUDIT_FOLD_MS, FORWARD_MS};
-use crate::records::batches;
 use crate::topics::locate;
 
 /// 90 days and 1 GiB, synced, whatever the broker's defaults are.
@@ -41,15 +38,18 @@ struct Record<'a> {
 pub(super) async fn write(context: RequestContext) {
     let (tick, mut events) = (Duration::from_millis(ACCESS_TICK_MS), VecDeque::new());
     let running = async {
-        let mut failures = 0;
+        let mut warn_at_ms = context.clock.now().mono_ms + AUDIT_FOLD_MS;
         loop {
             sleep(tick).await;
             if events.is_empty() {
                 events = context.security.audit.take(context.clock.now(), false);
             }
-            let failed = write_all(&context, &mut events).await.err();
-            failures = if failed.is_some() { failures + 1 } else { 0 };
-            if let Some(why) = failed.filter(|_| failures == AUDIT_FOLD_MS / ACCESS_TICK_MS) {
+            let Err(why) = write_all(&context, &mut events).await else {
+                warn_at_ms = context.clock.now().mono_ms + AUDIT_FOLD_MS;
+                continue;
+            };
+            if context.clock.now().mono_ms >= warn_at_ms {
+                warn_at_ms = u64::MAX;
                 tracing::warn!(
                     "audit events are buffered in memory because {AUDIT_TOPIC} cannot be written: {why}"
                 );
@@ -69,9 +69,7 @@ pub(super) async fn write(context: RequestContext) {
 async fn write_all(context: &RequestContext, events: &mut VecDeque<Counted>) -> Result<(), String> {
     while !events.is_empty() {
         let (batch, count) = batch(context, events).map_err(|error| error.to_string())?;
-        let written = timeout(Duration::from_millis(FORWARD_MS), produce(context, batch)).await;
-        let written = written.unwrap_or(Err(Refusal::TimedOut.into()));
-        if let Some(error) = written.unwrap_or_else(|failed| Some(failed.error())) {
+        if let Some(error) = produce(context, batch).await.unwrap_or_else(|failed| Some(failed.error())) {
             return Err(error.message);
         }
         events.drain(..count);
@@ -95,23 +93,17 @@ fn batch(context: &RequestContext, events: &VecDeque<Counted>) -> Result<(Bytes,
 
 /// Returns what the topic's leader, or that of the control partition, has refused.
 async fn produce(context: &RequestContext, batch: Bytes) -> Result<Option<v1::PartitionError>, Failed> {
-    if context.views.topic_by_name(AUDIT_TOPIC).is_none()
-        && let Some(error) = create(context).await?
-    {
-        return Ok(Some(error));
+    if context.views.topic_by_name(AUDIT_TOPIC).is_none() {
+        let created = timeout(Duration::from_millis(FORWARD_MS), create(context)).await;
+        if let Some(error) = created.map_err(|_| Refusal::TimedOut)?? {
+            return Ok(Some(error));
+        }
     }
-    let id = locate::partition(&*context.topic_by_name(AUDIT_TOPIC)?, Some(0))?;
-    let Some(leader) = context.leader_elsewhere(id)? else {
-        let batch =
-            batches::admitted(context, &*locate::view(&context.views, id)?, batch, None, None).await?;
-        context.shards.produce(id, batch, Acks::All).await?.outcome().await?;
-        return Ok(None);
-    };
     let data = Some(v1::produce_item::Data::Batch(batch));
     let items = vec![v1::ProduceItem { topic: Some(locate::named(AUDIT_TOPIC)), partition: Some(0), data }];
-    let request = context.forward(v1::ProduceRequest { items, ..Default::default() });
-    match answered(forward::produce(leader).produce(request)).await?.results.pop().and_then(|one| one.result)
-    {
+    let request = v1::ProduceRequest { items, ..Default::default() };
+    let mut response = context.relay_produce(request, Duration::from_millis(FORWARD_MS)).await?;
+    match response.results.pop().and_then(|one| one.result) {
         Some(v1::produce_result::Result::Receipt(_)) => Ok(None),
         Some(v1::produce_result::Result::Error(error)) => Ok(Some(error)),
         None => Err(Refusal::UnknownOutcome.into()),

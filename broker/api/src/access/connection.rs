@@ -131,7 +131,7 @@ impl ClientConnection {
         }
         match headers.get(CALLER).filter(|_| self.proof == Proof::Broker) {
             Some(named) => {
-                let listeners = context.about.endpoints.keys().copied();
+                let listeners = context.about.endpoints.keys().copied().chain(["http"]);
                 let named = named.to_str().ok().and_then(|named| security.forwarded(named, listeners));
                 caller = Caller { needs, ..named.ok_or_else(|| invalid(CALLER, "no caller is specified"))? };
             }

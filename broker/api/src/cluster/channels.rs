@@ -102,6 +102,11 @@ impl RequestContext {
         self.channels.to(self.views.catalog().member(node).ok_or(Refusal::LeaderNotReady)?)
     }
 
+    /// As [`RequestContext::channel`], for records.
+    pub(crate) fn relay_channel(&self, node: NodeId) -> Result<Channel, Refusal> {
+        self.relay_channels.to(self.views.catalog().member(node).ok_or(Refusal::LeaderNotReady)?)
+    }
+
     /// The connection to the leader of the control partition; `None` if this broker leads it.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Forwards requests that another broker must decide, over one hop, and returns that broker's answer.
 //!
-//! Only requests that change the cluster are forwarded. Clients' records never are: they ask the broker that has them.
+//! Clients send records to the broker that leads their partition, unless they use `relay`.
 
 use std::error::Error;
 use std::time::Duration;
@@ -31,6 +31,9 @@ const FORWARDED: &str = "caudal-forwarded";
 /// Names the caller of a forwarded request. A request of another broker without it is that broker's own.
 pub(crate) const CALLER: &str = "caudal-caller";
 
+/// The request applies to its topics only if they have this id.
+pub(crate) const TOPIC_ID: &str = "caudal-topic-id";
+
 /// How long the caller waits, in gRPC's header.
 const TIMEOUT: &str = "grpc-timeout";
 
@@ -41,20 +44,27 @@ pub(crate) struct ForwardHeaders {
     pub(crate) forwarded: bool,
     /// How long its caller waits.
     timeout: Option<MetadataValue<Ascii>>,
+    pub(crate) topic_id: Option<MetadataValue<Ascii>>,
 }
 
 impl ForwardHeaders {
     pub(crate) fn of(headers: &HeaderMap) -> ForwardHeaders {
-        let timeout = headers.get(TIMEOUT).and_then(|value| MetadataValue::try_from(value.as_bytes()).ok());
-        ForwardHeaders { forwarded: headers.contains_key(FORWARDED), timeout }
+        let value = |name| headers.get(name).and_then(|value| MetadataValue::try_from(value.as_bytes()).ok());
+        ForwardHeaders {
+            forwarded: headers.contains_key(FORWARDED),
+            timeout: value(TIMEOUT),
+            topic_id: value(TOPIC_ID),
+        }
     }
 
     /// The request to forward: it is marked, and times out when its caller's does.
     fn on<T>(&self, message: T) -> Request<T> {
         let mut sent = Request::new(message);
         sent.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
-        if let Some(timeout) = &self.timeout {
-            sent.metadata_mut().insert(TIMEOUT, timeout.clone());
+        for (name, value) in [(TIMEOUT, &self.timeout), (TOPIC_ID, &self.topic_id)] {
+            if let Some(value) = value {
+                sent.metadata_mut().insert(name, value.clone());
+            }
         }
         sent
     }

@@ -7,6 +7,7 @@ pub(crate) mod forward;
 mod lost_offsets;
 pub(crate) mod members;
 mod moves;
+pub(crate) mod outages;
 mod problems;
 mod recover;
 mod scrub;

@@ -113,9 +113,11 @@ async fn ask_there(context: &RequestContext, node: NodeId, places: Asked) -> Vec
     };
     let mut leader = forward::fetch(channel);
     let patience = Duration::from_millis(GROUP_PLACES_WAIT_MS);
-    let results = match forward::queried(leader.list_offsets(request), patience).await {
-        Ok(answer) => answer.results,
-        Err(error) => return refused(&places, &silent(node, &error)),
+    let call = forward::queried(leader.list_offsets(request), patience);
+    let results = match context.unless_dead(node, patience, call).await {
+        Some(Ok(answer)) => answer.results,
+        Some(Err(error)) => return refused(&places, &silent(node, &error)),
+        None => return refused(&places, &silent(node, &partition_error(&Refusal::TimedOut))),
     };
     let mut results = results.into_iter();
     let told = places.iter().map(|(at, ..)| {

@@ -42,14 +42,7 @@ impl RequestContext {
         for item in request.items {
             results.push(match one(self, &item, &not_led, &mut times).await {
                 Ok(result) => result,
-                Err(refusal) => v1::ListOffsetsResult {
-                    partition: item.partition.unwrap_or_default(),
-                    offset: NONE,
-                    timestamp_ms: NONE,
-                    append_time_ms: NONE,
-                    error: Some(partition_error(&refusal)),
-                    ..v1::ListOffsetsResult::default()
-                },
+                Err(refusal) => failed(&item, partition_error(&refusal)),
             });
         }
         Ok(v1::ListOffsetsResponse { results })
@@ -73,6 +66,17 @@ impl RequestContext {
     /// This broker does not know the partition's exact offsets, or not yet.
     pub fn check_leader(&self, partition: &PartitionHandle) -> Result<(), Refusal> {
         check_ready(self, &partition.0)
+    }
+}
+
+pub(crate) fn failed(item: &v1::ListOffsetsItem, error: v1::PartitionError) -> v1::ListOffsetsResult {
+    v1::ListOffsetsResult {
+        partition: item.partition.unwrap_or_default(),
+        offset: NONE,
+        timestamp_ms: NONE,
+        append_time_ms: NONE,
+        error: Some(error),
+        ..v1::ListOffsetsResult::default()
     }
 }
 

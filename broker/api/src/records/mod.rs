@@ -6,7 +6,7 @@ pub(crate) mod cluster_offsets;
 pub mod convert;
 mod corrections;
 pub(crate) mod counted;
-mod fetch;
+pub(crate) mod fetch;
 pub(crate) mod list_offsets;
 mod partition;
 mod plain;

@@ -168,7 +168,8 @@ impl RequestContext {
         let v1::AddPartitionsRequest { name, count, validate_only, from, placements } = request;
         let chosen = chosen(placements);
         let asked = ControlRequest::AddPartitions { name: name.clone(), count, from, chosen, validate_only };
-        let Reply::AddPartitions(partitions) = control::decide(self, self.on_topic(&name)?, asked).await?
+        let Reply::AddPartitions(partitions) =
+            control::decide(self, self.on_expected_topic(&name)?, asked).await?
         else {
             return Err(mismatched_reply().into());
         };
@@ -192,7 +193,7 @@ async fn decide_each<T, R>(
 ) -> Result<Results<R>, Refusal> {
     let mut checks = Vec::with_capacity(topics.len());
     topics.retain(|topic| {
-        checks.push(context.on_topic(name(topic)).map_err(|refusal| (name(topic).clone(), refusal)));
+        checks.push(context.on_expected_topic(name(topic)).map_err(|refusal| (name(topic).clone(), refusal)));
         checks.last().is_some_and(Result::is_ok)
     });
     let allowed = checks.iter().flatten().next().copied();

@@ -2,6 +2,7 @@
 
 mod admin;
 mod describe;
+mod expected_id;
 mod leaders;
 pub(crate) mod locate;
 mod metadata;

@@ -29,6 +29,7 @@ impl RequestContext {
     pub async fn trim_topic(&self, request: v1::TrimTopicRequest) -> Result<v1::TrimTopicResponse, Refusal> {
         let name = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(request.name.clone())) };
         let topic = self.topic(Some(&name))?;
+        self.check_topic_id(Some(topic.id))?;
         let before =
             request.before.ok_or_else(|| invalid("before", "an offset or a timestamp is required"))?;
         let partitions: Vec<PartitionId> = match request.partition {

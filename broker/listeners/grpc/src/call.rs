@@ -1,10 +1,15 @@
 //! The beginning and the end of every method.
 
+use std::time::Duration;
+
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::Failed;
+use caudal_broker_api::errors::{Failed, invalid};
 use tonic::{Request, Response, Status};
 
+use crate::limits::RELAY_MS;
 use crate::status::{status, status_of};
+
+const RELAY: &str = "caudal-relay";
 
 pub(crate) type Reply<T> = Result<Response<T>, Status>;
 
@@ -12,6 +17,15 @@ pub(crate) type Reply<T> = Result<Response<T>, Status>;
 pub(crate) fn split<T>(request: Request<T>) -> (RequestContext, T) {
     let (_, mut extensions, message) = request.into_parts();
     (extensions.remove().expect("invariant: every request to a service passes the guard"), message)
+}
+
+/// How long a request is relayed to the leaders of its partitions; `None` unless its client asks for that.
+pub(crate) fn relay_patience<T>(request: &Request<T>) -> Result<Option<Duration>, Status> {
+    match request.metadata().get(RELAY).map(|value| value.as_bytes()) {
+        None | Some(b"false") => Ok(None),
+        Some(b"true") => Ok(Some(Duration::from_millis(RELAY_MS))),
+        Some(_) => Err(status(&invalid(RELAY, "expected true or false"))),
+    }
 }
 
 pub(crate) fn reply<T>(result: Result<T, impl Into<Failed>>) -> Reply<T> {

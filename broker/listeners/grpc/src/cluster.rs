@@ -26,6 +26,14 @@ impl ClusterService for Cluster {
         reply(context.list_problems(request.own).await)
     }
 
+    async fn get_statistics(
+        &self,
+        request: Request<v1::GetStatisticsRequest>,
+    ) -> Reply<v1::GetStatisticsResponse> {
+        let (context, request) = split(request);
+        reply(context.statistics(request).await)
+    }
+
     async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Reply<v1::ScrubResponse> {
         let (context, request) = split(request);
         reply(context.scrub(request).await)

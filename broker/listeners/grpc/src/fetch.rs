@@ -7,15 +7,19 @@ use tonic::{Request, Response, Status, Streaming};
 use super::answers::Answers;
 use super::status::status;
 use super::{fetch_stream, own_body};
-use crate::call::{reply, split};
+use crate::call::{relay_patience, reply, split};
 
 pub(crate) struct Fetch;
 
 #[tonic::async_trait]
 impl FetchService for Fetch {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
-        let (context, request) = split(request);
-        let answer = context.fetch(request).await.map_err(|refusal| status(&refusal))?;
+        let (patience, (context, request)) = (relay_patience(&request)?, split(request));
+        let answer = match patience {
+            Some(patience) => context.relay_fetch(request, patience).await,
+            None => context.fetch(request).await,
+        };
+        let answer = answer.map_err(|refusal| status(&refusal))?;
         Ok(own_body::response(v1::FetchResponse::default(), tokio_stream::once(Ok(answer))))
     }
 
@@ -34,7 +38,10 @@ impl FetchService for Fetch {
         &self,
         request: Request<v1::ListOffsetsRequest>,
     ) -> Result<Response<v1::ListOffsetsResponse>, Status> {
-        let (context, request) = split(request);
-        reply(context.list_offsets(request).await)
+        let (patience, (context, request)) = (relay_patience(&request)?, split(request));
+        reply(match patience {
+            Some(patience) => context.relay_list_offsets(request, patience).await,
+            None => context.list_offsets(request).await,
+        })
     }
 }

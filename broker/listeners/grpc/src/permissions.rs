@@ -20,6 +20,8 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
         "GetMetadata" | "ListTopics" | "DescribeTopics" | "ListPartitions" | "ListOffsets" => {
             Needs::Topic(Describe)
         }
+        // The broker leaves out the groups and the brokers that the caller may not describe, too.
+        "GetStatistics" => Needs::Topic(Describe),
         "CreateTopics" => Needs::Topic(Create),
         "AddPartitions" => Needs::Topic(Alter),
         "DeleteTopics" | "TrimTopic" => Needs::Topic(Delete),

@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::answers::Answers;
 use super::produce_stream;
 use super::status::status;
-use crate::call::{reply, split};
+use crate::call::{relay_patience, reply, split};
 
 pub(crate) struct Produce;
 
@@ -18,8 +18,11 @@ impl ProduceService for Produce {
         &self,
         request: Request<v1::ProduceRequest>,
     ) -> Result<Response<v1::ProduceResponse>, Status> {
-        let (context, request) = split(request);
-        reply(context.produce(request).await)
+        let (patience, (context, request)) = (relay_patience(&request)?, split(request));
+        reply(match patience {
+            Some(patience) => context.relay_produce(request, patience).await,
+            None => context.produce(request).await,
+        })
     }
 
     type ProduceStreamStream = Answers<v1::ProduceStreamResponse>;

@@ -1,0 +1,136 @@
+//! Serves fetches, offset lookups and writes for any partition, by calling the partitions' leaders for the caller.
+//!
+//! # Invariants
+//! * This broker checks the caller's permission before each attempt, and the leader checks it again.
+//! * The leader serves only its own partitions, so a request takes one hop.
+//! * A write is repeated only if it is certain that it was not appended.
+
+mod calls;
+mod routing;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::Operation;
+use caudal_proto::v1;
+use tokio::time::timeout;
+
+use self::calls::{Fetch, ListOffsets, Produce};
+use self::routing::Relay;
+use crate::RequestContext;
+use crate::access::Needs;
+use crate::errors::{check_count, invalid};
+use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
+use crate::records::{Acks, convert, fetch};
+
+/// Each method retries through elections for `patience`, and returns a result or an error for each item, in order. It needs the
+/// same permission as the call that it relays, whatever the listener has said.
+impl RequestContext {
+    /// [`RequestContext::fetch`] for any partitions. `max_bytes` is divided among the leaders. A long poll returns as soon as
+    /// there are any records, and may return without records before its time is over.
+    ///
+    /// # Errors
+    /// The request is invalid, or the caller's login has ended.
+    pub async fn relay_fetch(
+        &self,
+        request: v1::FetchRequest,
+        patience: Duration,
+    ) -> Result<v1::FetchResponse, Refusal> {
+        fetch::check(&request)?;
+        let context = self.needing(Needs::Topic(Operation::Read));
+        let (max_bytes, isolation) = (fetch::at_most(request.max_bytes), request.isolation);
+        let call = Fetch { max_bytes, items: request.items.len(), isolation, wait_ms: 0 };
+        // Batches from other brokers are in memory, unlike those of this broker's files.
+        if let Some(slot) = self.slot() {
+            slot.builds(max_bytes).await;
+        }
+        let mut results = Relay::new(&context, call, patience).run(request.items.clone()).await;
+        let batch_bytes = results.iter().flat_map(|result| &result.batches).map(|batch| batch.len()).sum();
+        self.slot().inspect(|slot| slot.built(batch_bytes));
+        let is_idle = |result: &v1::FetchResult| {
+            result.batches.is_empty() && result.next_offset.is_none() && result.error.is_none()
+        };
+        if request.min_bytes > 0 && request.max_wait_ms > 0 && results.iter().all(is_idle) {
+            for (index, result) in long_poll(&context, &request).await {
+                results[index] = result;
+            }
+        }
+        // The leaders know the user, but not the password or token that it logged in with.
+        self.security.admit(&context.caller)?;
+        Ok(fetch::formatted(self, &request, results).await)
+    }
+
+    /// [`RequestContext::list_offsets`] for any partitions.
+    ///
+    /// # Errors
+    /// There are too many items.
+    pub async fn relay_list_offsets(
+        &self,
+        request: v1::ListOffsetsRequest,
+        patience: Duration,
+    ) -> Result<v1::ListOffsetsResponse, Refusal> {
+        check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
+        let context = self.needing(Needs::Topic(Operation::Describe));
+        Ok(v1::ListOffsetsResponse {
+            results: Relay::new(&context, ListOffsets, patience).run(request.items).await,
+        })
+    }
+
+    /// [`RequestContext::produce`] for any partitions. An item was not written if it has any other error than `UNKNOWN_OUTCOME`.
+    ///
+    /// # Errors
+    /// The request is invalid, or has two items for one partition. Nothing is written then.
+    pub async fn relay_produce(
+        &self,
+        request: v1::ProduceRequest,
+        patience: Duration,
+    ) -> Result<v1::ProduceResponse, Refusal> {
+        check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
+        let context = self.needing(Needs::Topic(Operation::Write));
+        check_distinct(&context, &request.items)?;
+        let has_results = convert::acks(request.acks)? != Acks::None;
+        // Without an acknowledgement, a batch for a former leader would be lost unnoticed.
+        let acks = if has_results { request.acks } else { v1::Acks::Leader.into() };
+        let results = Relay::new(&context, Produce { acks }, patience).run(request.items).await;
+        Ok(v1::ProduceResponse { results: if has_results { results } else { Vec::new() } })
+    }
+}
+
+/// Waits at all leaders for one batch. Returns the results of the first that responds, with the indexes of their items. Errors
+/// are left out: the next fetch retries or reports them.
+async fn long_poll(context: &RequestContext, request: &v1::FetchRequest) -> Vec<(usize, v1::FetchResult)> {
+    let wait_ms = request.max_wait_ms.min(RELAY_POLL_MS_MAX);
+    let wait = Duration::from_millis(wait_ms.into());
+    let call = Fetch { max_bytes: 1, items: request.items.len(), isolation: request.isolation, wait_ms };
+    let polling = async {
+        let _permit = context.polling.take(context.caller.address).await;
+        Relay::new(context, call, wait).first(request.items.clone()).await
+    };
+    let mut results = timeout(wait, polling).await.unwrap_or_default();
+    results.retain(|(_, result)| result.error.is_none());
+    results
+}
+
+/// Rejects two batches for one partition: if only the first had to be repeated, they would be appended out of order.
+fn check_distinct(context: &RequestContext, items: &[v1::ProduceItem]) -> Result<(), Refusal> {
+    let mut seen = BTreeSet::new();
+    for item in items {
+        let name = match item.topic.as_ref().and_then(|topic| topic.topic.as_ref()) {
+            Some(v1::topic_ref::Topic::Name(name)) => Some(name.as_str().into()),
+            Some(v1::topic_ref::Topic::Id(id)) => {
+                let name = TopicId::from_slice(id).and_then(|id| context.topic_name(id));
+                name.filter(|name| context.shows_topic(name))
+            }
+            None => None,
+        };
+        if name.zip(item.partition).is_some_and(|partition| !seen.insert(partition)) {
+            return Err(invalid(
+                "items",
+                "a relayed request may have only one item for each partition: combine them",
+            ));
+        }
+    }
+    Ok(())
+}
