@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use caudal_proto::batch::{self, Builder, Codec};
+use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::{PartitionError, Reason};
 
 use crate::config::{INFLATE_BYTES_MAX, PRODUCER_TOPICS_MAX, ProducerConfig};
 use crate::delivery::Outcome;
 use crate::error::{Error, ErrorKind};
 use crate::metadata::Topic;
-use crate::partitioner::{Sticky, by_key};
+use crate::partitioner::Sticky;
 use crate::record::NewRecord;
 
 /// A partition, with the topic's index in this batcher.

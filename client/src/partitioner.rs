@@ -1,33 +1,4 @@
-//! Chooses the partition of a record. Random numbers are arguments.
-//!
-//! Records with a key go to the same partition as with Kafka's Java client, so that both clients can write to one topic.
-
-/// Kafka's variant of MurmurHash2 (seed `0x9747b28c`, 32 bits, little-endian).
-pub(crate) fn murmur2(bytes: &[u8]) -> i32 {
-    const M: u32 = 0x5bd1_e995;
-    const SEED: u32 = 0x9747_b28c;
-    // Kafka stores the length as a 32-bit number; keys are far shorter than 2 GiB.
-    let mut h = SEED ^ bytes.len() as u32;
-    let mut words = bytes.chunks_exact(4);
-    for word in &mut words {
-        let k = u32::from_le_bytes([word[0], word[1], word[2], word[3]]).wrapping_mul(M);
-        h = h.wrapping_mul(M) ^ (k ^ (k >> 24)).wrapping_mul(M);
-    }
-    let rest = words.remainder();
-    if !rest.is_empty() {
-        for (place, &byte) in rest.iter().enumerate() {
-            h ^= u32::from(byte) << (8 * place);
-        }
-        h = h.wrapping_mul(M);
-    }
-    h = (h ^ (h >> 13)).wrapping_mul(M);
-    (h ^ (h >> 15)) as i32
-}
-
-/// The partition of a key among `count` partitions.
-pub(crate) fn by_key(key: &[u8], count: i32) -> i32 {
-    (murmur2(key) & i32::MAX) % count.max(1)
-}
+//! Chooses the partition of a record without a key. Random numbers are arguments.
 
 /// The partition for records without a key. It changes when its batch is full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,33 +32,6 @@ fn below(count: i32, random: u64) -> i32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn murmur2_gives_kafkas_published_values() {
-        let published: [(&str, i32); 6] = [
-            ("21", -973_932_308),
-            ("foobar", -790_332_482),
-            ("a-little-bit-long-string", -985_981_536),
-            ("a-little-bit-longer-string", -1_486_304_829),
-            ("lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
-            ("abc", 479_470_107),
-        ];
-        for (key, hash) in published {
-            assert_eq!(murmur2(key.as_bytes()), hash, "{key}");
-        }
-    }
-
-    #[test]
-    fn a_key_stays_and_every_partition_is_used() {
-        let mut used = [false; 12];
-        for n in 0..500 {
-            let key = format!("N{n}");
-            let partition = by_key(key.as_bytes(), 12);
-            assert_eq!(partition, by_key(key.as_bytes(), 12));
-            used[usize::try_from(partition).unwrap()] = true;
-        }
-        assert_eq!(used, [true; 12]);
-    }
 
     #[test]
     fn sticky_turns_to_each_other_partition_and_never_stays() {

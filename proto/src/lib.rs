@@ -7,6 +7,7 @@
 //! * [`body`]: gRPC messages that are sent without a copy of their batches.
 //! * [`authority`] and [`tls`]: the cluster key, its certificates, and how both sides of a connection verify them.
 //! * [`name`]: checked names of topics and groups.
+//! * [`partitioner`]: the partition of a key.
 //! * [`scram`]: how a user proves its password; [`secret`]: text that is never printed.
 //! * [`text`]: the encodings in which files of settings are read.
 
@@ -38,6 +39,7 @@ pub mod authority;
 pub mod batch;
 pub mod body;
 pub mod name;
+pub mod partitioner;
 pub mod scram;
 pub mod secret;
 pub mod text;

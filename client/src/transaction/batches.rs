@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_proto::batch::{Builder, Codec, Producer};
+use caudal_proto::partitioner;
 use caudal_proto::v1::{self as wire, Reason};
 use tokio::task::JoinSet;
 
@@ -13,7 +14,7 @@ use crate::config::{BATCH_BYTES, TRANSACTION_BATCHES_MAX, TRANSACTION_BUFFER_BYT
 use crate::error::{Error, ErrorKind};
 use crate::metadata::{Metadata, Topic};
 use crate::offsets::{by_name, no_leader};
-use crate::partitioner::{self, Sticky};
+use crate::partitioner::Sticky;
 use crate::record::NewRecord;
 use crate::topic_wire::malformed;
 use crate::{clock, sequence};
