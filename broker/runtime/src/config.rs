@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use caudal_broker_state::{TopicDefaults, check_topic_value};
 use caudal_proto::authority::KEY_PREFIX;
 
+mod console;
 mod error;
 mod file;
 mod host;
@@ -25,6 +26,7 @@ mod tests;
 mod text;
 
 pub use caudal_display::units::{parse_duration, parse_size, plain_topic_value};
+pub use console::{Console, ConsoleMode};
 pub use error::ConfigError;
 pub use keys::folder;
 pub use reference::reference;
@@ -55,8 +57,12 @@ pub struct Config {
     pub kafka_auto_create_topics: bool,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
     pub kafka_partitions: i32,
-    /// `http.listen`: metrics and health.
+    /// `http.listen`: metrics, health and the console.
     pub http_listen: SocketAddr,
+    /// `http.hosts`: further host names under which the console is served without a login.
+    pub http_hosts: Vec<String>,
+    /// `console.*`.
+    pub console: Console,
     /// `cluster.seeds`: HOST:PORT of other brokers' peer listeners.
     pub cluster_seeds: Vec<String>,
     /// `cluster.move_bytes_per_second`: how many bytes a second new replicas are sent.
@@ -235,6 +241,8 @@ impl Draft {
             kafka_auto_create_topics: true,
             kafka_partitions: 0,
             http_listen: nowhere,
+            http_hosts: Vec::new(),
+            console: Console::default(),
             cluster_seeds: Vec::new(),
             move_bytes_per_second: 0,
             scrub_bytes_per_second: 0,

@@ -10,7 +10,9 @@ use crate::limits::{
 
 use super::error::unknown;
 use super::host::with_port;
-use super::{Config, ConfigError, KeySource, LogFormat, LogLevel, parse_duration, parse_size};
+use super::{
+    Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
+};
 
 /// A key of the configuration.
 pub(super) struct Key {
@@ -49,6 +51,9 @@ pub(super) const KAFKA_LISTEN: &str = "kafka.listen";
 
 /// Commented out in the shipped file, so that release 0.2.0 can still read that file.
 pub(super) const STALL_TIMEOUT: &str = "stall_timeout_ms";
+
+/// Its default depends on other keys.
+pub(super) const CONSOLE_MODE: &str = "console.mode";
 
 /// The port of a seed that names none: that of the default of `peer.listen`.
 const PEER_PORT: u16 = 7172;
@@ -154,9 +159,44 @@ pub(super) const KEYS: &[Key] = &[
         kind: Kind::Text,
         default: Some("127.0.0.1:7173"),
         example: "",
-        doc: "The address of the HTTP listener: IP:PORT. It serves /metrics (Prometheus), /healthz (liveness) \
-              and /readyz (readiness).",
+        doc: "The address of the HTTP listener: IP:PORT. It serves /metrics (Prometheus), /healthz (liveness), \
+              /readyz (readiness) and the web console.",
         set: |config, text| listen(text).map(|address| config.http_listen = address),
+    },
+    Key {
+        name: "http.hosts",
+        kind: Kind::List,
+        default: None,
+        example: "caudal.example.org",
+        doc: "Further host names under which the console may be opened if logins are not required. IP addresses, \
+              names without a dot and the advertised names are always accepted. Others are rejected, so that a \
+              website cannot reach the console by DNS rebinding.",
+        set: |config, text| {
+            let hosts = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+            config.http_hosts = hosts.map(host).collect::<Result<_, _>>()?;
+            Ok(())
+        },
+    },
+    Key {
+        name: CONSOLE_MODE,
+        kind: Kind::Text,
+        default: None,
+        example: "read-only",
+        doc: "What the web console allows: full, read-only or off. Defaults to full if http.listen is a loopback \
+              address or logins are required, and otherwise to off. Without a login, a reverse proxy can \
+              reach the console only if this is set.",
+        set: |config, text| {
+            config.console.mode = Some(one_of(text, ConsoleMode::ALL.map(|mode| (mode.as_str(), mode)))?);
+            Ok(())
+        },
+    },
+    Key {
+        name: "console.path",
+        kind: Kind::Text,
+        default: Some("/ui"),
+        example: "",
+        doc: "The path of the web console. A reverse proxy must forward this path unchanged.",
+        set: |config, text| console::path(text).map(|path| config.console.path = path),
     },
     Key {
         name: "cluster.seeds",

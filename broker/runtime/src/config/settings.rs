@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::KEYS;
+use super::keys::{CONSOLE_MODE, KEYS};
 use super::{Config, TOPIC};
 
 /// The source of a value.
@@ -42,11 +42,11 @@ pub(super) fn in_force(config: &Config, given: &Given) -> Vec<Setting> {
         Some((value, source)) => {
             Setting { key: key.name.to_owned(), value: Some(value.clone()), source: *source }
         }
-        None => Setting {
-            key: key.name.to_owned(),
-            value: key.default.map(str::to_owned),
-            source: Source::Default,
-        },
+        None => {
+            let default =
+                if key.name == CONSOLE_MODE { Some(config.console_mode().as_str()) } else { key.default };
+            Setting { key: key.name.to_owned(), value: default.map(str::to_owned), source: Source::Default }
+        }
     });
     let topics = TOPIC_KEYS.iter().filter_map(|key| {
         let name = format!("{TOPIC}{}", key.name);

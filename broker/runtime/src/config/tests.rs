@@ -118,6 +118,10 @@ auto_create_topics = false
 partitions = 3
 [http]
 listen = "localhost:3"
+hosts = ["a.example.org", "b"]
+[console]
+mode = "read-only"
+path = "/tools/caudal/"
 [cluster]
 seeds = []
 move_bytes_per_second = 1048576
@@ -163,6 +167,8 @@ fn every_key_reaches_its_place() {
         kafka_auto_create_topics: false,
         kafka_partitions: 3,
         http_listen: "127.0.0.1:3".parse().unwrap(),
+        http_hosts: vec!["a.example.org".into(), "b".into()],
+        console: Console { mode: Some(ConsoleMode::ReadOnly), path: "/tools/caudal".into() },
         cluster_seeds: vec![],
         move_bytes_per_second: 1 << 20,
         scrub_bytes_per_second: 1 << 20,
