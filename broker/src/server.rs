@@ -68,6 +68,8 @@ pub struct Ready {
     pub http: String,
     /// HOST:PORT of the Kafka listeners with the real ports, separated by commas; `None` without such a listener.
     pub kafka: Option<String>,
+    /// The URL of the console; `None` if it is off.
+    pub console: Option<String>,
     /// The broker's number in its cluster.
     pub node: i32,
     /// The cluster's id.
@@ -355,8 +357,9 @@ impl Broker {
             let node = self.views.node().map_or(0, |node| node.0);
             let cluster = self.about.cluster.clone();
             tracing::info!(%grpc, %peer, %http, node, %cluster, shards = self.views.shards, "ready");
+            let console = self.config.console_url(http.port());
             let (grpc, peer, http) = (grpc.to_string(), peer.to_string(), http.to_string());
-            on_ready(Ready { grpc, peer, http, kafka, node, cluster });
+            on_ready(Ready { grpc, peer, http, kafka, console, node, cluster });
             let root = self.folder.root().to_owned();
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}

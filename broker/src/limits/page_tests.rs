@@ -47,6 +47,10 @@ fn the_page_of_limits_says_what_holds() {
         ("Members per group", number(GROUP_MEMBERS_MAX)),
         ("Partitions per group", number(GROUP_PARTITIONS_MAX)),
         ("Groups in each of the 16 partitions of `__groups`", number(GROUPS_MAX)),
+        ("HTTP connections", number(HTTP_CONNECTIONS_MAX)),
+        ("Request header", bytes(HTTP_HEAD_BYTES_MAX)),
+        ("Concurrent console requests", number(CONSOLE_REQUESTS_MAX)),
+        ("Console sessions per broker", number(SESSIONS_MAX)),
         ("Clock leeway for OIDC tokens", format!("{} s", OIDC_LEEWAY_MS / 1000)),
     ];
     for (limit, value) in says {

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::ServeError;
 use crate::api::monitoring::Monitor;
-use crate::config::Config;
+use crate::config::{Config, ConsoleMode};
 use crate::grpc;
-use crate::http::HttpThread;
+use crate::http::{ConsoleOptions, HttpThreads, Logins};
 use crate::runtime::clock::Clock;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::listener;
@@ -22,7 +22,7 @@ pub(super) struct HttpServer {
     pub(super) state: Arc<Monitor>,
     /// Its address, with the real port.
     pub(super) address: SocketAddr,
-    thread: HttpThread,
+    threads: HttpThreads,
 }
 
 impl HttpServer {
@@ -43,14 +43,41 @@ impl HttpServer {
         let meters =
             Arc::new(Meters::new(shards, &grpc::METHODS, Duration::from_millis(config.stall_timeout_ms)));
         let state = Arc::new(Monitor::new(Arc::clone(&life), Arc::clone(&meters), clock, Arc::clone(tls)));
-        let thread = HttpThread::start(listener, Arc::clone(&state)).map_err(ServeError::Thread)?;
-        Ok(HttpServer { life, meters, state, address, thread })
+        let threads = HttpThreads::start(listener, &state, console(config)).map_err(ServeError::Thread)?;
+        Ok(HttpServer { life, meters, state, address, threads })
     }
 
     /// Closes the listener.
     pub(super) fn close(self) {
-        if self.thread.stop().is_err() {
+        if self.threads.stop().is_err() {
             tracing::error!("the HTTP thread panicked; this is a bug");
         }
     }
+}
+
+/// `None` if the console is off.
+fn console(config: &Config) -> Option<ConsoleOptions> {
+    let (mode, is_explicit) = (config.console_mode(), config.console.mode.is_some());
+    if mode == ConsoleMode::Off {
+        if !is_explicit {
+            tracing::info!(
+                "the console is off, because http.listen is not a loopback address and logins are not required: to serve \
+                 it to everybody who can reach that port, set console.mode to full or read-only"
+            );
+        }
+        return None;
+    }
+    let logins = match config.security.key {
+        Some(_) if config.security.require => Logins::Required,
+        Some(_) => Logins::Optional,
+        None if config.security.disabled => Logins::Disabled,
+        None => Logins::Unavailable,
+    };
+    Some(ConsoleOptions {
+        path: config.console.path.clone(),
+        read_only: mode == ConsoleMode::ReadOnly,
+        is_explicit,
+        hosts: [config.hosts(), config.http_hosts.clone()].concat(),
+        logins,
+    })
 }

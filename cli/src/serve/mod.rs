@@ -29,8 +29,8 @@ const EXAMPLES: &str = "Examples:
 /// Run a broker
 ///
 /// Without a configuration file, the broker listens on loopback only and stores its data in ./caudal-data.
-/// Once it accepts requests, it prints a line that begins with `ready` on stdout. SIGTERM, SIGHUP or Ctrl-C
-/// shuts it down gracefully; a second SIGTERM or Ctrl-C stops it immediately.
+/// Once it accepts requests, it prints a line that begins with `ready` on stdout, with the address of the web console.
+/// SIGTERM, SIGHUP or Ctrl-C shuts it down gracefully; a second SIGTERM or Ctrl-C stops it immediately.
 /// A cluster.key file in the working directory or next to the configuration file enables TLS and authentication.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -95,9 +95,10 @@ fn cannot_start(error: impl std::error::Error + Send + Sync + 'static) -> Failur
 }
 
 fn ready_line(ready: &Ready) -> String {
-    let Ready { grpc, peer, http, kafka, node, cluster } = ready;
+    let Ready { grpc, peer, http, kafka, console, node, cluster } = ready;
     let kafka = kafka.as_ref().map(|kafka| format!(" kafka={kafka}")).unwrap_or_default();
-    format!("ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}\n")
+    let console = console.as_ref().map(|url| format!(" console={url}")).unwrap_or_default();
+    format!("ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}{console}\n")
 }
 
 #[cfg(test)]
@@ -125,13 +126,15 @@ mod tests {
             peer: "off".to_owned(),
             http: "off".to_owned(),
             kafka: None,
+            console: None,
             node: 1,
             cluster: "c".to_owned(),
         };
         assert_eq!(ready_line(&ready), "ready grpc=127.0.0.1:40000 peer=off http=off node=1 cluster=c\n");
-        let ready = Ready { kafka: Some("127.0.0.1:9092".to_owned()), ..ready };
+        let (kafka, console) = (Some("127.0.0.1:9092".to_owned()), Some("http://h:1/ui/".to_owned()));
+        let ready = Ready { kafka, console, ..ready };
         assert!(
-            ready_line(&ready).ends_with(" cluster=c kafka=127.0.0.1:9092\n"),
+            ready_line(&ready).ends_with(" cluster=c kafka=127.0.0.1:9092 console=http://h:1/ui/\n"),
             "fields are added at the end"
         );
     }

@@ -1,71 +1,90 @@
-//! The HTTP listener and its thread. Each connection has one request, which is answered or closed in time.
+//! Accepts the connections of the HTTP listener, and bounds their number and time.
 
-use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use caudal_broker_api::listener::Acceptor;
 use caudal_broker_api::monitoring::{Credentials, Monitor};
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::routes::Routes;
+use crate::console::{ConsoleOptions, ConsoleService};
 use crate::limits;
+use crate::routes::{Routes, Whole, text};
+use crate::thread::RuntimeThread;
 
 /// The pause after `accept` failed, usually because there are no free descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The thread of the HTTP listener.
+/// The threads of the HTTP listener and of the console.
 #[derive(Debug)]
-pub struct HttpThread {
-    stop: oneshot::Sender<()>,
-    thread: JoinHandle<()>,
+pub struct HttpThreads {
+    http: RuntimeThread,
+    console: Option<RuntimeThread>,
 }
 
-impl HttpThread {
-    /// Starts the thread. `listener` must be non-blocking.
+/// What a connection is doing. At the connection limit, the first of these is closed first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Activity {
+    /// It is kept alive between two requests.
+    Idle,
+    Active,
+    /// The console is applying a change. A browser resends a request whose connection closes, which would apply it twice.
+    Changing,
+}
+
+/// What all connections share.
+struct Server {
+    acceptor: Acceptor,
+    routes: Routes,
+    console: Option<Arc<ConsoleService>>,
+}
+
+impl HttpThreads {
+    /// Starts the threads. `listener` must be non-blocking; `console` is `None` if the console is off.
     ///
     /// # Errors
-    /// The system cannot start the thread or its runtime.
-    pub fn start(listener: std::net::TcpListener, state: Arc<Monitor>) -> io::Result<HttpThread> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        let needed = state.needs("the HTTP thread");
-        let work = async move {
-            let _needed = needed;
-            tokio::select! {
-                _ = stopped => {}
-                ended = serve(listener, state) => {
-                    if let Err(error) = ended {
-                        tracing::error!("cannot use the HTTP listener: {error}");
-                    }
-                }
-            }
+    /// The system cannot start a thread or its runtime.
+    pub fn start(
+        listener: std::net::TcpListener,
+        monitor: &Arc<Monitor>,
+        console: Option<ConsoleOptions>,
+    ) -> io::Result<HttpThreads> {
+        let start_console = |_| RuntimeThread::start("console", monitor, std::future::pending());
+        let thread = console.as_ref().map(start_console).transpose()?;
+        let service = |(options, thread): (_, &RuntimeThread)| {
+            Arc::new(ConsoleService::new(options, Arc::clone(monitor), thread.runtime()))
         };
-        let thread = std::thread::Builder::new().name("http".to_owned()).spawn(move || {
-            runtime.block_on(work);
-            // A disk that does not answer must not delay the end of the process.
-            runtime.shutdown_background();
+        let server = Server {
+            acceptor: monitor.acceptor(),
+            routes: Routes::new(Arc::clone(monitor)),
+            console: console.zip(thread.as_ref()).map(service),
+        };
+        let http = RuntimeThread::start("HTTP", monitor, async move {
+            if let Err(error) = accept(listener, Arc::new(server)).await {
+                tracing::error!("cannot use the HTTP listener: {error}");
+            }
         })?;
-        Ok(HttpThread { stop, thread })
+        Ok(HttpThreads { http, console: thread })
     }
 
-    /// Closes all connections and ends the thread.
+    /// Closes all connections and ends the threads.
     ///
     /// # Errors
-    /// The thread panicked.
+    /// A thread panicked.
     pub fn stop(self) -> std::thread::Result<()> {
-        // The thread may have ended by itself.
-        let _ = self.stop.send(());
-        self.thread.join()
+        self.http.stop().and(self.console.map_or(Ok(()), RuntimeThread::stop))
     }
 }
 
@@ -73,22 +92,19 @@ impl HttpThread {
 ///
 /// # Errors
 /// The listener cannot be used.
-async fn serve(listener: std::net::TcpListener, state: Arc<Monitor>) -> io::Result<()> {
+async fn accept(listener: std::net::TcpListener, server: Arc<Server>) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let acceptor = Arc::new(state.acceptor());
-    let routes = Arc::new(Routes::new(state));
-    let mut open: VecDeque<AbortHandle> = VecDeque::new();
+    let mut open: Vec<(AbortHandle, watch::Receiver<Activity>)> = Vec::new();
     loop {
         match listener.accept().await {
-            Ok((stream, from)) => {
-                open.retain(|one| !one.is_finished());
-                if open.len() >= limits::HTTP_CONNECTIONS_MAX
-                    && let Some(oldest) = open.pop_front()
-                {
-                    oldest.abort();
+            Ok((tcp, from)) => {
+                open.retain(|(task, _)| !task.is_finished());
+                if let Some(at) = to_close(open.iter().map(|(_, activity)| *activity.borrow())) {
+                    open.remove(at).0.abort();
                 }
-                let answered = tokio::spawn(answer(stream, from, Arc::clone(&acceptor), Arc::clone(&routes)));
-                open.push_back(answered.abort_handle());
+                let (activity, watched) = watch::channel(Activity::Active);
+                let task = tokio::spawn(Arc::clone(&server).serve(tcp, from, activity));
+                open.push((task.abort_handle(), watched));
             }
             Err(error) => {
                 tracing::warn!("cannot accept an HTTP connection: {error}; trying again");
@@ -98,32 +114,90 @@ async fn serve(listener: std::net::TcpListener, state: Arc<Monitor>) -> io::Resu
     }
 }
 
-/// Answers one request.
-async fn answer(tcp: TcpStream, from: SocketAddr, acceptor: Arc<Acceptor>, routes: Arc<Routes>) {
-    let stream = match timeout(Duration::from_millis(limits::HTTP_HEAD_MS), acceptor.accept(tcp)).await {
-        Ok(Ok(stream)) => stream,
-        Ok(Err(error)) => return tracing::debug!(%from, "an HTTP connection ended as it began: {error}"),
-        Err(_) => return tracing::debug!(%from, "an HTTP connection took too long to begin"),
-    };
-    let connected = Credentials::of(from.ip(), &stream);
-    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        let authorization = request.headers().get(hyper::header::AUTHORIZATION).cloned();
-        let client = connected.with_header(authorization);
-        let routes = Arc::clone(&routes);
-        async move {
-            Ok::<_, std::convert::Infallible>(routes.answer(request.method(), request.uri(), &client).await)
+/// The position of the connection that must make way for a new one, among the open ones from the oldest to the newest.
+fn to_close(open: impl ExactSizeIterator<Item = Activity>) -> Option<usize> {
+    let is_full = open.len() >= limits::HTTP_CONNECTIONS_MAX;
+    open.enumerate().min_by_key(|(_, activity)| *activity).map(|(at, _)| at).filter(|_| is_full)
+}
+
+impl Server {
+    async fn serve(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, activity: watch::Sender<Activity>) {
+        let head_time = Duration::from_millis(limits::HTTP_HEAD_MS);
+        // A failure only costs latency.
+        let _ = tcp.set_nodelay(true);
+        let stream = match timeout(head_time, self.acceptor.accept(tcp)).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) => return tracing::debug!(%from, "an HTTP connection ended as it began: {error}"),
+            Err(_) => return tracing::debug!(%from, "an HTTP connection took too long to begin"),
+        };
+        let connected = Credentials::of(from.ip(), &stream);
+        let service = service_fn(|request: Request<Incoming>| {
+            let client = connected.with_header(request.headers().get(AUTHORIZATION).cloned());
+            async { Ok::<_, Infallible>(self.respond(request, client, &activity).await) }
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(head_time)
+            .max_buf_size(limits::HTTP_HEAD_BYTES_MAX)
+            .max_headers(limits::HTTP_HEADERS_MAX)
+            .serve_connection(TokioIo::new(stream), service);
+        let mut changes = activity.subscribe();
+        let stalled = async {
+            while timeout(Duration::from_millis(limits::HTTP_STEP_MS), changes.changed()).await.is_ok() {}
+        };
+        tokio::select! {
+            ended = connection => {
+                if let Err(error) = ended {
+                    tracing::debug!("an HTTP connection ended: {error}");
+                }
+            }
+            () = stalled => tracing::debug!("an HTTP connection took too long"),
         }
-    });
-    let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(Duration::from_millis(limits::HTTP_HEAD_MS))
-        .max_buf_size(limits::HTTP_HEAD_BYTES_MAX)
-        .max_headers(limits::HTTP_HEADERS_MAX)
-        .keep_alive(false)
-        .serve_connection(TokioIo::new(stream), service);
-    match timeout(Duration::from_millis(limits::HTTP_CONNECTION_MS), connection).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::debug!("an HTTP connection ended: {error}"),
-        Err(_) => tracing::debug!("an HTTP connection took too long"),
+    }
+
+    async fn respond(
+        &self,
+        request: Request<Incoming>,
+        client: Credentials,
+        activity: &watch::Sender<Activity>,
+    ) -> Response<Whole> {
+        activity.send_replace(Activity::Active);
+        // The library checks its limit only while a head is incomplete.
+        if head_bytes(&request) > limits::HTTP_HEAD_BYTES_MAX {
+            let why = "the request's header is too large: delete the cookies for this host\n";
+            return closing(text(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, why));
+        }
+        if let Some(console) = self.console.as_ref().filter(|console| console.serves(&request)) {
+            let response = console.respond(request, client, activity.clone()).await;
+            activity.send_replace(Activity::Idle);
+            return response.map(Whole::from);
+        }
+        // Simple probes read until the connection closes.
+        closing(self.routes.answer(request.method(), request.uri(), &client).await)
+    }
+}
+
+fn head_bytes(request: &Request<Incoming>) -> usize {
+    let headers = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+    request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + headers.sum::<usize>()
+}
+
+fn closing(mut response: Response<Whole>) -> Response<Whole> {
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_connection_is_closed_first_and_a_change_last() {
+        let mut open = vec![Activity::Active; limits::HTTP_CONNECTIONS_MAX];
+        assert_eq!(to_close(open[1..].iter().copied()), None);
+        open[0] = Activity::Changing;
+        assert_eq!(to_close(open.iter().copied()), Some(1));
+        (open[5], open[9]) = (Activity::Idle, Activity::Idle);
+        assert_eq!(to_close(open.iter().copied()), Some(5));
     }
 }

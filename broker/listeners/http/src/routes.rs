@@ -1,4 +1,4 @@
-//! Routes HTTP requests to their answers.
+//! The probes and the metrics.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -39,7 +39,8 @@ impl Routes {
     pub(crate) async fn answer(&self, method: &Method, uri: &Uri, client: &Credentials) -> Response<Whole> {
         let path = uri.path();
         if !["/metrics", "/healthz", "/readyz"].contains(&path) {
-            let what = "not found: the available paths are /metrics, /healthz and /readyz\n";
+            let what = "not found: the available paths are /metrics, /healthz and /readyz, and the console at \
+                        console.path unless console.mode is off\n";
             return text(StatusCode::NOT_FOUND, what);
         }
         if method != Method::GET {
@@ -107,8 +108,8 @@ fn one_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-fn text(status: StatusCode, said: impl Into<Bytes>) -> Response<Whole> {
-    answered(status, TEXT_TYPE, Whole { bytes: Some(said.into()), _permit: None })
+pub(crate) fn text(status: StatusCode, said: impl Into<Bytes>) -> Response<Whole> {
+    answered(status, TEXT_TYPE, Whole::from(said.into()))
 }
 
 fn answered(status: StatusCode, content_type: &'static str, whole: Whole) -> Response<Whole> {
@@ -123,6 +124,12 @@ fn answered(status: StatusCode, content_type: &'static str, whole: Whole) -> Res
 pub(crate) struct Whole {
     bytes: Option<Bytes>,
     _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl From<Bytes> for Whole {
+    fn from(bytes: Bytes) -> Whole {
+        Whole { bytes: Some(bytes), _permit: None }
+    }
 }
 
 impl Body for Whole {
