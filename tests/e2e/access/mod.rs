@@ -8,6 +8,8 @@ mod kafka_admin;
 mod kafka_transactions;
 mod oidc;
 mod pki;
+mod relay;
+mod statistics;
 mod table;
 mod throttle;
 

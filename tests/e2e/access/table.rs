@@ -116,6 +116,7 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
         call("GetMetadata", &describe, with!(v1::GetMetadataRequest { topics: [named(TOPIC)] })),
         call("ListTopics", &describe, ()),
         call("ListPartitions", &describe, ()),
+        call("GetStatistics", &describe, with!(v1::GetStatisticsRequest { topics: true })),
         call("DescribeTopics", &describe, with!(v1::DescribeTopicsRequest { names: [TOPIC.to_owned()] })),
         call("CreateTopics", &[on_topic(Create)], with!(v1::CreateTopicsRequest { topics: [new] })),
         call("AlterTopics", &[on_topic(AlterConfigs)], with!(v1::AlterTopicsRequest { topics: [altered] })),
@@ -215,9 +216,8 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
     for call @ (method, rights, _) in &calls {
         // These leave out what their caller may not see.
         let listed = match *method {
-            "ListTopics" | "ListPartitions" | "FetchOffsets" | "FetchStableOffsets" | "DescribeGroup" => {
-                TOPIC
-            }
+            "ListTopics" | "ListPartitions" | "GetStatistics" | "FetchOffsets" | "FetchStableOffsets"
+            | "DescribeGroup" => TOPIC,
             "ListTransactions" => grpc_transactions::ID,
             "ListGroups" => GROUP,
             _ => "",
