@@ -63,6 +63,9 @@ async fn ask_all(context: &RequestContext, asked: &Asked) -> Vec<(usize, FoundOf
                 Some(node) if Some(node) == context.views.node() => {
                     asking.spawn(async move { ask_here(&context, some).await });
                 }
+                Some(node) if context.is_dead(node) => {
+                    found.extend(refused(&some, &silent(node, &partition_error(&Refusal::TimedOut))));
+                }
                 Some(node) => {
                     asking.spawn(async move { ask_there(&context, node, some).await });
                 }
@@ -113,11 +116,9 @@ async fn ask_there(context: &RequestContext, node: NodeId, places: Asked) -> Vec
     };
     let mut leader = forward::fetch(channel);
     let patience = Duration::from_millis(GROUP_PLACES_WAIT_MS);
-    let call = forward::queried(leader.list_offsets(request), patience);
-    let results = match context.unless_dead(node, patience, call).await {
-        Some(Ok(answer)) => answer.results,
-        Some(Err(error)) => return refused(&places, &silent(node, &error)),
-        None => return refused(&places, &silent(node, &partition_error(&Refusal::TimedOut))),
+    let results = match forward::queried(leader.list_offsets(request), patience).await {
+        Ok(answer) => answer.results,
+        Err(error) => return refused(&places, &silent(node, &error)),
     };
     let mut results = results.into_iter();
     let told = places.iter().map(|(at, ..)| {
