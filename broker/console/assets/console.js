@@ -1,1 +1,259 @@
-// The script of the console.
+// The script of the console: the live tail, periodic refreshes, chart readouts, copying, the theme and keyboard shortcuts.
+// Pages work without it. It inserts only HTML that the broker has rendered.
+"use strict";
+
+const REFRESH_MS = 10_000;
+const POLL_MS = 1000;
+const REQUEST_MS = 30_000;
+/** Rows that a live tail keeps. */
+const TAIL_ROWS = 500;
+
+const root = document.documentElement;
+
+/** @param {string} selector @param {ParentNode} within @returns {HTMLElement | null} */
+const one = (selector, within = document) => within.querySelector(selector);
+
+/** @param {string} selector @param {ParentNode} within @returns {HTMLElement[]} */
+const all = (selector, within = document) => Array.from(within.querySelectorAll(selector));
+
+/** @param {number} ms */
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** @param {number} count @param {string} noun */
+const plural = (count, noun) => `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
+
+/** A response that will not change if the request is repeated. */
+class Rejected extends Error {}
+
+/** @param {URL} url */
+async function load(url) {
+  const response = await fetch(url, { signal: AbortSignal.timeout(REQUEST_MS) });
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  if (response.ok) return page;
+  if (response.status === 401) throw new Rejected("Your session has expired. Reload the page to log in.");
+  const message = one(".empty h2, .entrance p", page)?.textContent ?? `The broker responded with status ${response.status}.`;
+  throw response.status < 500 ? new Rejected(message) : new Error(message);
+}
+
+/** @param {unknown} error */
+function describe(error) {
+  const isNetwork = error instanceof TypeError || error instanceof DOMException;
+  return error instanceof Error && !isNetwork ? error.message : "The broker does not respond.";
+}
+
+// The theme. Browsers that block storage throw on every access.
+
+/** @param {string} [theme] Stored if it is given. */
+function storedTheme(theme) {
+  try {
+    if (theme) localStorage.setItem("caudal-theme", theme);
+    return localStorage.getItem("caudal-theme") ?? "";
+  } catch {
+    return theme ?? "";
+  }
+}
+
+function switchTheme() {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  root.dataset.theme = storedTheme((root.dataset.theme || system) === "dark" ? "light" : "dark");
+}
+
+// Copying
+
+/** @param {HTMLElement} button */
+async function copy(button) {
+  const text = button.parentElement && one("pre", button.parentElement);
+  if (!text) return;
+  try {
+    await navigator.clipboard.writeText(text.textContent ?? "");
+    button.textContent = "Copied";
+  } catch {
+    // The clipboard is available only on loopback addresses and over TLS.
+    getSelection()?.selectAllChildren(text);
+    button.textContent = "Selected";
+  }
+  await sleep(1500);
+  button.textContent = "Copy";
+}
+
+// Periodic refreshes
+
+/** Whether replacing the content would interrupt the user. @param {HTMLElement} main */
+function isInUse(main) {
+  const inUse = ":focus-visible, details[open], .chart svg:hover, :active";
+  return Boolean(one(inUse, main)) || Boolean(getSelection()?.toString());
+}
+
+/** @param {HTMLElement} main @param {string} text */
+function markStale(main, text) {
+  const notice = one("#stale") ?? Object.assign(document.createElement("div"), { id: "stale", className: "notice warning", role: "status" });
+  notice.textContent = `This page is no longer up to date. ${text}`;
+  one(".heading", main)?.after(notice);
+}
+
+/** @param {HTMLElement} main */
+async function refresh(main) {
+  const url = new URL(location.href);
+  url.searchParams.set("wait", "1");
+  for (let isFirst = true; ; isFirst = false) {
+    const pending = one("[data-pending]")?.closest(".notice");
+    if (!(pending && isFirst)) await sleep(REFRESH_MS);
+    if (!pending && (document.hidden || isInUse(main))) continue;
+    try {
+      const fresh = one("main", await load(url));
+      if (fresh && !isInUse(main)) main.replaceChildren(...fresh.children);
+      else if (fresh) pending?.replaceWith(one(".notice", fresh) ?? "");
+    } catch (error) {
+      markStale(main, describe(error));
+      if (error instanceof Rejected) return;
+    }
+  }
+}
+
+// The live tail
+
+/** Counts the starts and stops of the live tail, so that an earlier run ends. */
+let tailRun = 0;
+
+/** Adds the rows of a poll, and returns the number of records. @param {HTMLElement} table */
+function showRows(table) {
+  const rows = all("tr", table);
+  const body = one(".records tbody");
+  if (!body || rows.length === 0) return 0;
+  for (const row of rows) row.classList.add("new");
+  body.prepend(...rows);
+  for (const row of all("tr", body).slice(TAIL_ROWS)) row.remove();
+  // These describe the page as it was loaded.
+  for (const outdated of all("#results > :is(.blank, .pages), #results .status a")) outdated.remove();
+  return all("tr:not(.skipped)", body).filter((row) => rows.includes(row)).length;
+}
+
+/** @param {HTMLElement} button */
+async function toggleTail(button) {
+  const [run, status] = [++tailRun, one("#tail")];
+  if (!status) return;
+  const total = (/** @type {string} */ name, more = 0) => Number((status.dataset[name] = String(Number(status.dataset[name] ?? 0) + more)));
+  const report = (/** @type {string} */ state) => {
+    const skipped = total("skipped") > 0 ? `, ${plural(total("skipped"), "offset")} skipped` : "";
+    status.textContent = `${state} ${plural(total("received"), "new record")}${skipped}.`;
+  };
+  button.ariaPressed = String(button.ariaPressed !== "true");
+  report(button.ariaPressed === "true" ? "Live." : "Stopped.");
+  while (run === tailRun && button.ariaPressed === "true") {
+    const interval = sleep(POLL_MS);
+    if (document.hidden || one(".records details[open]")) {
+      report("Paused while a record is unfolded.");
+    } else {
+      const url = new URL(button.dataset.tail ?? "", location.href);
+      url.searchParams.set("cursor", button.dataset.cursor ?? "");
+      try {
+        const table = one("table", await load(url));
+        if (run !== tailRun || !table) return;
+        button.dataset.cursor = table.dataset.cursor;
+        total("received", showRows(table));
+        total("skipped", Number(table.dataset.skipped));
+        const failed = Number(table.dataset.failed);
+        report(failed > 0 ? `Live, but ${plural(failed, "partition")} cannot be read.` : "Live.");
+      } catch (error) {
+        if (run !== tailRun) return;
+        if (error instanceof Rejected) button.ariaPressed = "false";
+        report(`${error instanceof Rejected ? "Stopped" : "Retrying"}. ${describe(error)}`);
+      }
+    }
+    await interval;
+  }
+}
+
+// Charts
+
+/** Shows the values at a step in the legend, or the latest ones. @param {Element} svg @param {number | null} step */
+function readOut(svg, step) {
+  const chart = svg.parentElement;
+  if (!chart || !(svg instanceof SVGSVGElement)) return;
+  const { width, height } = svg.viewBox.baseVal;
+  const at = step === null ? null : Math.min(width, Math.max(0, Math.round(step)));
+  chart.dataset.at = String(at ?? width);
+  svg.querySelector(".pointer")?.setAttribute("d", at === null ? "" : `M${at} 0V${height}`);
+  for (const legend of all(".legend", chart)) {
+    const value = one("b", legend);
+    legend.dataset.latest ??= value?.textContent ?? "";
+    if (value) value.textContent = at === null ? legend.dataset.latest : (legend.dataset.values?.split("|")[at] ?? "");
+  }
+  const time = new Date(Number(chart.dataset.end) - (width - (at ?? 0)) * Number(chart.dataset.step));
+  one("output", chart)?.replaceChildren(at === null ? "" : `${time.toISOString().slice(11, 19)} UTC`);
+}
+
+/** @param {Event} event */
+const chartOf = (event) => (event.target instanceof Element ? event.target.closest(".chart svg") : null);
+
+/** @param {PointerEvent} event */
+function point(event) {
+  const svg = chartOf(event);
+  if (!(svg instanceof SVGSVGElement)) return;
+  const box = svg.getBoundingClientRect();
+  readOut(svg, ((event.clientX - box.left) / box.width) * svg.viewBox.baseVal.width);
+}
+
+// The keyboard
+
+let previousKey = "";
+
+/** Moves the focus to the next or previous row. @param {number} by */
+function moveRow(by) {
+  const rows = all("main tbody tr").map((row) => one("summary", row) ?? one("a", row));
+  const targets = rows.filter((target) => target?.checkVisibility());
+  const current = targets.findIndex((target) => target?.closest("tr")?.contains(document.activeElement));
+  targets[Math.max(0, current + by)]?.focus();
+}
+
+/** @param {KeyboardEvent} event */
+function press(event) {
+  const isTyping = event.target instanceof Element && event.target.matches("input, textarea, select");
+  if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
+  const [svg, key] = [chartOf(event), event.key];
+  const section = previousKey === "g" ? all("[data-key]").find((link) => link.dataset.key === key) : undefined;
+  previousKey = section ? "" : key;
+  if (section) section.click();
+  else if (key === "j" || key === "k") moveRow(key === "j" ? 1 : -1);
+  else if (key === "?") one("#shortcuts")?.togglePopover();
+  else if (key === "/" && one("[name=q]")) one("[name=q]")?.focus();
+  else if (svg && (key === "ArrowLeft" || key === "ArrowRight")) {
+    readOut(svg, Number(svg.parentElement?.dataset.at ?? Infinity) + (key === "ArrowLeft" ? -1 : 1));
+  } else return;
+  event.preventDefault();
+}
+
+root.dataset.script = "";
+root.dataset.theme = storedTheme();
+
+document.addEventListener("keydown", press);
+document.addEventListener("pointermove", point);
+for (const type of ["pointerout", "focusout"]) {
+  document.addEventListener(type, (event) => {
+    const svg = chartOf(event);
+    if (svg) readOut(svg, null);
+  });
+}
+document.addEventListener("click", (event) => {
+  const button = event.target instanceof Element ? event.target.closest("button") : null;
+  if (button?.matches("[data-copy]")) void copy(button);
+  if (button?.matches("[data-tail]")) void toggleTail(button);
+  if (button?.matches("[data-theme-switch]")) switchTheme();
+});
+// A double click must not produce a record twice.
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
+  if (form.ariaBusy) event.preventDefault();
+  form.ariaBusy = "true";
+});
+addEventListener("pageshow", () => {
+  for (const form of all("form")) form.ariaBusy = null;
+});
+document.addEventListener("DOMContentLoaded", () => {
+  const main = one("main[data-refresh]");
+  if (main) void refresh(main);
+  // After a change, a reload must not submit it again.
+  const next = one("[data-done] a");
+  if (next instanceof HTMLAnchorElement) history.replaceState(null, "", next.href);
+});

@@ -6,10 +6,12 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{Needs, Operation, Right};
 
 use crate::Options;
+use crate::scan::Turns;
 use crate::url::Parameters;
 
 pub(crate) struct Call {
     pub options: Arc<Options>,
+    pub turns: Arc<Turns>,
     pub parameters: Parameters,
     /// The topic in the path; empty if the route has none.
     pub topic: String,

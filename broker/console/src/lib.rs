@@ -18,10 +18,13 @@
 
 mod assets;
 mod call;
+mod changes;
+mod json;
 mod limits;
 mod pages;
 mod reply;
 mod routes;
+mod scan;
 mod url;
 mod view;
 
@@ -58,12 +61,13 @@ pub enum Visitor {
 #[derive(Debug)]
 pub struct Console {
     options: Arc<Options>,
+    turns: Arc<scan::Turns>,
 }
 
 impl Console {
     /// A console with these settings.
     pub fn new(options: Options) -> Console {
-        Console { options: Arc::new(options) }
+        Console { options: Arc::new(options), turns: Arc::new(scan::Turns::new()) }
     }
 
     /// Responds to a request whose path includes the prefix. `context` is bound to the visitor.

@@ -1,7 +1,59 @@
 //! The limits of the console, each with its reason.
 
+use std::time::Duration;
+
 /// The largest body of a form: a record of 1 MiB, which is the default limit of a topic, triples if every byte is escaped.
 pub const FORM_BYTES_MAX: usize = 4 << 20;
 
-/// Parameters of one request. The largest form, that of a topic's settings, has about a hundred.
-pub(crate) const PARAMETERS_MAX: usize = 1000;
+/// Parameters of one request. No form has more than twenty.
+pub(crate) const PARAMETERS_MAX: usize = 100;
+
+/// Rows on one page of a list.
+pub(crate) const ROWS_PER_PAGE: usize = 100;
+
+/// Records on one page, and in one response of the live tail.
+pub(crate) const RECORDS_PER_PAGE: usize = 50;
+pub(crate) const RECORDS_PER_POLL: usize = 100;
+
+/// The bytes of a key, of a value or of all headers that a list of records shows, and that a record's own page shows.
+pub(crate) const PREVIEW_BYTES: usize = 4 << 10;
+pub(crate) const DETAIL_BYTES: usize = 256 << 10;
+
+/// JSON is not indented further than this. Otherwise its formatted size would grow with the square of its depth.
+pub(crate) const JSON_INDENT_MAX: usize = 24;
+
+/// Partitions that are read together. The URL of the next page has an offset for each.
+pub(crate) const PARTITIONS_PER_SCAN: i32 = 1000;
+
+/// A scan stops after this many bytes or this time, and the page offers to continue.
+pub(crate) const SCAN_BYTES: usize = 64 << 20;
+pub(crate) const SCAN_MS: u64 = 2000;
+
+/// The time for one poll of the live tail, which must keep up with one poll per second.
+pub(crate) const POLL_MS: u64 = 400;
+
+/// Searches that run at the same time, and likewise other scans. Each may hold [`SCAN_BYTES`] and use one thread.
+pub(crate) const SCANS_AT_ONCE: usize = 2;
+
+/// How long a scan waits for its turn.
+pub(crate) const SCAN_WAIT: Duration = Duration::from_secs(10);
+
+/// The bytes that one fetch requests from all partitions, and normally from each.
+pub(crate) const FETCH_BYTES: u32 = 8 << 20;
+pub(crate) const PARTITION_FETCH_BYTES: u32 = 1 << 20;
+
+/// Decoded records of one fetch from one partition. A decoded record may take twenty times its stored size.
+pub(crate) const DECODED_RECORDS_MAX: usize = if cfg!(test) { 20 } else { 65_536 };
+
+/// The length of a search text.
+pub(crate) const SEARCH_BYTES_MAX: usize = 1000;
+
+/// The compiled size of a regular expression. In the worst case, the time for each byte searched grows with it.
+pub(crate) const REGEX_BYTES_MAX: usize = 64 << 10;
+
+/// How long a read and a write are retried, for example during an election.
+pub(crate) const READ_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const WRITE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long a group's page waits for its explanation. For a new group that takes two seconds, and the script loads it later.
+pub(crate) const EXPLANATION_WAIT: Duration = Duration::from_millis(120);

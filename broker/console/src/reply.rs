@@ -88,6 +88,12 @@ impl Failure {
         Failure::new(StatusCode::BAD_REQUEST, message)
     }
 
+    pub(crate) fn recreated(topic: &str) -> Failure {
+        let message =
+            format!("topic {topic} was deleted and created again after this page was loaded: open it again");
+        Failure::new(StatusCode::CONFLICT, message)
+    }
+
     /// Fails if an item of a response has an error.
     pub(crate) fn check(error: Option<PartitionError>) -> Result<(), Failure> {
         error.map_or(Ok(()), |error| Err(error.into()))

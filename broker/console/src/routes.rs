@@ -11,7 +11,7 @@ use http::{Method, Request, StatusCode};
 use crate::call::Call;
 use crate::reply::{Failure, Outcome, Reply};
 use crate::url::Parameters;
-use crate::{Console, pages};
+use crate::{Console, changes, pages};
 
 /// A method and a path that the console responds to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +40,31 @@ macro_rules! table {
 
 const TABLE: &[(Kind, &str, Handler)] = table! {
     Page "/" => pages::overview::page,
+    Page "/topics" => pages::topics::page,
+    Page "/topics/{topic}" => pages::records::list::page,
+    Page "/topics/{topic}/tail" => pages::records::list::tail,
+    Page "/topics/{topic}/download" => pages::records::list::download,
+    Page "/topics/{topic}/record" => pages::records::single::page,
+    Page "/topics/{topic}/record/download" => pages::records::single::download,
+    Page "/topics/{topic}/partitions" => pages::topic::partitions,
+    Page "/topics/{topic}/groups" => pages::topic::groups,
+    Page "/topics/{topic}/settings" => pages::settings::page,
+    Page "/groups" => pages::groups::page,
+    Page "/group" => pages::group::page,
+    Page "/transactions" => pages::transactions::list,
+    Page "/transaction" => pages::transactions::single,
+    Page "/users" => pages::security::users,
+    Page "/acls" => pages::security::acls,
+    Page "/audit" => pages::audit::page,
+    Change "/create-topic" => changes::create::handle,
+    Change "/topics/{topic}/produce" => changes::produce::handle,
+    Change "/topics/{topic}/alter" => changes::alter::setting,
+    Change "/topics/{topic}/add-partitions" => changes::alter::partitions,
+    Change "/topics/{topic}/trim" => changes::trim::handle,
+    Change "/topics/{topic}/delete" => changes::delete::topic,
+    Change "/group/seek" => changes::seek::handle,
+    Change "/group/delete" => changes::delete::group,
+    Change "/transaction/abort" => changes::delete::transaction,
 };
 
 /// Every route except those of the assets.
@@ -85,6 +110,7 @@ pub(crate) async fn dispatch(
     let form = if is_post { &request.body()[..] } else { &[] };
     let call = Call {
         options: Arc::clone(&console.options),
+        turns: Arc::clone(&console.turns),
         parameters: Parameters::parse(request.uri().query().unwrap_or_default(), form)?,
         topic: topic.to_owned(),
         is_post,

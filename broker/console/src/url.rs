@@ -4,6 +4,7 @@ use std::fmt::{self, Display};
 use std::str::FromStr;
 
 use caudal_broker_api::errors::shown;
+use caudal_display::time::Time;
 use form_urlencoded::byte_serialize;
 
 use crate::Options;
@@ -29,6 +30,14 @@ impl Options {
     pub(crate) fn group_url(&self, group: &str, page: &str) -> Url {
         self.url(&format!("/group{page}")).with("id", group)
     }
+
+    pub(crate) fn transaction_url(&self, id: &str, page: &str) -> Url {
+        self.url(&format!("/transaction{page}")).with("id", id)
+    }
+
+    pub(crate) fn record_url(&self, topic: &str, page: &str, partition: i32, offset: i64) -> Url {
+        self.topic_url(topic, page).with("partition", partition).with("offset", offset)
+    }
 }
 
 impl Url {
@@ -53,6 +62,18 @@ impl Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Accepts white space between the digits.
+pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16).map(|digit| digit as u8));
+    let digits: Vec<u8> = digits.collect::<Option<_>>()?;
+    let (pairs, odd) = digits.as_chunks::<2>();
+    odd.is_empty().then(|| pairs.iter().map(|[high, low]| high * 16 + low).collect())
 }
 
 /// The parameters of a query, followed by the fields of a form.
@@ -97,7 +118,18 @@ impl Parameters {
         })
     }
 
-    /// The same for a parameter that is required.
+    /// A time in any form that the CLI accepts, in ms since the epoch.
+    pub(crate) fn time(&self, name: &str, now_ms: i64) -> Result<i64, Failure> {
+        let text = shown(self.text(name).trim());
+        if text.is_empty() {
+            return Err(Failure::invalid("the time is required"));
+        }
+        // Pages show times in UTC without naming the zone, and users paste them.
+        let time = text.parse::<Time>().or_else(|error| format!("{text}Z").parse().map_err(|_| error));
+        Ok(time.map_err(Failure::invalid)?.resolve(now_ms))
+    }
+
+    /// [`Parameters::number`] for a parameter that is required.
     pub(crate) fn required<T: FromStr>(&self, name: &str, label: &str) -> Result<T, Failure> {
         self.number(name, label)?.ok_or_else(|| Failure::invalid(format!("the {label} is required")))
     }
@@ -128,6 +160,13 @@ mod tests {
         for wrong in ["n=-1", "n=1,5", "n=1.0", "n=x", "n=99999999999999999999"] {
             assert_eq!(number(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_time_without_a_zone_is_in_utc() {
+        let time = |query| Parameters::parse(query, b"").unwrap().time("t", 5000).ok();
+        assert_eq!(time("t=1970-01-01+00:00:01.250"), Some(1250));
+        assert_eq!([time("t=-1s"), time("t=soon"), time("t=")], [Some(4000), None, None]);
     }
 
     #[test]

@@ -1,3 +1,13 @@
 //! The handlers that only read.
 
+pub(crate) mod audit;
+pub(crate) mod group;
+pub(crate) mod groups;
 pub(crate) mod overview;
+mod problems;
+pub(crate) mod records;
+pub(crate) mod security;
+pub(crate) mod settings;
+pub(crate) mod topic;
+pub(crate) mod topics;
+pub(crate) mod transactions;

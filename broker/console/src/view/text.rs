@@ -4,7 +4,8 @@ use caudal_display::counted::number;
 use caudal_display::escape::is_plain;
 use caudal_display::size::show_size;
 use caudal_display::time::show_time;
-use maud::{Markup, html};
+use caudal_proto::v1::TopicPartitions;
+use maud::{Markup, Render, html};
 
 /// Stands for a value that is unknown or does not apply.
 pub(crate) const NONE: &str = "–";
@@ -58,6 +59,33 @@ pub(crate) fn decimal(value: f64) -> String {
 
 pub(crate) fn byte_rate(bytes_per_second: f64) -> String {
     format!("{}/s", show_size(bytes_per_second.round() as u64))
+}
+
+/// Removes the zeros that are of no use in a round number: `2.00 MiB/s` and `2m0s` become `2 MiB/s` and `2m`.
+pub(crate) fn rounded(shown: &str) -> String {
+    let zeros = [(".00 ", " "), (".0 ", " "), (".0s", "s"), ("m0s", "m"), ("h0m", "h"), ("d0h", "d")];
+    zeros.iter().fold(shown.to_owned(), |label, (long, short)| label.replace(long, short))
+}
+
+/// The value, or a dash if it is unknown.
+pub(crate) fn known(value: Option<impl Render>) -> Markup {
+    html! { @if let Some(value) = value { (value) } @else { span.faint { (NONE) } } }
+}
+
+/// Partitions by topic, with consecutive numbers as ranges: `orders 0–3, 7`.
+pub(crate) fn partition_list(topics: &[TopicPartitions]) -> Markup {
+    html! {
+        @if topics.is_empty() { span.faint { "None" } }
+        @for topic in topics { span.tag { b { (topic.topic) } " " (ranges(&topic.partitions)) } " " }
+    }
+}
+
+pub(crate) fn ranges(numbers: &[i32]) -> String {
+    let runs = numbers.chunk_by(|one, next| next - one == 1).map(|run| match run {
+        [first, .., last] => format!("{first}–{last}"),
+        _ => run[0].to_string(),
+    });
+    runs.collect::<Vec<_>>().join(", ")
 }
 
 /// A time in UTC, as the CLI prints it, but with a space after the date.

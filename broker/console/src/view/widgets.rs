@@ -1,5 +1,6 @@
 //! Cards, badges, notices and the other small parts of pages.
 
+use caudal_proto::v1::MissingBroker;
 use maud::{Markup, Render, html};
 
 use super::icons::Icon;
@@ -42,6 +43,20 @@ pub(crate) fn notice(tone: Tone, content: Markup) -> Markup {
 /// A notice with a message of the broker.
 pub(crate) fn message(tone: Tone, message: &str) -> Markup {
     notice(tone, visible(&sentence(message)))
+}
+
+/// Names the brokers that did not contribute to the statistics on a page.
+pub(crate) fn missing(brokers: &[MissingBroker]) -> Markup {
+    html! {
+        @for broker in brokers {
+            (message(Tone::Warning, &format!("the statistics of broker {} are missing: {}", broker.node_id, broker.reason)))
+        }
+    }
+}
+
+/// A link to a topic, a group or a transaction.
+pub(crate) fn name_link(name: &str, url: Url) -> Markup {
+    html! { a.name href=(url) { (visible(name)) } }
 }
 
 /// Takes the place of a list without items. `next` says what to do.

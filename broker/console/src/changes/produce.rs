@@ -1,0 +1,88 @@
+//! Produces one record: a new one, or a copy of an existing one.
+
+mod draft;
+
+use caudal_broker_api::access::Operation;
+use caudal_broker_api::topics::topic_id_bytes;
+use caudal_proto::partitioner::by_key;
+use caudal_proto::v1::{self, Reason};
+use maud::{Markup, html};
+
+use self::draft::{Draft, ENCODINGS, Fields};
+use super::{Change, Effect, Target, only};
+use crate::call::Call;
+use crate::limits::WRITE_PATIENCE;
+use crate::pages::records::single;
+use crate::reply::{Failure, Outcome};
+use crate::view::text::count;
+
+pub(crate) async fn handle(call: &Call) -> Outcome {
+    let target = Target::find(call, Operation::Write)?;
+    let initial = match !call.is_post && call.parameters.get("offset").is_some() {
+        true => Fields::of(&single::find(call).await?.1)?,
+        false => Fields::default(),
+    };
+    let fields = form(call, &target, &initial);
+    let change =
+        Change { is_harmless: true, ..Change::of_topic(call, "Produce record", "/produce", Some(fields)) };
+    change.respond(|validate_only| run(call, &target, validate_only)).await
+}
+
+fn form(call: &Call, target: &Target, initial: &Fields) -> Markup {
+    let field = |name, label| call.parameters.field(name, label);
+    html! {
+        input type="hidden" name=(target.pin.0) value=(target.pin.1);
+        div.row.encoded {
+            (field("key", "Key").initial(&initial.key).placeholder("None").input())
+            (field("key_format", "Key format").initial(initial.key_format).select(&ENCODINGS))
+        }
+        div.row.encoded {
+            (field("value", "Value").initial(&initial.value).placeholder("{\"id\": 1}").lines(10))
+            (field("value_format", "Value format").initial(initial.value_format)
+                .select(&[ENCODINGS.as_slice(), &[("null", "Null (tombstone)")]].concat()))
+        }
+        div.row.encoded {
+            (field("headers", "Headers").initial(&initial.headers).placeholder("trace-id=4bf92f35").hint("One name=value per line.").lines(2))
+            (field("headers_format", "Headers format").initial(initial.headers_format).select(&ENCODINGS))
+        }
+        (field("partition", "Partition").placeholder("By key").hint("By default, the partition that Kafka's Java client chooses for the key.").input())
+    }
+}
+
+async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect, Failure> {
+    let (draft, partitions) = (Draft::parse(&call.parameters)?, target.topic.partition_count());
+    let chosen: Option<i32> = call.parameters.number("partition", "partition")?;
+    let command = draft.command(&call.topic, chosen);
+    let keyed = chosen.or(draft.0.key.as_ref().map(|key| by_key(key, partitions)));
+    if validate_only {
+        caudal_broker_api::topics::partition_id(&target.topic, keyed.or(Some(0)))?;
+        let place = keyed.map_or("any partition".to_owned(), |partition| format!("partition {partition}"));
+        let will = format!("This produces one record to {place} of topic {}.", call.topic);
+        return Ok(Effect { pinned: vec![target.pin.clone()], ..Effect::new(will, String::new(), command) });
+    }
+    let item = v1::ProduceItem {
+        topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(target.topic.id))) }),
+        partition: keyed.or(Some(call.now_ms().rem_euclid(partitions.into()) as i32)),
+        data: Some(v1::produce_item::Data::Records(v1::PlainRecords { records: vec![draft.0] })),
+    };
+    let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
+    let results = call.context.relay_produce(request, WRITE_PATIENCE).await?.results;
+    let receipt = match only(results.into_iter().filter_map(|result| result.result).collect())? {
+        v1::produce_result::Result::Receipt(receipt) => receipt,
+        v1::produce_result::Result::Error(mut error) => {
+            if error.reason() == Reason::UnknownOutcome {
+                error.message = "the record was not acknowledged, but may have been written: check the topic before you send it again".to_owned();
+            }
+            return Err(error.into());
+        }
+    };
+    let did = format!(
+        "Produced the record to partition {} at offset {}.",
+        receipt.partition,
+        count(receipt.base_offset)
+    );
+    let url = |page| call.options.topic_url(&call.topic, page);
+    let record = call.options.record_url(&call.topic, "/record", receipt.partition, receipt.base_offset);
+    let next = vec![("Open record", record), ("Produce another", url("/produce")), ("Open topic", url(""))];
+    Ok(Effect { next, ..Effect::new(String::new(), did, command) })
+}

@@ -1,0 +1,154 @@
+//! Resets the committed offsets of a group.
+
+use std::collections::BTreeSet;
+
+use caudal_broker_api::access::Operation;
+use caudal_broker_api::errors::shown;
+use caudal_display::time::show_time;
+use caudal_proto::v1;
+use caudal_proto::v1::seek_group_request::To;
+use maud::{Markup, html};
+
+use super::{Change, Command, Effect, TIME_HINT, partition_table};
+use crate::call::Call;
+use crate::reply::{Failure, Outcome};
+use crate::view::table::{numeric, text};
+use crate::view::text::{count, known, plural};
+use crate::view::widgets::{Tone, notice};
+
+const POSITIONS: [(&str, &str); 6] = [
+    ("start", "The oldest record"),
+    ("end", "The end"),
+    ("time", "A time"),
+    ("offset", "An offset"),
+    ("shift", "Forwards or backwards"),
+    ("group", "The offsets of another group"),
+];
+
+pub(crate) async fn handle(call: &Call) -> Outcome {
+    let (context, id) = (call.groups(Operation::Read), call.parameters.text("id"));
+    context.on_group(id)?;
+    let group = call
+        .groups(Operation::Describe)
+        .describe_group(v1::DescribeGroupRequest { group_id: id.to_owned() })
+        .await?;
+    let topics: BTreeSet<&str> = group.partitions.iter().map(|lag| &*lag.topic).collect();
+    let topics: Vec<_> = [("", "All with committed offsets")]
+        .into_iter()
+        .chain(topics.into_iter().map(|topic| (topic, topic)))
+        .collect();
+    let field = |name, label| call.parameters.field(name, label);
+    let fields = html! {
+        @if !group.members.is_empty() && !call.is_post {
+            (notice(Tone::Warning, html! { "The group has " (plural(group.members.len(), "member")) ". Stop its consumers first." }))
+        }
+        (field("to", "New position").select(&POSITIONS))
+        (field("time", "Time").only_if("time").placeholder("-1h").hint(TIME_HINT).input())
+        (field("offset", "Offset").only_if("offset").hint("The next record that the group reads.").input())
+        (field("shift", "Number of records").only_if("shift").placeholder("-100").hint("A negative number moves backwards.").input())
+        (field("group", "Other group").only_if("group").input())
+        div.row {
+            (field("topic", "Topic").select(&topics))
+            (field("partition", "Partition").placeholder("All").input())
+        }
+    };
+    let change = Change::of_group(call, "Reset offsets", "/seek", Some(fields));
+    change.respond(|validate_only| run(call, validate_only)).await
+}
+
+/// The new position, and the command with the option for it.
+fn position(call: &Call) -> Result<(To, Command), Failure> {
+    let (parameters, command) = (&call.parameters, Command::new("group seek"));
+    Ok(match parameters.text("to") {
+        "start" => (To::Anchor(v1::SeekAnchor::Start.into()), command.option("--to", "start")),
+        "end" => (To::Anchor(v1::SeekAnchor::End.into()), command.option("--to", "end")),
+        "time" => {
+            let ms = parameters.time("time", call.now_ms())?;
+            (To::TimestampMs(ms), command.option("--to", format_args!("@{}", show_time(ms))))
+        }
+        "offset" => {
+            let offset = parameters.required("offset", "offset")?;
+            (To::Offset(offset), command.option("--to", offset))
+        }
+        "shift" => {
+            let text = parameters.text("shift").trim();
+            let invalid = |_| {
+                Failure::invalid(format!("{:?} is not a number of records: enter 100 or -100", shown(text)))
+            };
+            let records: i64 = text.parse().map_err(invalid)?;
+            (To::Shift(records), command.option("--to", format_args!("{records:+}")))
+        }
+        "group" => (
+            To::Group(parameters.text("group").to_owned()),
+            command.option("--to-group", parameters.text("group")),
+        ),
+        _ => return Err(Failure::invalid("the new position is required")),
+    })
+}
+
+async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
+    let (id, topic) = (call.parameters.text("id"), call.parameters.text("topic"));
+    let (to, command) = position(call)?;
+    let partition: Option<i32> = call.parameters.number("partition", "partition")?;
+    let scope = match (topic, partition) {
+        ("", None) => None,
+        ("", Some(_)) => return Err(Failure::invalid("choose the topic to which the partition belongs")),
+        (topic, None) => Some(topic.to_owned()),
+        (topic, Some(partition)) => Some(format!("{topic}:{partition}")),
+    };
+    let topics = scope.iter().map(|_| v1::TopicPartitions {
+        topic: topic.to_owned(),
+        partitions: Vec::from_iter(partition),
+        ..Default::default()
+    });
+    let mut pinned =
+        Vec::from_iter(if let To::TimestampMs(ms) = to { Some(("time", show_time(ms))) } else { None });
+    let request = v1::SeekGroupRequest {
+        group_id: id.to_owned(),
+        to: Some(to),
+        topics: topics.collect(),
+        validate_only,
+    };
+    let partitions = call.groups(Operation::Read).seek_group(request).await?.partitions;
+    pinned.push(("state", fingerprint(&partitions).to_string()));
+    let what = format!("the offsets of group {id} in {}", plural(partitions.len(), "partition"));
+    let moved = || partitions.iter().filter_map(|one| Some(one.after - one.before?));
+    let (again, skipped) =
+        (-moved().filter(|by| *by < 0).sum::<i64>(), moved().filter(|by| *by > 0).sum::<i64>());
+    let will = format!(
+        "This resets {what}. The group reads {} again, and skips {}.",
+        plural(again, "record"),
+        count(skipped)
+    );
+    let columns = [text("Partition"), numeric("Committed offset"), numeric("New offset"), numeric("Change")];
+    Ok(Effect {
+        details: partition_table(columns, partitions.iter().map(row)),
+        confirm: Some(id.to_owned()),
+        pinned,
+        next: vec![("Back to the group", call.options.group_url(id, ""))],
+        ..Effect::new(
+            will,
+            format!("Reset {what}."),
+            command.option_if("--topic", scope).flag("--execute").on(id),
+        )
+    })
+}
+
+/// Changes if a topic is created again or an offset is committed. So a shift that is submitted twice is applied once.
+fn fingerprint(partitions: &[v1::SoughtPartition]) -> u32 {
+    partitions.iter().fold(0, |sum, one| {
+        let parts =
+            [&one.topic_id[..], &one.partition.to_be_bytes(), &one.before.unwrap_or(-1).to_be_bytes()];
+        crc32c::crc32c_append(sum, &parts.concat())
+    })
+}
+
+fn row(one: &v1::SoughtPartition) -> [Markup; 4] {
+    let change = one.before.map(|before| one.after - before);
+    [
+        html! { span.name { (one.topic) ":" (one.partition) } },
+        known(one.before.map(count)),
+        html! { (count(one.after)) },
+        known(change.map(|change| format!("{}{}", if change > 0 { "+" } else { "" }, count(change)))),
+    ]
+}

@@ -1,0 +1,75 @@
+//! The problems of the cluster, at the top of the overview.
+
+use caudal_broker_api::access::{Needs, Operation};
+use caudal_display::health::{self, Problem};
+use caudal_proto::v1;
+use maud::{Markup, html};
+
+use crate::call::Call;
+use crate::limits::ROWS_PER_PAGE;
+use crate::reply::Failure;
+use crate::view::text::{count, plural, sentence, visible};
+use crate::view::widgets::{Tone, badge, card, notice};
+
+/// More problems of one kind than this are folded into one entry.
+const UNFOLDED_MAX: usize = 3;
+
+/// The same problems that `caudal cluster health` lists.
+pub(super) async fn find(
+    call: &Call,
+    cluster: &v1::DescribeClusterResponse,
+) -> Result<Vec<Problem>, Failure> {
+    let reported = call.context.needing(Needs::Cluster(Operation::Describe)).list_problems(false).await?;
+    let all = v1::ListPartitionsRequest { topic: String::new(), internal: true };
+    let partitions = call.topics(Operation::Describe).list_partitions(all)?.partitions;
+    let mut problems = health::of_brokers(cluster.control_leader, &cluster.nodes);
+    problems.extend(partitions.iter().flat_map(health::of_partition));
+    health::add_reported(&mut problems, reported.problems);
+    Ok(problems)
+}
+
+fn tone(problem: &Problem) -> Tone {
+    let is_mild = matches!(&*problem.kind, "behind" | "moving" | "node-draining" | "node-removing");
+    if is_mild || problem.is_warning() { Tone::Warning } else { Tone::Bad }
+}
+
+pub(super) fn section(mut problems: Vec<Problem>) -> Markup {
+    if problems.is_empty() {
+        return notice(
+            Tone::Good,
+            html! { b { "The cluster is healthy." } " All brokers are up, and all replicas are in sync." },
+        );
+    }
+    problems.sort_by_cached_key(|problem| (tone(problem), problem.kind.clone()));
+    let line = |problem: &Problem| html! { b { (visible(&problem.subject)) } " " span { (visible(&sentence(&problem.text))) } };
+    let list = html! {
+        ul.problems {
+            @for same in problems.chunk_by(|one, other| one.kind == other.kind) {
+                @let kind = badge(tone(&same[0]), &same[0].kind);
+                @if same.len() <= UNFOLDED_MAX {
+                    @for problem in same { li { (kind) div { (line(problem)) } } }
+                } @else {
+                    li {
+                        (kind)
+                        details {
+                            summary { (line(&same[0])) " " span.more { "And " (count(same.len() - 1)) " more" } }
+                            @for problem in same.iter().skip(1).take(ROWS_PER_PAGE) { div { (line(problem)) } }
+                            @if same.len() > ROWS_PER_PAGE + 1 { p.hint { code { "caudal cluster health" } " lists all of them." } }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    card("Problems", html! { span.hint { (plural(problems.len(), "problem")) } }, list)
+}
+
+#[test]
+fn serious_problems_come_first_and_thousands_of_one_kind_are_folded() {
+    let mut problems: Vec<_> =
+        (0..10_000).map(|at| health::problem("behind", format!("t:{at}"), "x")).collect();
+    problems.push(health::problem("node-down", "node 3".to_owned(), "x"));
+    let html = section(problems).into_string();
+    assert!(html.find("node-down").unwrap() < html.find("behind").unwrap());
+    assert!(html.contains("And 9,999 more") && html.len() < 10_000, "{}", html.len());
+}

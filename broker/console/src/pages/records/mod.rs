@@ -1,0 +1,6 @@
+//! The records of a topic: the list with its search and live tail, and a single record.
+
+pub(super) mod coverage;
+pub(crate) mod list;
+mod rows;
+pub(crate) mod single;

@@ -1,0 +1,166 @@
+//! The heading that all pages of a topic share, and the pages of its partitions and groups.
+
+use std::sync::Arc;
+
+use caudal_broker_api::access::{Operation, Right};
+use caudal_broker_api::topics::Topic;
+use caudal_display::size::show_size;
+use caudal_proto::v1;
+use maud::{Markup, html};
+
+use super::groups::time_lag;
+use crate::call::Call;
+use crate::changes::Command;
+use crate::reply::{Failure, Outcome};
+use crate::view::chart;
+use crate::view::icons::Icon;
+use crate::view::layout::{Page, Section};
+use crate::view::table::{Paging, numeric, table, text};
+use crate::view::text::{byte_rate, count, known, sentence};
+use crate::view::widgets::{Tone, badge, card, command, empty, figures, missing, name_link, tabs};
+
+pub(super) struct Heading {
+    pub topic: Arc<Topic>,
+    statistics: v1::GetStatisticsResponse,
+    states: Vec<v1::PartitionState>,
+}
+
+impl Heading {
+    pub(super) async fn load(call: &Call, lags: bool) -> Result<Heading, Failure> {
+        let (context, name) = (call.topics(Operation::Describe), call.topic.clone());
+        let topic = context.any_topic(&name)?;
+        let states =
+            context.list_partitions(v1::ListPartitionsRequest { topic: name.clone(), internal: false })?;
+        let statistics =
+            context.statistics(v1::GetStatisticsRequest { topic: name, lags, ..Default::default() }).await?;
+        Ok(Heading { topic, statistics, states: states.partitions })
+    }
+
+    pub(super) fn page(&self, call: &Call, tab: &str, content: Markup) -> Page {
+        let (topic, url) = (&self.topic, |page| call.options.topic_url(&call.topic, page));
+        let statistics = self.statistics.topics.first();
+        let rates = statistics.and_then(|statistics| statistics.rates);
+        let may = |operation| call.context.may(Right::topic(operation, &topic.name));
+        let pages = [
+            may(Operation::Read).then(|| ("Records", url(""))),
+            Some(("Partitions", url("/partitions"))),
+            Some(("Groups", url("/groups"))),
+            Some(("Settings", url("/settings"))),
+        ];
+        let body = html! {
+            (missing(&self.statistics.missing))
+            (figures(&[
+                ("Records", &known(statistics.map(|statistics| count(statistics.records)))),
+                ("Size", &known(statistics.map(|statistics| show_size(statistics.bytes)))),
+                ("Partitions", &count(topic.partition_count())),
+                ("Replicas", &topic.replica_count()),
+                ("Produced", &known(rates.map(|rates| byte_rate(rates.produced_bytes.into())))),
+                ("Fetched", &known(rates.map(|rates| byte_rate(rates.fetched_bytes.into())))),
+            ]))
+            (tabs("Topic", tab, &pages.into_iter().flatten().collect::<Vec<_>>()))
+            (content)
+        };
+        Page {
+            parents: vec![("Topics".to_owned(), call.options.url("/topics"))],
+            badges: badges(topic, &self.states),
+            actions: html! {
+                @if call.offers(Right::topic(Operation::Write, &topic.name)) {
+                    a.button.primary href=(url("/produce")) { (Icon::PLUS) "Produce record" }
+                }
+            },
+            ..Page::new(Section::Topics, &topic.name, body)
+        }
+    }
+}
+
+pub(super) fn badges(topic: &Topic, states: &[v1::PartitionState]) -> Markup {
+    let offline = states.iter().filter(|state| state.leader_node.is_none()).count();
+    let is_behind = |state: &&v1::PartitionState| state.replicas.iter().any(|replica| !replica.in_step);
+    let behind = states.iter().filter(|state| state.leader_node.is_some()).filter(is_behind).count();
+    html! {
+        @if topic.config.compacts { " " span.tag { "compacted" } }
+        @if offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", count(offline)))) }
+        @if behind > 0 { " " (badge(Tone::Warning, &format!("{} under-replicated", count(behind)))) }
+    }
+}
+
+pub(crate) async fn partitions(call: &Call) -> Outcome {
+    let (paging, heading) = (Paging::parse(&call.parameters)?, Heading::load(call, false).await?);
+    let url = |page| call.options.topic_url(&call.topic, page);
+    let logs = &heading.statistics.partitions;
+    let largest = logs.iter().map(|log| log.bytes).max().unwrap_or(0).max(1);
+    let may_read = call.context.may(Right::topic(Operation::Read, &call.topic));
+    let rows = paging.of(&heading.states).map(|state| {
+        let log = logs.binary_search_by_key(&state.partition, |log| log.partition).ok().map(|at| &logs[at]);
+        let number = state.partition.to_string();
+        [
+            if may_read { name_link(&number, url("").with("partition", &number)) } else { html! { (number) } },
+            partition_state(state),
+            known(state.leader_node.map(|node| format!("Broker {node}"))),
+            html! {
+                @for replica in &state.replicas {
+                    span.replica.behind[!replica.in_step] title=(if replica.in_step { "In sync" } else { "Out of sync" }) {
+                        (replica.node_id) @if !replica.in_step { span.unseen { " (out of sync)" } }
+                    } " "
+                }
+            },
+            known(log.map(|log| count(log.log_start))),
+            known(log.map(|log| count(log.high_watermark))),
+            known(log.map(|log| html! { (show_size(log.bytes)) meter.wide max=(largest) value=(log.bytes) aria-hidden="true" {} })),
+        ]
+    });
+    let columns = [
+        text("Partition"),
+        text("State"),
+        text("Leader").wide(),
+        text("Replicas"),
+        numeric("Start offset").wide(),
+        numeric("End offset").wide(),
+        numeric("Size"),
+    ];
+    let add = html! {
+        @if call.offers(Right::topic(Operation::Alter, &call.topic)) { a.button.small href=(url("/add-partitions")) { "Add partitions" } }
+    };
+    let list = html! { (table("Partitions", columns, rows)) (paging.links(heading.states.len(), &url("/partitions"))) };
+    let content = html! { div.charts { (chart::throughput(&heading.statistics.topic_history)) } (card("Partitions", add, list)) };
+    Ok(Page { refreshes: true, ..heading.page(call, "Partitions", content) }.into())
+}
+
+fn partition_state(state: &v1::PartitionState) -> Markup {
+    match state {
+        _ if !state.closed.is_empty() => {
+            html! { (badge(Tone::Bad, "Closed")) div.hint { (sentence(&state.closed)) } }
+        }
+        _ if state.leader_node.is_none() => badge(Tone::Bad, "No leader"),
+        _ if !state.moving_to.is_empty() => badge(Tone::Warning, "Moving"),
+        _ if state.replicas.iter().any(|replica| !replica.in_step) => {
+            badge(Tone::Warning, "Under-replicated")
+        }
+        _ => badge(Tone::Good, "In sync"),
+    }
+}
+
+pub(crate) async fn groups(call: &Call) -> Outcome {
+    let (paging, heading) = (Paging::parse(&call.parameters)?, Heading::load(call, true).await?);
+    let lags = &heading.statistics.lags;
+    let rows = paging.of(lags).map(|lag| {
+        let link = name_link(&lag.group_id, call.options.group_url(&lag.group_id, ""));
+        [link, html! { (count(lag.lag_records)) }, time_lag(Some(lag.lag_ms))]
+    });
+    let content = match lags.is_empty() {
+        true => empty(
+            "No group reads this topic",
+            html! {
+                p { "A group appears here a few seconds after one of its consumers subscribes." }
+                (command(&Command::new("consume").option("--group", "my-group").on(&call.topic)))
+            },
+        ),
+        false => html! {
+            div.card {
+                (table("Groups", [text("Group"), numeric("Lag in this topic"), numeric("Time lag")], rows))
+                (paging.links(lags.len(), &call.options.topic_url(&call.topic, "/groups")))
+            }
+        },
+    };
+    Ok(Page { refreshes: true, ..heading.page(call, "Groups", content) }.into())
+}

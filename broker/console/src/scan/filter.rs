@@ -1,0 +1,206 @@
+//! What a search looks for: a text, a regular expression, or `field = value`.
+
+use std::fmt::Write;
+use std::ops::Range;
+
+use caudal_proto::batch::Record;
+use regex::bytes::{Regex, RegexBuilder};
+
+use crate::json::{self, Token};
+use crate::limits::{REGEX_BYTES_MAX, SEARCH_BYTES_MAX};
+use crate::reply::Failure;
+
+/// The values of the parameters `match` and `in`, with their labels. The first is the default.
+pub(crate) const KINDS: [(&str, &str); 3] =
+    [("text", "Text"), ("regex", "Regular expression"), ("field", "Field = value")];
+pub(crate) const PARTS: [(&str, &str); 4] =
+    [("all", "Anywhere"), ("key", "Key"), ("value", "Value"), ("headers", "Headers")];
+
+#[derive(Debug, Clone)]
+pub(crate) struct Filter {
+    test: Test,
+    in_key: bool,
+    in_value: bool,
+    in_headers: bool,
+}
+
+#[derive(Debug, Clone)]
+enum Test {
+    Pattern(Regex),
+    /// A field of a JSON document, or a header. A value in quotes matches only strings.
+    Field {
+        path: String,
+        value: String,
+        is_quoted: bool,
+    },
+}
+
+impl Filter {
+    /// `None` if the text is empty.
+    pub(crate) fn parse(text: &str, kind: &str, part: &str) -> Result<Option<Filter>, Failure> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        if text.len() > SEARCH_BYTES_MAX {
+            return Err(Failure::invalid(format!("the search text is longer than {SEARCH_BYTES_MAX} bytes")));
+        }
+        let test = match kind {
+            "regex" => Test::Pattern(compile(RegexBuilder::new(text).size_limit(REGEX_BYTES_MAX))?),
+            "field" => field(text)?,
+            _ => Test::Pattern(compile(&mut RegexBuilder::new(&in_any_case(text)))?),
+        };
+        let includes = |name| part == name || !matches!(part, "key" | "value" | "headers");
+        Ok(Some(Filter {
+            test,
+            in_key: includes("key"),
+            in_value: includes("value"),
+            in_headers: includes("headers"),
+        }))
+    }
+
+    pub(crate) fn matches(&self, record: &Record) -> bool {
+        let header = |name: &[u8], content: Option<&[u8]>| match &self.test {
+            Test::Pattern(regex) => {
+                regex.is_match(name) || content.is_some_and(|bytes| regex.is_match(bytes))
+            }
+            Test::Field { path, value, .. } => name == path.as_bytes() && content == Some(value.as_bytes()),
+        };
+        (self.in_key && record.key.as_ref().is_some_and(|key| self.test.passes(key)))
+            || (self.in_value && record.value.as_ref().is_some_and(|value| self.test.passes(value)))
+            || (self.in_headers
+                && record.headers.iter().any(|(name, content)| header(&name, content.as_deref())))
+    }
+
+    /// The first match in a key or a value, to highlight it.
+    pub(crate) fn find(&self, text: &str, is_key: bool) -> Option<Range<usize>> {
+        let Test::Pattern(regex) = &self.test else { return None };
+        let found =
+            regex.find(text.as_bytes()).filter(|_| if is_key { self.in_key } else { self.in_value })?;
+        Some(text.floor_char_boundary(found.start())..text.ceil_char_boundary(found.end()))
+    }
+}
+
+impl Test {
+    fn passes(&self, bytes: &[u8]) -> bool {
+        match self {
+            Test::Pattern(regex) => regex.is_match(bytes),
+            Test::Field { path, value, is_quoted } => str::from_utf8(bytes).is_ok_and(|text| {
+                json::has_field(text, path, |token, text| match token {
+                    Token::String => json::unquoted(text).is_some_and(|text| text == *value),
+                    _ => !is_quoted && text == value,
+                })
+            }),
+        }
+    }
+}
+
+fn field(text: &str) -> Result<Test, Failure> {
+    let expected = || Failure::invalid("expected a field and a value, such as customer.id = 42");
+    let (path, value) = text.split_once('=').ok_or_else(expected)?;
+    let (path, value) = (path.trim(), value.strip_prefix('=').unwrap_or(value).trim());
+    let path = path.strip_prefix("$.").or(path.strip_prefix('.')).unwrap_or(path);
+    if path.is_empty() || path.ends_with(['!', '<', '>']) {
+        return Err(expected());
+    }
+    let quoted = json::unquoted(value);
+    Ok(Test::Field {
+        path: path.to_owned(),
+        is_quoted: quoted.is_some(),
+        value: quoted.unwrap_or(value.into()).into(),
+    })
+}
+
+/// A pattern for the text in upper or lower case. The Unicode tables that `(?i)` needs are not compiled into the broker.
+fn in_any_case(text: &str) -> String {
+    let mut pattern = String::new();
+    for c in text.chars() {
+        let mut cases = vec![c.to_string(), c.to_lowercase().to_string(), c.to_uppercase().to_string()];
+        cases.sort();
+        cases.dedup();
+        let cases: Vec<String> = cases.iter().map(|case| regex::escape(case)).collect();
+        write!(pattern, "(?:{})", cases.join("|")).expect("invariant: writing to a string succeeds");
+    }
+    pattern
+}
+
+fn compile(builder: &mut RegexBuilder) -> Result<Regex, Failure> {
+    builder.unicode(false).build().map_err(|error| {
+        let why = match error {
+            regex::Error::CompiledTooBig(_) => "it is too large; use smaller repetition counts".to_owned(),
+            other => other.to_string().rsplit("error: ").next().unwrap_or_default().to_owned(),
+        };
+        Failure::invalid(format!("the regular expression is not valid: {why}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use caudal_proto::batch::{Builder, Codec, records};
+
+    use super::*;
+
+    fn finds(text: &str, kind: &str, part: &str) -> bool {
+        let value = r#"{"id":9007199254740993,"to":{"city":"M\u00e1laga","zip":"29"},"items":[{"n":1},{"n":2}],"x":"Größe (a+b)"}"#;
+        let mut builder = Builder::new();
+        builder.push(0, Some(b"\xffuser-7"), Some(value.as_bytes()), [("trace", Some(&b"abc"[..]))]).unwrap();
+        let batch = builder.finish(Codec::None, None).unwrap();
+        let record = records(&batch, 0).unwrap().next().unwrap().unwrap();
+        Filter::parse(text, kind, part).unwrap().unwrap().matches(&record)
+    }
+
+    #[test]
+    fn a_text_is_found_in_any_case_but_only_in_the_chosen_part() {
+        for (text, home) in
+            [("USER-7", "key"), ("GRÖßE (A+B)", "value"), ("ABC", "headers"), ("trace", "headers")]
+        {
+            for (part, _) in PARTS {
+                assert_eq!(finds(text, "text", part), part == "all" || part == home, "{text} in {part}");
+            }
+        }
+        assert!(!finds("u.er", "text", "all") && finds(r"^\xffu.er-\d$", "regex", "all"));
+    }
+
+    #[test]
+    fn a_field_is_compared_exactly() {
+        for text in [
+            "id = 9007199254740993",
+            "to.city=Málaga",
+            ".to.zip == 29",
+            "to.zip = \"29\"",
+            "items.n = 2",
+            "trace = abc",
+        ] {
+            assert!(finds(text, "field", "all"), "{text}");
+        }
+        for text in [
+            "id = 9007199254740992",
+            "id = \"9007199254740993\"",
+            "zip = 29",
+            "n = 2",
+            "to.zip = 2",
+            "trace = ab",
+        ] {
+            assert!(!finds(text, "field", "all"), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_invalid_search_says_why() {
+        let error = |text: &str, kind| Filter::parse(text, kind, "").unwrap_err().message;
+        assert!(error("(a", "regex").ends_with("not valid: unclosed group"));
+        assert!(error("(a{100}){100}", "regex").contains("too large"));
+        assert!(
+            error("id", "field").contains("customer.id = 42")
+                && error("id != 1", "field").contains("expected")
+        );
+        assert!(error(&"a".repeat(SEARCH_BYTES_MAX + 1), "text").contains("longer than"));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_text_finds_itself(text in "\\PC{1,12}") {
+            let found = Filter::parse(&text, "text", "").unwrap().unwrap().find(&text, false);
+            proptest::prop_assert_eq!(found.map(|found| found.start), Some(0));
+        }
+    }
+}
