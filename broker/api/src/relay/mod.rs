@@ -78,7 +78,7 @@ impl RequestContext {
         })
     }
 
-    /// [`RequestContext::produce`] for any partitions. An item was not written if it has any other error than `UNKNOWN_OUTCOME`.
+    /// [`RequestContext::produce`] for any partitions. After `UNKNOWN_OUTCOME`, the caller decides whether to write again.
     ///
     /// # Errors
     /// The request is invalid, or has two items for one partition. Nothing is written then.
@@ -108,7 +108,10 @@ async fn long_poll(context: &RequestContext, request: &v1::FetchRequest) -> Vec<
         let _permit = context.polling.take(context.caller.address).await;
         Relay::new(context, call, wait).first(request.items.clone()).await
     };
-    let mut results = timeout(wait, polling).await.unwrap_or_default();
+    let mut results = tokio::select! {
+        results = timeout(wait, polling) => results.unwrap_or_default(),
+        () = context.stopping() => Vec::new(),
+    };
     results.retain(|(_, result)| result.error.is_none());
     results
 }

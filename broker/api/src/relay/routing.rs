@@ -8,7 +8,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::Topic;
 use caudal_proto::v1::{self, PartitionError};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::calls::{self, Call};
 use crate::RequestContext;
@@ -55,7 +55,7 @@ impl<C: Call> Relay<C> {
         }
     }
 
-    /// The last outcome of each item, in order.
+    /// The last outcome of each item, in order. A broker that shuts down repeats nothing.
     pub(super) async fn run(&self, items: Vec<C::Item>) -> Vec<C::Outcome> {
         let pause = Duration::from_millis(RELAY_PAUSE_MS);
         let (mut pending, mut outcomes) = (items.into_iter().enumerate().collect(), BTreeMap::new());
@@ -67,10 +67,10 @@ impl<C: Call> Relay<C> {
                 pending.extend(may_repeat.then_some((index, item)));
             }
             // A write that is begun at the last moment would only get an unknown outcome.
-            if pending.is_empty() || self.time_left() < 4 * pause {
+            let is_over = pending.is_empty() || self.time_left() < 4 * pause;
+            if is_over || timeout(pause, self.context.stopping()).await.is_ok() {
                 return outcomes.into_values().collect();
             }
-            sleep(pause).await;
         }
     }
 
