@@ -192,7 +192,7 @@ pub const MEMBERS_TOLD_MS: u64 = 2_000;
 pub const FORWARD_MS: u64 = 30_000;
 
 /// A broker that has been down for this long is not waited for. One that is merely slow counts as down for a shorter time.
-pub const DEAD_AFTER_MS: u64 = 2_000;
+pub const DEAD_AFTER_MS: u64 = 5_000;
 
 /// How often a call to another broker checks that.
 pub const DEAD_CHECK_MS: u64 = 250;

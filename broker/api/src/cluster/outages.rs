@@ -27,7 +27,7 @@ impl Outages {
 }
 
 impl RequestContext {
-    /// Whether a broker has been down at every call of this for [`DEAD_AFTER_MS`].
+    /// Whether every observation of the last [`DEAD_AFTER_MS`] has found a broker down. Each call is one observation.
     pub(crate) fn is_dead(&self, node: NodeId) -> bool {
         self.outages.observe(node, self.views.is_up(node), self.clock.now().mono_ms) >= DEAD_AFTER_MS
     }
