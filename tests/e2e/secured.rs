@@ -119,6 +119,8 @@ fn the_audit_trail_records_a_broker_that_joins_once() {
     let folder = tempfile::tempdir().unwrap();
     let key = KeyFile::create(folder.path()).unwrap();
     let mut cluster = Cluster::start_with(folder.path(), 1, &[&key.setting()]).unwrap();
+    // Otherwise its only replica might be placed on the broker that loses its data below.
+    wait_for_audit_topic(&key, &cluster.brokers[0]);
     cluster.join(folder.path(), 1).unwrap();
     // Without its meta log, a member asks to be admitted again.
     cluster.brokers[1].kill().unwrap();
@@ -126,7 +128,6 @@ fn the_audit_trail_records_a_broker_that_joins_once() {
     cluster.brokers[1].restart().unwrap();
     let (first, second) = (&cluster.brokers[0], &cluster.brokers[1]);
     as_operator(&key, first, &["topic", "create", "last-event"]);
-    wait_for_audit_topic(&key, first);
     let trail = polls().find_map(|()| {
         Some(as_operator(&key, first, &["consume", "__audit", "-e"]))
             .filter(|trail| trail.contains("last-event"))
