@@ -14,6 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncReadExt, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
@@ -125,7 +126,7 @@ impl Server {
         let head_time = Duration::from_millis(limits::HTTP_HEAD_MS);
         // A failure only costs latency.
         let _ = tcp.set_nodelay(true);
-        let stream = match timeout(head_time, self.acceptor.accept(tcp)).await {
+        let mut stream = match timeout(head_time, self.acceptor.accept(tcp)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => return tracing::debug!(%from, "an HTTP connection ended as it began: {error}"),
             Err(_) => return tracing::debug!(%from, "an HTTP connection took too long to begin"),
@@ -135,12 +136,20 @@ impl Server {
             let client = connected.with_header(request.headers().get(AUTHORIZATION).cloned());
             async { Ok::<_, Infallible>(self.respond(request, client, &activity).await) }
         });
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(head_time)
-            .max_buf_size(limits::HTTP_HEAD_BYTES_MAX)
-            .max_headers(limits::HTTP_HEADERS_MAX)
-            .serve_connection(TokioIo::new(stream), service);
+        let connection = async {
+            http1::Builder::new()
+                .timer(TokioTimer::new())
+                .header_read_timeout(head_time)
+                .max_buf_size(limits::HTTP_HEAD_BYTES_MAX)
+                .max_headers(limits::HTTP_HEADERS_MAX)
+                .serve_connection(TokioIo::new(&mut stream), service)
+                .await?;
+            if *activity.borrow() == Activity::Idle {
+                // Closing with unread bytes of a rejected form would reset the connection, and the browser would lose the page.
+                let _ = copy(&mut stream.take(limits::HTTP_DISCARDED_BYTES_MAX), &mut sink()).await;
+            }
+            hyper::Result::Ok(())
+        };
         let mut changes = activity.subscribe();
         let stalled = async {
             while timeout(Duration::from_millis(limits::HTTP_STEP_MS), changes.changed()).await.is_ok() {}

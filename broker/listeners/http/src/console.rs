@@ -71,7 +71,7 @@ pub(crate) struct ConsoleService {
 }
 
 /// Why a request does not reach its page.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Rejection {
     status: StatusCode,
     title: &'static str,

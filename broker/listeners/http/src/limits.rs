@@ -18,6 +18,9 @@ pub const HTTP_HEAD_MS: u64 = 5_000;
 /// How long a connection may take for one request, or to read its response.
 pub const HTTP_STEP_MS: u64 = 30_000;
 
+/// How much of a rejected form is read and discarded before its connection is reset.
+pub const HTTP_DISCARDED_BYTES_MAX: u64 = 64 << 20;
+
 /// Metrics pages that may be in memory at a time, while they are made or sent: one has about 100 bytes for each series.
 pub const HTTP_PAGES_MAX: usize = 4;
 

@@ -34,8 +34,8 @@ pub(super) fn check(options: &ConsoleOptions, head: &Parts) -> Result<(), Reject
 
 /// The response to a plaintext request that needs a login.
 pub(super) fn upgrade_to_https(head: &Parts) -> Result<Page, Rejection> {
-    // A proxy that terminates TLS would be redirected forever.
-    if !head.method.is_safe() || is_proxied(&head.headers) {
+    // A script may not follow a redirect to another origin, and a proxy that terminates TLS would be redirected forever.
+    if !head.method.is_safe() || !is_navigation(&head.headers) || is_proxied(&head.headers) {
         let message =
             "This broker accepts logins only over TLS. Use https://, also from a proxy to the broker.";
         return Err(Rejection::new(StatusCode::FORBIDDEN, "HTTPS is required", message));
@@ -140,10 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_direct_read_is_redirected_to_https() {
-        let redirected = upgrade_to_https(&head("GET", &[("host", "h:1")])).unwrap();
+    fn only_a_direct_navigation_is_redirected_to_https() {
+        let (host, navigate) = (("host", "h:1"), ("upgrade-insecure-requests", "1"));
+        let redirected = upgrade_to_https(&head("GET", &[host, navigate])).unwrap();
         assert_eq!(redirected.headers()["location"], "https://h:1/ui/topics?a=b");
-        assert!(upgrade_to_https(&head("POST", &[("host", "h:1")])).is_err());
-        assert!(upgrade_to_https(&head("GET", &[("host", "h:1"), ("x-forwarded-proto", "https")])).is_err());
+        assert!(upgrade_to_https(&head("GET", &[host])).is_err());
+        assert!(upgrade_to_https(&head("POST", &[host, navigate])).is_err());
+        assert!(upgrade_to_https(&head("GET", &[host, navigate, ("x-forwarded-proto", "https")])).is_err());
     }
 }
