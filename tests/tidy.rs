@@ -15,6 +15,8 @@ mod docs_samples;
 mod features;
 #[path = "tidy/files.rs"]
 mod files;
+#[path = "tidy/html.rs"]
+mod html;
 #[path = "tidy/modules.rs"]
 mod modules;
 #[path = "tidy/source.rs"]
@@ -37,6 +39,11 @@ fn crates_depend_only_as_the_picture_says() {
 #[test]
 fn files_are_documented_well_named_and_finished() {
     none(&files::breaches(&source::tree()));
+}
+
+#[test]
+fn the_console_has_no_unescaped_html() {
+    none(&html::breaches(&source::tree()));
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod beside;
 mod board;
 mod cluster;
 mod compaction;
+mod console;
 mod damage;
 mod deleted_files;
 mod elections;

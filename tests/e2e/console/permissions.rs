@@ -1,0 +1,118 @@
+//! Every route of the console, for users who lack its permission. The routes come from the console's own table.
+
+use std::time::Duration;
+
+use caudal_broker_console::{Route, routes};
+use caudal_client::NewRecord;
+use caudal_harness::wait::{PATIENCE, polls};
+
+use super::Secured;
+use super::client::{Client, Response, encode};
+
+/// The names of a topic, and of a group and a transaction, that exist; and names of the same length that do not.
+const EXISTING: [&str; 2] = ["secret-topic", "secret-id"];
+const ABSENT: [&str; 2] = ["absent-topic", "absent-id"];
+
+/// Three brokers with a record, a group, an open transaction, users and an ACL. Each has a name that begins with `secret`.
+async fn with_secrets() -> Secured {
+    let (secured, [topic, id]) = (Secured::start(3, &[]), EXISTING);
+    secured.run(&["topic", "create", topic], "");
+    secured.run(&["produce", topic, "-k", "secret-record", "-H", "h=secret-record"], "secret-record\n");
+    secured.run(&["group", "seek", id, "--to", "start", "--topic", topic, "--execute"], "");
+    secured.create_user("secret-admin", &["--admin"]);
+    secured.run(&["access", "allow", "secret-admin", "read", "secret-acl"], "");
+    let client = caudal_client::Client::builder(&secured.cluster.addresses()).request_timeout(PATIENCE);
+    let client = client.cluster_key_file(&secured.key.path).connect().await.unwrap();
+    let producer = client.transactional_producer(id).transaction_timeout(Duration::from_secs(3600));
+    let mut producer = producer.build().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(NewRecord::to(topic).value("secret-record")).await.unwrap();
+    producer.flush().await.unwrap();
+    // Dropping it would abort the transaction.
+    std::mem::forget(producer);
+    secured
+}
+
+/// Sends a request that is valid for the route. `more` are further fields of a form.
+fn request(client: &Client, route: &Route, [topic, id]: [&str; 2], more: &[(&str, &str)]) -> Response {
+    let query = [
+        [("id", id), ("topic", topic), ("name", "planted"), ("partition", "0"), ("offset", "0")],
+        [("before", "offset"), ("to", "end"), ("count", "1"), ("key", "retention.ms"), ("value", "1d")],
+    ];
+    let path = format!("/ui{}?{}", route.path.replace("{topic}", topic), encode(&query.concat()));
+    // An election makes a request fail temporarily.
+    let send = || if route.method.is_safe() { client.get(&path) } else { client.post(&path, more) };
+    polls().map(|()| send()).find(|response| response.status != 503).expect("a final response")
+}
+
+/// The names and values of the hidden fields in a page.
+fn hidden_fields(page: &str) -> Vec<(&str, &str)> {
+    let inputs = page.split("<input type=\"hidden\" name=\"").skip(1);
+    let parts = inputs.map(|input| input.split('"').collect::<Vec<_>>());
+    parts.map(|parts| (parts[0], parts[2])).collect()
+}
+
+/// Calls `check` with each route, and with the form that applies its change for an administrator.
+fn each_route(secured: &Secured, check: impl Fn(&Route, &[(&str, &str)])) {
+    let state = || {
+        let commands: [&[&str]; 4] = [
+            &["topic", "list"],
+            &["consume", EXISTING[0], "-e", "--isolation", "uncommitted"],
+            &["group", "list"],
+            &["transaction", "list"],
+        ];
+        commands.map(|command| secured.run(command, "").matches("secret").count())
+    };
+    let (admin, before) = (secured.session(0, "secret-admin"), state());
+    for route in routes() {
+        let preview = request(&admin, &route, EXISTING, &[("step", "preview")]);
+        assert_eq!(preview.status, 200, "the test's request must be valid for {route:?}: {}", preview.body);
+        let name = if route.path.contains("{topic}") { EXISTING[0] } else { EXISTING[1] };
+        check(&route, &[&hidden_fields(&preview.body)[..], &[("step", "apply"), ("confirm", name)]].concat());
+    }
+    assert_eq!(state(), before);
+    assert!(!secured.run(&["topic", "list"], "").contains("planted"));
+}
+
+#[tokio::test]
+async fn a_user_without_permissions_learns_nothing_and_changes_nothing() {
+    let secured = with_secrets().await;
+    secured.create_user("eve", &[]);
+    let sessions = [0, 1, 2].map(|broker| secured.session(broker, "eve"));
+    each_route(&secured, |route, form| {
+        request(&secured.anonymous(0), route, ABSENT, &[]).assert(401, "type=\"password\"");
+        for eve in &sessions {
+            let response = request(eve, route, EXISTING, form);
+            assert!(route.method.is_safe() || response.status == 403, "{route:?}: {response:?}");
+            let both = || {
+                [EXISTING, ABSENT].map(|names @ [topic, id]| {
+                    let response = request(eve, route, names, &[("step", "preview")]);
+                    let body = response.body.replace(topic, "TOPIC").replace(id, "ID");
+                    assert!(!body.contains("secret"), "{route:?}: {body}");
+                    (response.status, body)
+                })
+            };
+            // A broker that is slow to respond adds a warning to one of the two.
+            let is_same = polls().map(|()| both()).any(|[existing, absent]| existing == absent);
+            assert!(is_same, "{route:?} shows whether a name exists: {:#?}", both());
+        }
+    });
+}
+
+#[tokio::test]
+async fn a_user_who_may_describe_everything_sees_no_record_and_changes_nothing() {
+    let secured = with_secrets().await;
+    secured.create_user("monitor", &[]);
+    let everything = ["*", "--group", "*", "--transactional-id", "*", "--cluster"];
+    secured.run(&[&["access", "allow", "monitor", "describe"], &everything[..]].concat(), "");
+    let sessions = [0, 1, 2].map(|broker| secured.session(broker, "monitor"));
+    each_route(&secured, |route, form| {
+        for monitor in &sessions {
+            let response = request(monitor, route, EXISTING, form);
+            assert!(!response.body.contains("secret-record"), "{route:?}: {response:?}");
+            let is_forbidden = !route.method.is_safe() || route.path == "/audit";
+            assert!(!is_forbidden || response.status == 403, "{route:?}: {response:?}");
+        }
+    });
+    assert!(polls().any(|()| sessions[0].get("/ui/topics").body.contains(EXISTING[0])));
+}
