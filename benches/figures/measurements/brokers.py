@@ -42,7 +42,7 @@ class Broker:
     process: subprocess.Popen[str]
 
     def __init__(self, binary: str, data: Path, settings: Sequence[str]) -> None:
-        self.data, self.address, self.node = data, "", 0
+        self.data, self.address, self.node, self.console = data, "", 0, ""
         self._log = data.with_suffix(".log")
         # Release 0.1.0 has no Kafka listener, and rejects its key.
         with suppress(Failed):
@@ -66,7 +66,7 @@ class Broker:
         if not line.startswith("ready "):
             raise Failed(f"a broker did not start:\n{self.log()[-4000:]}")
         fields = dict(field.split("=", 1) for field in line.split()[1:])
-        self.address, self.node = fields["grpc"], int(fields["node"])
+        self.address, self.node, self.console = fields["grpc"], int(fields["node"]), fields.get("console", "")
 
     def kill(self) -> None:
         self.process.kill()
@@ -80,9 +80,12 @@ class Broker:
         return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
 
     def memory_mib(self) -> int:
+        return self.memory_kib() // 1024
+
+    def memory_kib(self) -> int:
         """RssAnon: without mapped files."""
         status = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
-        return next(int(line.split()[1]) // 1024 for line in status if line.startswith("RssAnon"))
+        return next(int(line.split()[1]) for line in status if line.startswith("RssAnon"))
 
 
 class Cluster:
