@@ -207,6 +207,7 @@ part_tools() {
     need node nodejs
     need npm npm
     need kcat kcat
+    need chromium chromium
     install_rust
     cargo --version
 }

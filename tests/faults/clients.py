@@ -129,6 +129,7 @@ class Broker(Door):
             raise Broken(f"the broker said {line!r} and ended with {self.process.wait(PATIENCE)}:\n{self.tail()}")
         fields = dict(field.split("=", 1) for field in line.split()[1:])
         self.address, self.node, self.window = fields["grpc"], int(fields["node"]), fields["http"]
+        self.ready = fields
 
     def start(self):
         self.spawn()

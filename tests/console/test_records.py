@@ -1,0 +1,120 @@
+"""Browsing, searching, tailing and producing records."""
+
+import json
+
+from clients import PATIENCE
+from playwright.sync_api import expect
+
+MARKUP = "</pre></td><script>alert(1)</script><img src=x onerror=alert(2)>"
+
+
+def values(tab):
+    return tab.rows("Records").locator("td.value summary")
+
+
+def test_records_are_paged_from_any_position(tab, site, topic):
+    tab.open(f"topics/{topic}")
+    tab.shows("No records yet")
+    site.produce(topic, range(60))
+    tab.open(f"topics/{topic}")
+    expect(values(tab)).to_have_text([str(number) for number in range(59, 9, -1)])
+    tab.follow("Older records")
+    expect(values(tab)).to_have_text([str(number) for number in range(9, -1, -1)])
+    assert [json.loads(line)["offset"] for line in tab.download("Download").splitlines()] == list(range(9, -1, -1))
+    for fields, first in [
+        ({"Start at": "Oldest"}, "0"),
+        ({"Start at": "Offset", "Offset": "57"}, "57"),
+        ({"Start at": "Time", "Time (UTC)": "-1h"}, "0"),
+    ]:
+        tab.fill(fields)
+        tab.press("Search")
+        expect(values(tab).first).to_have_text(first)
+
+
+def test_a_search_covers_keys_values_and_headers(tab, site, topic):
+    site.produce(topic, ["in the key"], "-k", "needle")
+    site.produce(topic, ["in a header"], "-H", "trace=needle")
+    site.produce(topic, ["a needle", '{"customer":{"id":42}}', *["hay"] * 100])
+    tab.open(f"topics/{topic}")
+    for fields, found in [
+        ({"Search for": "needle"}, ["a needle", "in a header", "in the key"]),
+        ({"Look in": "Headers"}, ["in a header"]),
+        ({"Search for": "^ne+dle$", "Match": "Regular expression", "Look in": "Key"}, ["in the key"]),
+        ({"Search for": "customer.id = 42", "Match": "Field = value", "Look in": "Anywhere"}, ['{"customer":{"id":42}}']),
+    ]:
+        tab.fill(fields)
+        tab.press("Search")
+        expect(values(tab)).to_have_text(found)
+        tab.shows("Scanned 104 of 104 offsets")
+    tab.fill({"Search for": "(", "Match": "Regular expression"})
+    tab.press("Search")
+    expect(tab.page.get_by_role("alert")).to_contain_text("regular expression")
+
+
+def test_a_record_keeps_its_exact_numbers_and_bytes(tab, site, topic):
+    producer, binary = site.producer(), bytes(range(256))
+    producer.produce(topic, b'{"id":18446744073709551615}')
+    producer.produce(topic, binary, key=b"\xff\x00", headers=[("h", b"\xfe")])
+    assert producer.flush(PATIENCE) == 0
+    tab.open(f"topics/{topic}")
+    values(tab).last.click()
+    tab.follow("Open record")
+    tab.shows('"id": 18446744073709551615')
+
+    tab.open(f"topics/{topic}/record?partition=0&offset=1")
+    tab.shows("00 01 02 03")
+    assert (tab.download("Download the key"), tab.download("Download the value")) == (b"\xff\x00", binary)
+    tab.follow("Send again")
+    tab.press("Produce record")
+    _, original, copy = map(json.loads, site.must("consume", topic, "-e", "-f", "json").splitlines())
+    assert {**copy, "offset": 1, "timestamp": 0} == {**original, "timestamp": 0}
+
+
+def test_markup_stays_text_from_the_form_to_the_live_tail(tab, site, topic):
+    tab.open(f"topics/{topic}")
+    tab.follow("Produce record")
+    tab.fill({"Key": MARKUP, "Value": MARKUP, "Headers": f"<b>={MARKUP}"})
+    tab.press("Produce record")
+    tab.page.reload()
+    tab.shows(MARKUP)
+    assert site.values(topic) == [MARKUP], "a reload does not produce the record again"
+
+    tab.open(f"topics/{topic}")
+    tab.page.get_by_role("button", name="Live tail").click()
+    site.produce(topic, [MARKUP], "-k", MARKUP)
+    expect(values(tab)).to_have_text([MARKUP, MARKUP])
+    tab.fill({"Search for": MARKUP})
+    tab.press("Search")
+    expect(values(tab)).to_have_count(2)
+    expect(tab.main.locator("img, script")).to_have_count(0)
+
+
+def test_the_live_tail_shows_each_matching_record_once(tab, site, topic):
+    tab.open(f"topics/{topic}?q=keep")
+    tail = tab.page.get_by_role("button", name="Live tail")
+    tail.click()
+    site.produce(topic, ["keep 1", "drop"])
+    expect(values(tab)).to_have_text(["keep 1"])
+    tail.click()
+    site.produce(topic, ["keep 2"])
+    tail.click()
+    site.produce(topic, ["keep 3"])
+    expect(values(tab)).to_have_text(["keep 3", "keep 2", "keep 1"])
+
+
+def test_a_form_above_the_limit_gets_an_error_page(tab, site, topic):
+    tab.open(f"topics/{topic}/produce")
+    tab.field("Value").evaluate("field => { field.hidden = true; field.value = 'x'.repeat(5 << 20); }")
+    tab.press("Produce record")
+    tab.shows("The form is too large")
+    assert site.values(topic) == []
+
+
+def test_pages_and_forms_work_without_scripts(admin_tab, site, topic):
+    tab = admin_tab(java_script_enabled=False)
+    tab.open(f"topics/{topic}/produce")
+    tab.field("Value").fill("plain")
+    tab.press("Produce record")
+    tab.follow("Open topic")
+    expect(values(tab)).to_have_text(["plain"])
+    expect(tab.page.get_by_role("button", name="Live tail")).to_be_hidden()
