@@ -19,6 +19,12 @@ pub(crate) const RECORDS_PER_POLL: usize = 100;
 pub(crate) const PREVIEW_BYTES: usize = 4 << 10;
 pub(crate) const DETAIL_BYTES: usize = 256 << 10;
 
+/// A match is highlighted only within these bytes of a value, because that search is outside the scan's time limit.
+pub(crate) const HIGHLIGHT_BYTES: usize = 16 << 10;
+
+/// The file of a page's records. It is built in memory, and escapes can make it six times as large as the records.
+pub(crate) const DOWNLOAD_BYTES_MAX: usize = 64 << 20;
+
 /// JSON is not indented further than this. Otherwise its formatted size would grow with the square of its depth.
 pub(crate) const JSON_INDENT_MAX: usize = 24;
 

@@ -115,11 +115,12 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
     let moved = || partitions.iter().filter_map(|one| Some(one.after - one.before?));
     let (again, skipped) =
         (-moved().filter(|by| *by < 0).sum::<i64>(), moved().filter(|by| *by > 0).sum::<i64>());
-    let will = format!(
-        "This resets {what}. The group reads {} again, and skips {}.",
-        plural(again, "record"),
-        count(skipped)
-    );
+    let mut will = format!("This resets {what}.");
+    for (records, effect) in
+        [(again, "read again"), (skipped, "skipped")].into_iter().filter(|(records, _)| *records > 0)
+    {
+        will += &format!(" {} will be {effect}.", plural(records, "record"));
+    }
     let columns = [text("Partition"), numeric("Committed offset"), numeric("New offset"), numeric("Change")];
     Ok(Effect {
         details: partition_table(columns, partitions.iter().map(row)),

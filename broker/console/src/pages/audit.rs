@@ -13,8 +13,8 @@ use crate::limits::RECORDS_PER_PAGE;
 use crate::reply::Outcome;
 use crate::scan::filter::Filter;
 use crate::scan::{Cursor, Origin, Query};
-use crate::view::table::{filter, table, text};
-use crate::view::text::{count, known, sentence, time, visible};
+use crate::view::table::{filter, numeric, table, text};
+use crate::view::text::{count, known, time, visible};
 use crate::view::widgets::{Tone, badge, empty};
 
 const TOPIC: &str = "__audit";
@@ -57,7 +57,8 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         row(&serde_json::from_slice(record.value.as_deref().unwrap_or_default()).unwrap_or_default())
     });
     let list = call.options.url("/audit");
-    let columns = [text("Time (UTC)"), text("Event"), text("User"), text("Details"), text("Client").wide()];
+    let columns =
+        [text("Time (UTC)"), text("Event"), text("User"), text("Details"), numeric("Client").wide()];
     let content = html! {
         (coverage::errors(&found))
         div.card {
@@ -85,7 +86,7 @@ fn row(event: &Event) -> [Markup; 5] {
         time(event.time_ms),
         kind,
         known((!event.user.is_empty()).then(|| visible(&event.user))),
-        html! { span.name { (visible(&sentence(&event.what))) } @if event.count > 1 { " " span.tag { (count(event.count)) " times" } } },
+        html! { span.name { (visible(&event.what)) } @if event.count > 1 { " " span.tag { (count(event.count)) " times" } } },
         html! { (known(event.address.as_ref())) " " span.faint { (event.listener) } },
     ]
 }

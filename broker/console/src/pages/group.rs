@@ -21,7 +21,8 @@ use crate::view::widgets::{Tone, card, figures, message, missing, name_link, not
 pub(crate) async fn page(call: &Call) -> Outcome {
     let (id, paging) = (call.parameters.text("id"), Paging::parse(&call.parameters)?);
     let context = call.groups(Operation::Describe);
-    let group = context.describe_group(v1::DescribeGroupRequest { group_id: id.to_owned() }).await?;
+    let mut group = context.describe_group(v1::DescribeGroupRequest { group_id: id.to_owned() }).await?;
+    group.partitions.sort_by(|one, other| one.topic.cmp(&other.topic));
     let history = context.statistics(v1::GetStatisticsRequest { group: id.to_owned(), ..Default::default() });
     let (history, explanation) = tokio::join!(history, explanation(call, id));
     let (history, summary) = (history?, group.group.clone().unwrap_or_default());

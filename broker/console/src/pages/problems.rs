@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use crate::call::Call;
 use crate::limits::ROWS_PER_PAGE;
 use crate::reply::Failure;
-use crate::view::text::{count, plural, sentence, visible};
+use crate::view::text::{count, plural, prose, visible};
 use crate::view::widgets::{Tone, badge, card, notice};
 
 /// More problems of one kind than this are folded into one entry.
@@ -41,7 +41,8 @@ pub(super) fn section(mut problems: Vec<Problem>) -> Markup {
         );
     }
     problems.sort_by_cached_key(|problem| (tone(problem), problem.kind.clone()));
-    let line = |problem: &Problem| html! { b { (visible(&problem.subject)) } " " span { (visible(&sentence(&problem.text))) } };
+    let line =
+        |problem: &Problem| html! { b { (visible(&problem.subject)) } " " span { (prose(&problem.text)) } };
     let list = html! {
         ul.problems {
             @for same in problems.chunk_by(|one, other| one.kind == other.kind) {

@@ -43,6 +43,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
             }))
         } @else {
             div.card {
+                header { h2 { "Open transactions" } span.hint { "Consumers of committed records cannot read past them." } }
                 (table("Open transactions", columns, rows))
                 (paging.links(listed.transactions.len(), &call.options.url("/transactions")))
             }

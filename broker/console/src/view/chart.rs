@@ -12,7 +12,7 @@ use super::text::{NONE, byte_rate, count, decimal, rounded};
 const HEIGHT: f64 = 200.0;
 
 /// A chart shows the shortest of these periods that contains all its values.
-const PERIODS_MINUTES: [usize; 4] = [2, 10, 30, 60];
+const PERIODS_MINUTES: [usize; 6] = [2, 4, 10, 20, 30, 60];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Unit {
@@ -162,8 +162,6 @@ mod tests {
             chart("Lag", Unit::Duration, &[series], &[("Lag", Measure::LagMs)]).into_string()
         };
         assert!(shown(0).contains("No data yet"));
-        assert!(
-            shown(13).contains("in the last 10 minutes") && shown(360).contains("in the last 60 minutes")
-        );
+        assert!(shown(13).contains("in the last 4 minutes") && shown(360).contains("in the last 60 minutes"));
     }
 }

@@ -36,6 +36,15 @@ pub(crate) fn sentence(message: &str) -> String {
     text
 }
 
+/// A [`sentence`] in which text between backticks is shown as code.
+pub(crate) fn prose(message: &str) -> Markup {
+    html! {
+        @for (at, part) in sentence(message).split('`').enumerate() {
+            @if at % 2 == 1 { code { (visible(part)) } } @else { (visible(part)) }
+        }
+    }
+}
+
 /// An unsigned number in groups of three digits.
 pub(crate) fn count(value: impl TryInto<i64>) -> String {
     number(value.try_into().unwrap_or(i64::MAX))

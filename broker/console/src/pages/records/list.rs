@@ -5,16 +5,18 @@ use std::ops::Range;
 use caudal_broker_api::access::{Operation, Right};
 use caudal_broker_api::errors::shown;
 use caudal_display::record::Document;
+use caudal_display::size::show_size;
+use http::StatusCode;
 use maud::{Markup, html};
 
 use super::{coverage, rows};
 use crate::call::Call;
 use crate::changes::Command;
-use crate::limits::{PARTITIONS_PER_SCAN, RECORDS_PER_PAGE, RECORDS_PER_POLL};
+use crate::limits::{DOWNLOAD_BYTES_MAX, PARTITIONS_PER_SCAN, RECORDS_PER_PAGE, RECORDS_PER_POLL};
 use crate::pages::topic::Heading;
 use crate::reply::{Failure, Outcome, Reply};
 use crate::scan::filter::{Filter, KINDS, PARTS};
-use crate::scan::{Cursor, Found, Origin, Query};
+use crate::scan::{Coverage, Cursor, Found, Origin, Query};
 use crate::url::{Parameters, Url};
 use crate::view::icons::Icon;
 use crate::view::layout::Page;
@@ -95,7 +97,7 @@ fn search_form(parameters: &Parameters, action: Url) -> Markup {
             (parameters.field("offset", "Offset").only_if("offset").placeholder("0").input())
             (parameters.field("time", "Time (UTC)").only_if("time").placeholder("-1h or 2026-11-25 08:00").input())
             (parameters.field("partition", "Partition").placeholder("All").input())
-            (parameters.field("q", "Search for").placeholder("Text, pattern, or customer.id = 42").input())
+            (parameters.field("q", "Search for").placeholder("Anything in a key, value or header").input())
             (parameters.field("match", "Match").select(&KINDS))
             (parameters.field("in", "Look in").select(&PARTS))
             @if parameters.get("uncommitted").is_some() { input type="hidden" name="uncommitted" value="1"; }
@@ -181,7 +183,7 @@ fn nothing(call: &Call, found: &Found, query: &Query) -> Markup {
 pub(crate) async fn tail(call: &Call) -> Outcome {
     let query = Query { origin: Origin::Tail, limit: RECORDS_PER_POLL, ..query(call)? };
     let found = query.run(call, &call.topic).await?;
-    let is_retried = |one: &&crate::scan::Coverage| one.error.is_some() && one.scanned.is_empty();
+    let is_retried = |one: &&Coverage| one.error.is_some() && one.scanned.is_empty();
     let skipped: i64 = found.partitions.iter().filter(|one| !is_retried(one)).map(|one| one.remaining).sum();
     let failed = found.partitions.iter().filter(|one| one.error.is_some()).count();
     Ok(Reply::Fragment(html! {
@@ -200,7 +202,7 @@ pub(crate) async fn download(call: &Call) -> Outcome {
     if let Some(error) = found.partitions.iter().find_map(|one| Some((one.partition, one.error.as_ref()?))) {
         let message =
             format!("cannot read partition {}: {}; select other partitions, or try again", error.0, error.1);
-        return Err(Failure::new(http::StatusCode::SERVICE_UNAVAILABLE, message));
+        return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, message));
     }
     let mut lines = Vec::new();
     for (partition, record) in &found.records {
@@ -210,6 +212,12 @@ pub(crate) async fn download(call: &Call) -> Outcome {
         serde_json::to_writer(&mut lines, &document)
             .expect("invariant: texts and numbers can be written as JSON");
         lines.push(b'\n');
+        if lines.len() > DOWNLOAD_BYTES_MAX {
+            let limit = show_size(DOWNLOAD_BYTES_MAX as u64);
+            return Err(Failure::invalid(format!(
+                "the file would be larger than {limit}: download single records, or use caudal consume"
+            )));
+        }
     }
     Ok(Reply::Download(format!("{}.jsonl", call.topic), lines.into()))
 }

@@ -5,8 +5,9 @@ use caudal_proto::batch::Record;
 use maud::{Markup, html};
 
 use crate::call::Call;
-use crate::limits::{DETAIL_BYTES, PREVIEW_BYTES};
+use crate::limits::{HIGHLIGHT_BYTES, PREVIEW_BYTES};
 use crate::scan::{Found, Query};
+use crate::url::Url;
 use crate::view::text::{count, time};
 use crate::view::value::{Value, headers, null};
 use crate::view::widgets::copy_button;
@@ -32,7 +33,7 @@ pub(super) fn table(call: &Call, found: &Found, query: &Query) -> Markup {
 pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
     let line = |bytes: Option<&[u8]>, is_key| {
         let Some(bytes) = bytes else { return null() };
-        let value = Value::new(bytes, if query.filter.is_some() { DETAIL_BYTES } else { PREVIEW_BYTES });
+        let value = Value::new(bytes, if query.filter.is_some() { HIGHLIGHT_BYTES } else { PREVIEW_BYTES });
         value.line(
             query.filter.as_ref().zip(value.text()).and_then(|(filter, text)| filter.find(text, is_key)),
         )
@@ -49,7 +50,7 @@ pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
                 td.value {
                     details {
                         summary { (line(record.value.as_deref(), false)) }
-                        div.unfolded { (unfolded(record)) a href=(permalink) { "Open record" } }
+                        div.unfolded { (unfolded(record, &permalink)) }
                     }
                 }
                 td.number.size { (show_size(record.value.as_ref().map_or(0, |value| value.len() as u64))) }
@@ -58,12 +59,16 @@ pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
     }
 }
 
-fn unfolded(record: &Record) -> Markup {
+fn unfolded(record: &Record, permalink: &Url) -> Markup {
     html! {
         @match &record.value {
             Some(value) => div.code { (Value::new(value, PREVIEW_BYTES).block()) (copy_button("Copy the value")) },
             None => p.hint { "The value is null. In a compacted topic, this deletes the key." },
         }
-        @if !record.headers.is_empty() { (headers(&record.headers, PREVIEW_BYTES)) }
+        div.parts {
+            @if let Some(key) = &record.key { h3 { "Key" } code.name { (Value::new(key, PREVIEW_BYTES).line(None)) } }
+            @if !record.headers.is_empty() { h3 { "Headers" } (headers(&record.headers, PREVIEW_BYTES)) }
+            a.button.small href=(permalink) { "Open record" }
+        }
     }
 }

@@ -52,7 +52,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         consume = consume.option("--isolation", "uncommitted");
     }
     let body = html! {
-        (figures(&[("Partition", &partition), ("Offset", &count(offset)), ("Time (UTC)", &time(record.timestamp))]))
+        (figures(&[("Partition", &partition), ("Offset", &offset), ("Time (UTC)", &time(record.timestamp))]))
         (part(call, ("Key", "key"), record.key.as_deref(), &url))
         (part(call, ("Value", "value"), record.value.as_deref(), &url))
         @if !record.headers.is_empty() { (card("Headers", html! {}, html! { div.padded { (headers(&record.headers, DETAIL_BYTES)) } })) }
@@ -66,7 +66,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         ("Topics".to_owned(), call.options.url("/topics")),
         (topic.clone(), call.options.topic_url(topic, "")),
     ];
-    let title = format!("Record {partition}@{offset}");
+    let title = format!("Record at offset {}", count(offset));
     Ok(Page { parents, actions, ..Page::new(Section::Topics, &title, body) }.into())
 }
 
