@@ -37,7 +37,7 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the root").to_owned()
 }
 
-/// Every text file of the repository, in order of path; what `.gitignore` names in the root is left out.
+/// Every text file of the repository, and every image as an empty text, in order of path; what `.gitignore` names in the root is left out.
 pub(crate) fn tree() -> Vec<Source> {
     let root = root();
     let ignored = fs::read_to_string(root.join(".gitignore")).expect("there is a .gitignore");
@@ -58,6 +58,8 @@ pub(crate) fn tree() -> Vec<Source> {
             }
             if path.is_dir() {
                 folders.push(path);
+            } else if name.ends_with(".png") {
+                sources.push(Source::new(&name, ""));
             } else if let Ok(text) = fs::read_to_string(&path) {
                 sources.push(Source::new(&name, &text));
             }

@@ -86,7 +86,8 @@ function isInUse(main) {
 
 /** @param {HTMLElement} main @param {string} text */
 function markStale(main, text) {
-  const notice = one("#stale") ?? Object.assign(document.createElement("div"), { id: "stale", className: "notice warning", role: "status" });
+  const notice = one("#stale") ?? document.createElement("div");
+  Object.assign(notice, { id: "stale", className: "notice warning", role: "status" });
   notice.textContent = `This page is no longer up to date. ${text}`;
   one(".heading", main)?.after(notice);
 }
@@ -112,8 +113,8 @@ async function refresh(main) {
 
 // The live tail
 
-/** Counts the starts and stops of the live tail, so that an earlier run ends. */
-let tailRun = 0;
+/** `run` counts the starts and stops, so that an earlier run ends. */
+const tail = { run: 0, received: 0, skipped: 0 };
 
 /** Adds the rows of a poll, and returns the number of records. @param {HTMLElement} table */
 function showRows(table) {
@@ -125,21 +126,20 @@ function showRows(table) {
   for (const row of all("tr", body).slice(TAIL_ROWS)) row.remove();
   // These describe the page as it was loaded.
   for (const outdated of all("#results > :is(.blank, .pages), #results .status a")) outdated.remove();
-  return all("tr:not(.skipped)", body).filter((row) => rows.includes(row)).length;
+  return rows.filter((row) => !row.matches(".skipped")).length;
 }
 
 /** @param {HTMLElement} button */
 async function toggleTail(button) {
-  const [run, status] = [++tailRun, one("#tail")];
+  const [run, status] = [++tail.run, one("#tail")];
   if (!status) return;
-  const total = (/** @type {string} */ name, more = 0) => Number((status.dataset[name] = String(Number(status.dataset[name] ?? 0) + more)));
   const report = (/** @type {string} */ state) => {
-    const skipped = total("skipped") > 0 ? `, ${plural(total("skipped"), "offset")} skipped` : "";
-    status.textContent = `${state} ${plural(total("received"), "new record")}${skipped}.`;
+    const skipped = tail.skipped > 0 ? `, ${plural(tail.skipped, "offset")} skipped` : "";
+    status.textContent = `${state} ${plural(tail.received, "new record")}${skipped}.`;
   };
   button.ariaPressed = String(button.ariaPressed !== "true");
   report(button.ariaPressed === "true" ? "Live." : "Stopped.");
-  while (run === tailRun && button.ariaPressed === "true") {
+  while (run === tail.run && button.ariaPressed === "true") {
     const interval = sleep(POLL_MS);
     if (document.hidden || one(".records details[open]")) {
       report("Paused while a record is unfolded.");
@@ -148,14 +148,14 @@ async function toggleTail(button) {
       url.searchParams.set("cursor", button.dataset.cursor ?? "");
       try {
         const table = one("table", await load(url));
-        if (run !== tailRun || !table) return;
+        if (run !== tail.run || !table) return;
         button.dataset.cursor = table.dataset.cursor;
-        total("received", showRows(table));
-        total("skipped", Number(table.dataset.skipped));
+        tail.received += showRows(table);
+        tail.skipped += Number(table.dataset.skipped);
         const failed = Number(table.dataset.failed);
         report(failed > 0 ? `Live, but ${plural(failed, "partition")} cannot be read.` : "Live.");
       } catch (error) {
-        if (run !== tailRun) return;
+        if (run !== tail.run) return;
         if (error instanceof Rejected) button.ariaPressed = "false";
         report(`${error instanceof Rejected ? "Stopped" : "Retrying"}. ${describe(error)}`);
       }

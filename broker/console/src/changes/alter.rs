@@ -65,7 +65,9 @@ async fn alter(call: &Call, target: &Target, validate_only: bool) -> Result<Effe
         false => format!("This changes {key}, with immediate effect."),
     };
     Ok(Effect {
-        details: html! { @if !altered.changes.is_empty() { div.card { (table("Changes", [text("Setting"), text("Before"), text("After")], rows)) } } },
+        details: html! {
+            @if !altered.changes.is_empty() { div.card { (table("Changes", [text("Setting"), text("Before"), text("After")], rows)) } }
+        },
         confirm: deletes.then(|| call.topic.clone()),
         pinned: vec![target.pin.clone()],
         next: vec![("Back to settings", call.options.topic_url(&call.topic, "/settings"))],

@@ -3,7 +3,7 @@
 mod draft;
 
 use caudal_broker_api::access::Operation;
-use caudal_broker_api::topics::topic_id_bytes;
+use caudal_broker_api::topics::{partition_id, topic_id_bytes};
 use caudal_proto::partitioner::by_key;
 use caudal_proto::v1::{self, Reason};
 use maud::{Markup, html};
@@ -15,6 +15,9 @@ use crate::limits::WRITE_PATIENCE;
 use crate::pages::records::single;
 use crate::reply::{Failure, Outcome};
 use crate::view::text::count;
+
+const UNKNOWN_OUTCOME: &str =
+    "the record was not acknowledged, but may have been written: check the topic before you send it again";
 
 pub(crate) async fn handle(call: &Call) -> Outcome {
     let target = Target::find(call, Operation::Write)?;
@@ -42,10 +45,12 @@ fn form(call: &Call, target: &Target, initial: &Fields) -> Markup {
                 .select(&[ENCODINGS.as_slice(), &[("null", "Null (tombstone)")]].concat()))
         }
         div.row.encoded {
-            (field("headers", "Headers").initial(&initial.headers).placeholder("trace-id=4bf92f35").hint("One name=value per line.").lines(2))
+            (field("headers", "Headers").initial(&initial.headers).placeholder("trace-id=4bf92f35")
+                .hint("One name=value per line.").lines(2))
             (field("headers_format", "Headers format").initial(initial.headers_format).select(&ENCODINGS))
         }
-        (field("partition", "Partition").placeholder("By key").hint("By default, the partition that Kafka's Java client chooses for the key.").input())
+        (field("partition", "Partition").placeholder("By key")
+            .hint("By default, the partition that Kafka's Java client chooses for the key.").input())
     }
 }
 
@@ -55,13 +60,14 @@ async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect
     let command = draft.command(&call.topic, chosen);
     let keyed = chosen.or(draft.0.key.as_ref().map(|key| by_key(key, partitions)));
     if validate_only {
-        caudal_broker_api::topics::partition_id(&target.topic, keyed.or(Some(0)))?;
+        partition_id(&target.topic, keyed.or(Some(0)))?;
         let place = keyed.map_or("any partition".to_owned(), |partition| format!("partition {partition}"));
         let will = format!("This produces one record to {place} of topic {}.", call.topic);
         return Ok(Effect { pinned: vec![target.pin.clone()], ..Effect::new(will, String::new(), command) });
     }
     let item = v1::ProduceItem {
         topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(target.topic.id))) }),
+        // Without a key, the time serves as a random number.
         partition: keyed.or(Some(call.now_ms().rem_euclid(partitions.into()) as i32)),
         data: Some(v1::produce_item::Data::Records(v1::PlainRecords { records: vec![draft.0] })),
     };
@@ -71,7 +77,7 @@ async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect
         v1::produce_result::Result::Receipt(receipt) => receipt,
         v1::produce_result::Result::Error(mut error) => {
             if error.reason() == Reason::UnknownOutcome {
-                error.message = "the record was not acknowledged, but may have been written: check the topic before you send it again".to_owned();
+                error.message = UNKNOWN_OUTCOME.to_owned();
             }
             return Err(error.into());
         }

@@ -116,11 +116,8 @@ async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
     let (again, skipped) =
         (-moved().filter(|by| *by < 0).sum::<i64>(), moved().filter(|by| *by > 0).sum::<i64>());
     let mut will = format!("This resets {what}.");
-    for (records, effect) in
-        [(again, "read again"), (skipped, "skipped")].into_iter().filter(|(records, _)| *records > 0)
-    {
-        will += &format!(" {} will be {effect}.", plural(records, "record"));
-    }
+    will.extend((again > 0).then(|| format!(" The group reads {} again.", plural(again, "record"))));
+    will.extend((skipped > 0).then(|| format!(" The group skips {}.", plural(skipped, "record"))));
     let columns = [text("Partition"), numeric("Committed offset"), numeric("New offset"), numeric("Change")];
     Ok(Effect {
         details: partition_table(columns, partitions.iter().map(row)),

@@ -77,7 +77,8 @@ async fn explanation(call: &Call, id: &str) -> Markup {
         Err(_) => notice(
             Tone::Neutral,
             html! {
-                "Observing the group's progress… " a data-pending href=(call.options.group_url(id, "").with("wait", 1)) { "Explain now" }
+                "Observing the group's progress… "
+                a data-pending href=(call.options.group_url(id, "").with("wait", 1)) { "Explain now" }
             },
         ),
     }
@@ -91,7 +92,9 @@ fn member_table(members: &[v1::MemberDescription]) -> Markup {
         [
             html! {
                 b.name { (visible(member_name(member))) }
-                div.hint { (visible(&member.member_id)) @if !member.instance_id.is_empty() { " · instance " (visible(&member.instance_id)) } }
+                div.hint {
+                    (visible(&member.member_id)) @if !member.instance_id.is_empty() { " · instance " (visible(&member.instance_id)) }
+                }
             },
             visible(&member.client_host),
             html! {

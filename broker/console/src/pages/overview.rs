@@ -83,7 +83,7 @@ fn broker_table(cluster: &v1::DescribeClusterResponse, statistics: &[v1::BrokerS
             html! {
                 b { "Broker " (node.node_id) }
                 @if cluster.control_leader == Some(node.node_id) { " " span.tag { "controller" } }
-                div.hint { (visible(&node.address)) @if !node.rack.is_empty() { " · rack " (visible(&node.rack)) } }
+                div.hint { (visible(&node.address)) @if !node.rack.is_empty() { span.wide { " · rack " (visible(&node.rack)) } } }
             },
             state,
             known(own.map(|own| html! { (own.version) div.hint { "up " (show_duration(own.uptime_ms.cast_signed())) } })),
@@ -112,7 +112,7 @@ fn broker_table(cluster: &v1::DescribeClusterResponse, statistics: &[v1::BrokerS
 fn disk(broker: &v1::BrokerStatistics) -> Option<Markup> {
     let (total, free) = (broker.disk_bytes?, broker.disk_free_bytes?);
     Some(html! {
-        meter max=(total) value=(total.saturating_sub(free)) low=(total / 100 * 85) high=(total / 100 * 95) optimum="0"
+        meter max=(total) value=(total.saturating_sub(free)) low=(total / 100 * 90) high=(total / 100 * 97) optimum="0"
             aria-label="Disk usage" {}
         div.hint { (show_size(free)) " free" span.wide { " · " (show_size(broker.log_bytes)) " of logs" } }
     })

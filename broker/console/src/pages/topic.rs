@@ -119,7 +119,9 @@ pub(crate) async fn partitions(call: &Call) -> Outcome {
         numeric("Size"),
     ];
     let add = html! {
-        @if call.offers(Right::topic(Operation::Alter, &call.topic)) { a.button.small href=(url("/add-partitions")) { "Add partitions" } }
+        @if call.offers(Right::topic(Operation::Alter, &call.topic)) {
+            a.button.small href=(url("/add-partitions")) { "Add partitions" }
+        }
     };
     let list = html! { (table("Partitions", columns, rows)) (paging.links(heading.states.len(), &url("/partitions"))) };
     let content = html! { div.charts { (chart::throughput(&heading.statistics.topic_history)) } (card("Partitions", add, list)) };

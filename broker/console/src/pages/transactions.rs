@@ -38,7 +38,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         @for error in &listed.errors { (message(Tone::Warning, &error.message)) }
         @if listed.transactions.is_empty() {
             (empty("No open transactions", html! {
-                p { "Consumers of committed records cannot read past an open transaction. If a group is stuck, look here for one that has been open for long." }
+                p { "Consumers of committed records cannot read past an open transaction, so look here if a group is stuck." }
                 a.button href=(call.options.url("/groups").with("sort", "lag")) { "Show groups by lag" }
             }))
         } @else {

@@ -8,9 +8,9 @@ mod cursor;
 pub(crate) mod filter;
 mod lane;
 mod merge;
+mod turns;
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_api::access::Operation;
@@ -19,15 +19,13 @@ use caudal_proto::batch::Record;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use http::StatusCode;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub(crate) use self::cursor::Cursor;
 use self::filter::Filter;
 use self::merge::{Budget, Merge, Plan};
+pub(crate) use self::turns::Turns;
 use crate::call::Call;
-use crate::limits::{
-    PARTITIONS_PER_SCAN, POLL_MS, READ_PATIENCE, SCAN_BYTES, SCAN_MS, SCAN_WAIT, SCANS_AT_ONCE,
-};
+use crate::limits::{PARTITIONS_PER_SCAN, POLL_MS, READ_PATIENCE, SCAN_BYTES, SCAN_MS};
 use crate::reply::Failure;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,28 +96,6 @@ impl Found {
 
     fn cursor(&self, offset: impl Fn(&Coverage) -> Option<i64>) -> Cursor {
         Cursor { topic_id: self.topic_id.clone(), offsets: self.partitions.iter().map(offset).collect() }
-    }
-}
-
-/// Limits the scans that run at the same time. Searches are counted separately, so that they do not delay browsing.
-#[derive(Debug)]
-pub(crate) struct Turns {
-    searches: Arc<Semaphore>,
-    others: Arc<Semaphore>,
-}
-
-impl Turns {
-    pub(crate) fn new() -> Turns {
-        let turns = || Arc::new(Semaphore::new(SCANS_AT_ONCE));
-        Turns { searches: turns(), others: turns() }
-    }
-
-    async fn take(&self, query: &Query) -> Result<OwnedSemaphorePermit, Failure> {
-        let is_search = query.filter.is_some() && query.origin != Origin::Tail;
-        let turns = Arc::clone(if is_search { &self.searches } else { &self.others });
-        let turn = tokio::time::timeout(SCAN_WAIT, turns.acquire_owned()).await;
-        let busy = "this broker is busy with other searches: try again in a moment";
-        turn.ok().and_then(Result::ok).ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, busy))
     }
 }
 

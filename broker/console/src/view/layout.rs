@@ -113,8 +113,10 @@ impl Frame<'_> {
                             button.small { "Log out" }
                         },
                     }
-                    button.quiet.scripted.wide type="button" popovertarget="shortcuts" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" { "?" }
-                    button.quiet.scripted type="button" data-theme-switch aria-label="Switch theme" title="Switch theme" { (Icon::THEME) }
+                    button.quiet.scripted.wide type="button" popovertarget="shortcuts"
+                        aria-label="Keyboard shortcuts" title="Keyboard shortcuts" { "?" }
+                    button.quiet.scripted type="button" data-theme-switch
+                        aria-label="Switch theme" title="Switch theme" { (Icon::THEME) }
                 }
             }
         }

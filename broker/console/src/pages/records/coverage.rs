@@ -45,7 +45,9 @@ pub(crate) fn summary(found: &Found, query: &Query) -> Markup {
                 b { (plural(found.records.len(), if query.filter.is_some() { "result" } else { "record" })) "." }
                 " Scanned " (count(scanned)) " of " (plural(scanned + found.remaining(), "offset"))
                 " in " (plural(found.partitions.len(), "partition"))
-                span.wide { " (" (show_size(found.bytes as u64)) " in " (show_duration(found.elapsed_ms.max(1).cast_signed())) ")" } "."
+                span.wide {
+                    " (" (show_size(found.bytes as u64)) " in " (show_duration(found.elapsed_ms.max(1).cast_signed())) ")"
+                } "."
                 @if failed > 0 { " " span.notable { (plural(failed, "partition")) " could not be read." } }
                 @if found.stopped { " " span.notable { "The scan stopped at its limit of size or time." } }
             }

@@ -79,7 +79,9 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let form = search_form(&call.parameters, call.options.topic_url(&call.topic, ""));
     let page = match scanning.await {
         Ok((found, query)) => {
-            let content = html! { (form) (notices(call, &found, &query, heading.topic.partition_count())) (results(call, &found, &query)) };
+            let content = html! {
+                (form) (notices(call, &found, &query, heading.topic.partition_count())) (results(call, &found, &query))
+            };
             heading.page(call, "Records", content)
         }
         Err(failure) => {
@@ -125,7 +127,8 @@ fn notices(call: &Call, found: &Found, query: &Query, partition_count: i32) -> M
         }
         @if query.uncommitted {
             (notice(Tone::Neutral, html! {
-                "The records of open and aborted transactions are included. " a href=(without("uncommitted")) { "Show only committed records" }
+                "The records of open and aborted transactions are included. "
+                a href=(without("uncommitted")) { "Show only committed records" }
             }))
         } @else if hidden > 0 {
             (notice(Tone::Neutral, html! {
@@ -145,7 +148,8 @@ fn results(call: &Call, found: &Found, query: &Query) -> Markup {
                 (coverage::summary(found, query))
                 div.actions {
                     @if is_newest {
-                        button.small.scripted type="button" aria-pressed="false" data-tail=(url(call, "/tail")) data-cursor=(found.next_poll()) {
+                        button.small.scripted type="button" aria-pressed="false"
+                            data-tail=(url(call, "/tail")) data-cursor=(found.next_poll()) {
                             span.dot {} "Live tail"
                         }
                     }
@@ -169,7 +173,8 @@ fn nothing(call: &Call, found: &Found, query: &Query) -> Markup {
         @if found.remaining() > 0 {
             h2 { "Nothing found so far" } p { "Continue the search, or narrow it to a partition or a time." }
         } @else if query.filter.is_some() {
-            h2 { "No matching records" } p { "Nothing in the scanned offsets matches. Try another text, or look in other parts of the records." }
+            h2 { "No matching records" }
+            p { "Nothing in the scanned offsets matches. Try another text, or look in other parts of the records." }
         } @else if is_whole && is_certain {
             h2 { "No records yet" } p { "Produce a record, or start the live tail to watch records arrive." }
             (command(&format!("echo hello | {}", Command::new("produce").on(&call.topic))))

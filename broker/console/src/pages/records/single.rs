@@ -55,7 +55,9 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         (figures(&[("Partition", &partition), ("Offset", &offset), ("Time (UTC)", &time(record.timestamp))]))
         (part(call, ("Key", "key"), record.key.as_deref(), &url))
         (part(call, ("Value", "value"), record.value.as_deref(), &url))
-        @if !record.headers.is_empty() { (card("Headers", html! {}, html! { div.padded { (headers(&record.headers, DETAIL_BYTES)) } })) }
+        @if !record.headers.is_empty() {
+            (card("Headers", html! {}, html! { div.padded { (headers(&record.headers, DETAIL_BYTES)) } }))
+        }
         (command(&consume.on(topic)))
     };
     let actions = html! {
@@ -82,8 +84,12 @@ fn part(
     let aside = html! {
         span.hint { (value.description()) }
         @if in_hex { a.button.small href=(url("/record")) aria-label={ "Show the " (name) " as text" } { "Text" } }
-        @else if is_text { a.button.small href=(url("/record").with("hex", name)) aria-label={ "Show the " (name) " in hex" } { "Hex" } }
-        a.button.small href=(url("/record/download").with("part", name)) aria-label={ "Download the " (name) } { (Icon::DOWNLOAD) "Download" }
+        @else if is_text {
+            a.button.small href=(url("/record").with("hex", name)) aria-label={ "Show the " (name) " in hex" } { "Hex" }
+        }
+        a.button.small href=(url("/record/download").with("part", name)) aria-label={ "Download the " (name) } {
+            (Icon::DOWNLOAD) "Download"
+        }
     };
     let block = if in_hex { value.in_hex().block() } else { value.block() };
     card(title, aside, html! { div.code { (block) (copy_button(&format!("Copy the {name}"))) } })
