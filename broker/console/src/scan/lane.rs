@@ -144,7 +144,7 @@ impl Lane {
         budget: &mut Budget,
     ) -> Result<(), batch::Error> {
         let records = batch::records(batch, INFLATE_BYTES_MAX)?;
-        let header = records.header().clone();
+        let header = *records.header();
         budget.bytes += records.bytes().max(batch.len());
         if decoded.stored_bytes == 0 {
             // A window that begins within a batch includes all of it, or the next window would fetch it again.
