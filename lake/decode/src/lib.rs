@@ -1,0 +1,1 @@
+//! Decodes records into rows.

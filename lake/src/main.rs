@@ -1,0 +1,3 @@
+//! The `caudal-lake` binary.
+
+fn main() {}
