@@ -7,7 +7,7 @@ mod expression;
 #[path = "licences/lock.rs"]
 mod lock;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use expression::satisfied;
@@ -21,6 +21,7 @@ const ALLOWED: &[&str] = &[
     "ISC",
     "BSD-2-Clause",
     "BSD-3-Clause",
+    "CC0-1.0",
     "Unicode-3.0",
     "Zlib",
 ];
@@ -61,12 +62,17 @@ const SINGLE: &[&str] = &["bytes", "prost", "tonic", "tokio", "http", "hyper", "
 
 const REGISTRY: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the root")
+/// The directory of each workspace, and the bans that do not apply to it. The storage libraries of `caudal-lake` use `rand`.
+const WORKSPACES: &[(&str, &[&str])] = &[(".", &[]), ("lake", &["rand"])];
+
+fn directory(workspace: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(workspace)
 }
 
-fn locked() -> Vec<Package> {
-    packages(&std::fs::read_to_string(root().join("Cargo.lock")).expect("there is a Cargo.lock"))
+fn locked(workspace: &str) -> Vec<Package> {
+    packages(
+        &std::fs::read_to_string(directory(workspace).join("Cargo.lock")).expect("there is a Cargo.lock"),
+    )
 }
 
 /// Packages from elsewhere than crates.io and this workspace.
@@ -79,9 +85,9 @@ fn foreign(packages: &[Package]) -> Vec<String> {
 }
 
 /// Banned crates that are there, and second versions of crates that must have one.
-fn banned(packages: &[Package]) -> Vec<String> {
+fn banned(packages: &[Package], exempt: &[&str]) -> Vec<String> {
     let mut found = Vec::new();
-    for ban in BANS {
+    for ban in BANS.iter().filter(|ban| !exempt.contains(&ban.name)) {
         for package in packages.iter().filter(|p| p.dependencies.iter().any(|d| d == ban.name)) {
             if !ban.only_below.contains(&package.name.as_str()) {
                 found.push(format!("{} depends on {}: {}", package.name, ban.name, ban.reason));
@@ -105,12 +111,12 @@ fn unlicensed(metadata: &serde_json::Value) -> Vec<String> {
     bad.map(|p| format!("{} {}: licence {}", p["name"], p["version"], p["license"])).collect()
 }
 
-fn metadata() -> serde_json::Value {
+fn metadata(workspace: &str) -> serde_json::Value {
     let host = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let run = |extra: &[&str]| {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["metadata", "--format-version=1", "--locked", "--filter-platform", &host]).args(extra);
-        cargo.current_dir(root()).output().expect("cargo runs")
+        cargo.current_dir(directory(workspace)).output().expect("cargo runs")
     };
     // What is built is there already; another platform's part of it may not be.
     let mut output = run(&["--offline"]);
@@ -127,19 +133,28 @@ fn none(found: &[String]) {
 
 #[test]
 fn every_licence_is_allowed() {
-    let metadata = metadata();
-    assert!(metadata["packages"].as_array().is_some_and(|p| p.len() > 50), "too few packages: {metadata}");
-    none(&unlicensed(&metadata));
+    for (workspace, _) in WORKSPACES {
+        let metadata = metadata(workspace);
+        assert!(
+            metadata["packages"].as_array().is_some_and(|p| p.len() > 50),
+            "too few packages: {metadata}"
+        );
+        none(&unlicensed(&metadata));
+    }
 }
 
 #[test]
 fn every_crate_comes_from_the_registry_or_from_here() {
-    none(&foreign(&locked()));
+    for (workspace, _) in WORKSPACES {
+        none(&foreign(&locked(workspace)));
+    }
 }
 
 #[test]
 fn no_banned_crate_is_built() {
-    none(&banned(&locked()));
+    for (workspace, exempt) in WORKSPACES {
+        none(&banned(&locked(workspace), exempt));
+    }
 }
 
 #[test]
@@ -153,9 +168,10 @@ fn the_checks_can_fail() {
     assert_eq!(foreign(&[package("a", Some("git+https://a.b/c"), &[])]).len(), 1);
     assert_eq!(foreign(&[package("a", None, &[])]).len(), 1);
     assert_eq!(foreign(&[package("caudal-x", None, &[]), package("a", Some(REGISTRY), &[])]).len(), 0);
-    assert_eq!(banned(&[package("a", None, &["protobuf", "openssl"])]).len(), 2);
-    assert_eq!(banned(&[package("raft", None, &["protobuf", "fxhash"])]).len(), 0);
-    assert_eq!(banned(&[package("prost", None, &[]), package("prost", None, &[])]).len(), 1);
+    assert_eq!(banned(&[package("a", None, &["protobuf", "openssl"])], &[]).len(), 2);
+    assert_eq!(banned(&[package("raft", None, &["protobuf", "fxhash"])], &[]).len(), 0);
+    assert_eq!(banned(&[package("prost", None, &[]), package("prost", None, &[])], &[]).len(), 1);
+    assert_eq!(banned(&[package("a", None, &["rand", "openssl"])], &["rand"]).len(), 1);
     let crates = serde_json::json!({"packages": [
         {"name": "a", "version": "1.0.0", "license": "GPL-3.0-only"},
         {"name": "b", "version": "1.0.0", "license": null},

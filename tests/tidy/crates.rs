@@ -22,6 +22,10 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
             other,
             "caudal-proto" | "caudal-display" | "caudal-client" | "caudal-broker" | "caudal-stamp"
         ),
+        "lake" | "lake/decode" | "lake/table" => {
+            matches!(other, "caudal-proto" | "caudal-client" | "caudal-stamp")
+                || other.starts_with("caudal-lake-")
+        }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
         "broker/listeners/http" if other == "caudal-broker-console" => true,
@@ -106,6 +110,8 @@ fn the_rules_can_be_broken() {
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);
     let large = Source::new("broker/state/src/a.rs", &"\n".repeat(CRATE_LINES_MAX + 1));
     assert_eq!(breaches(&[Source::new(state, ""), large]).len(), 1);
+    assert_eq!(broken("lake/table/Cargo.toml", "[dev-dependencies]\ncaudal-broker.workspace = true"), 1);
+    assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-lake-table = { path = \"x\" }"), 1);
     assert_eq!(broken("spare/Cargo.toml", "[package]"), 1);
     assert_eq!(broken("cli/src/topic.rs", "use caudal_broker::ids::NodeId;"), 1);
     assert_eq!(broken("cli/src/serve.rs", "use caudal_broker::server;"), 0);

@@ -48,6 +48,7 @@ fn ticked(line: &str) -> Vec<String> {
         "config/",
         "docs/",
         "examples/",
+        "lake/",
         ".ci/",
     ];
     let plain = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
