@@ -1,1 +1,34 @@
-//! Decodes records into rows.
+//! Decodes JSON, Avro and Protobuf records into rows of an evolving Iceberg schema.
+//!
+//! 1. [`Decoder::parse`] turns records into values, independently of any table, and separates the dead letters.
+//! 2. [`Parsed::evolve`] computes the schema that these values need.
+//! 3. [`Parsed::to_batch`] builds the columns of any schema. What the columns cannot hold exactly is kept in `_rest`.
+
+mod avro;
+mod batch;
+mod binary;
+mod column;
+mod connect;
+mod debezium;
+mod decoder;
+mod evolve;
+mod json;
+mod limits;
+mod names;
+mod number;
+mod parsed;
+mod protobuf;
+mod registry;
+mod shape;
+mod source;
+mod time;
+mod undecodable;
+mod value;
+
+pub use batch::{Rows, Unchanged};
+pub use column::{Column, ColumnError};
+pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
+pub use evolve::{Evolution, Rewrite};
+pub use parsed::{Change, DeadLetter, Parsed};
+pub use registry::{Registry, RegistryError};
+pub use source::{field, initial_schema};

@@ -1,0 +1,66 @@
+//! Builds the Arrow batch of decoded rows.
+
+mod leaf;
+mod nested;
+
+use std::sync::Arc;
+
+use arrow_array::builder::StringBuilder;
+use arrow_array::{Array, ArrayRef, RecordBatch};
+use iceberg::ErrorKind;
+use iceberg::arrow::schema_to_arrow_schema;
+use iceberg::spec::Schema;
+
+use crate::limits::cells_max;
+use crate::parsed::Row;
+use crate::source::{self, Source, field, is_source_column};
+use crate::value::Value;
+use nested::StructColumns;
+
+/// Rows in the columns of a schema.
+#[derive(Debug)]
+pub struct Rows {
+    /// One row for each record that is neither a deletion nor a dead letter, in order.
+    pub batch: RecordBatch,
+    /// The number of rows with a value in `_rest`.
+    pub rest_rows: usize,
+    /// The cells that hold Debezium's placeholder, ordered by row.
+    pub unchanged: Vec<Unchanged>,
+}
+
+/// A cell whose value is that of the previous row with the same key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Unchanged {
+    /// The position of the row in the batch.
+    pub row: usize,
+    /// The id of a top-level column.
+    pub field_id: i32,
+}
+
+pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
+    let all = schema.as_struct().fields();
+    if schema.field_by_id(field::REST).is_none() {
+        return Err(iceberg::Error::new(ErrorKind::DataInvalid, "the column _rest has been dropped"));
+    }
+    let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
+    let mut columns = StructColumns::new(&payload);
+    let (mut rest, mut unchanged) = (StringBuilder::new(), Vec::new());
+    for (position, row) in rows.iter().enumerate() {
+        let mut inexact = columns.append(&row.members, &mut cells_max(row.bytes));
+        row.source.add_inexact(&mut inexact);
+        rest.append_option((!inexact.is_empty()).then(|| Value::Object(inexact).to_json()));
+        let found = row.unchanged.iter().filter_map(|name| columns.index.find(name));
+        unchanged.extend(found.map(|column| Unchanged { row: position, field_id: payload[column].id }));
+    }
+    let rest: ArrayRef = Arc::new(rest.finish());
+    let sources: Vec<&Source> = rows.iter().map(|row| &row.source).collect();
+    let arrow = Arc::new(schema_to_arrow_schema(schema)?);
+    let mut builders = columns.builders.into_iter();
+    let arrays = all.iter().zip(arrow.fields()).map(|(column, arrow)| match column.id {
+        field::REST => Ok(rest.clone()),
+        id if is_source_column(column) => source::column(id, arrow.data_type(), &sources),
+        _ => builders.next().expect("invariant: a builder for each payload column").finish(arrow.data_type()),
+    });
+    let batch = RecordBatch::try_new(arrow.clone(), arrays.collect::<Result<_, _>>()?)?;
+    Ok(Rows { batch, rest_rows: rest.len() - rest.null_count(), unchanged })
+}

@@ -1,0 +1,155 @@
+//! A column whose type the user declares: `--column NAME=TYPE`.
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use iceberg::spec::{PrimitiveType, Schema, Type};
+
+use crate::evolve::widened;
+use crate::limits::{COLUMN_DEPTH_MAX, NAME_BYTES_MAX};
+use crate::names::Name;
+use crate::number::PRECISION_MAX;
+use crate::shape::Shape;
+use crate::source::is_source_column;
+use crate::time::{MICROSECOND, MILLISECOND, NANOSECOND, SECOND, TimeKind};
+
+/// A declared column. It is parsed from `NAME=TYPE`, in which dots separate the names of nested fields.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Column {
+    name: String,
+    /// The shape of a row that has only this column.
+    pub(crate) row: Shape,
+}
+
+/// Why a declaration is invalid.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ColumnError {
+    /// The name or the `=` is missing.
+    #[error("expected NAME=TYPE, such as total='decimal(12,2)'")]
+    Syntax,
+    /// The type is not known.
+    #[error(
+        "unknown type {0:?}: use boolean, int, long, float, double, decimal(P,S), string, binary, json, date, time, \
+         timestamp, timestamptz, epoch_s, epoch_ms, epoch_us, epoch_ns, list<TYPE> or map<string,TYPE>"
+    )]
+    UnknownType(String),
+    /// The precision or the scale is out of range.
+    #[error(
+        "invalid type {0:?}: the precision must be from 1 to {PRECISION_MAX}, and the scale at most the precision"
+    )]
+    Decimal(String),
+    /// The column exceeds a limit.
+    #[error(
+        "a column has at most {COLUMN_DEPTH_MAX} levels, and a field name at most {NAME_BYTES_MAX} bytes"
+    )]
+    TooLarge,
+    /// The table already has the column, with a type that cannot become the declared one.
+    #[error(
+        "column {name:?} already exists with another type, which cannot be converted to the declared one; remove \
+         the declaration, or write a new table with another --to"
+    )]
+    Conflict {
+        /// The name in the declaration.
+        name: String,
+    },
+}
+
+impl FromStr for Column {
+    type Err = ColumnError;
+
+    fn from_str(text: &str) -> Result<Column, ColumnError> {
+        let (name, declared) = text.rsplit_once('=').ok_or(ColumnError::Syntax)?;
+        let path = split_path(name.trim());
+        if path.iter().any(String::is_empty) {
+            return Err(ColumnError::Syntax);
+        }
+        let depth = path.len() + declared.matches('<').count();
+        if depth > COLUMN_DEPTH_MAX || path.iter().any(|part| part.len() > NAME_BYTES_MAX) {
+            return Err(ColumnError::TooLarge);
+        }
+        let leaf = parse_type(&declared.replace(' ', "").to_lowercase())?;
+        let row = path.iter().rfold(leaf, |shape, part| Shape::of_fields(vec![(Name::plain(part), shape)]));
+        Ok(Column { name: name.trim().to_owned(), row })
+    }
+}
+
+impl Column {
+    /// The name as it was declared.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Checks the declaration against an existing table.
+    ///
+    /// # Errors
+    /// [`ColumnError::Conflict`] if the declaration could never take effect.
+    pub fn check(&self, schema: &Schema) -> Result<(), ColumnError> {
+        let is_possible = can_become(&Type::Struct(schema.as_struct().clone()), &self.row);
+        if is_possible { Ok(()) } else { Err(ColumnError::Conflict { name: self.name.clone() }) }
+    }
+}
+
+fn can_become(existing: &Type, declared: &Shape) -> bool {
+    match (existing, declared) {
+        (Type::Struct(columns), Shape::Struct(fields)) => fields.list.iter().all(|(name, shape)| {
+            let mut columns = columns.fields().iter().filter(|column| !is_source_column(column));
+            let column = columns.find(|column| Name::of_column(column).text == name.text);
+            column.is_none_or(|column| can_become(&column.field_type, shape))
+        }),
+        (Type::List(list), Shape::List(shape)) => can_become(&list.element_field.field_type, shape),
+        (Type::Map(map), Shape::Map(shape)) => can_become(&map.value_field.field_type, shape),
+        (Type::Primitive(existing), _) => declared
+            .column_type()
+            .is_some_and(|declared| *existing == declared || widened(existing, &declared) == Some(declared)),
+        _ => false,
+    }
+}
+
+/// Splits at dots, except those that follow a backslash.
+fn split_path(name: &str) -> Vec<String> {
+    let mut path: Vec<String> = Vec::new();
+    for part in name.split('.') {
+        match path.last_mut().filter(|last| last.ends_with('\\')) {
+            Some(last) => last.replace_range(last.len() - 1.., &format!(".{part}")),
+            None => path.push(part.to_owned()),
+        }
+    }
+    path
+}
+
+fn parse_type(text: &str) -> Result<Shape, ColumnError> {
+    let between = |prefix, suffix| text.strip_prefix(prefix)?.strip_suffix(suffix);
+    if let Some(element) = between("list<", '>') {
+        return Ok(Shape::List(Arc::new(parse_type(element)?)));
+    }
+    if let Some(value) = between("map<string,", '>') {
+        return Ok(Shape::Map(Arc::new(parse_type(value)?)));
+    }
+    if let Some((precision, scale)) = between("decimal(", ')').and_then(|both| both.split_once(',')) {
+        return match (precision.parse(), scale.parse()) {
+            (Ok(precision @ 1..=PRECISION_MAX), Ok(scale)) if scale <= precision => {
+                Ok(Shape::Primitive(PrimitiveType::Decimal { precision, scale }))
+            }
+            _ => Err(ColumnError::Decimal(text.to_owned())),
+        };
+    }
+    Ok(Shape::Primitive(match text {
+        "boolean" => PrimitiveType::Boolean,
+        "int" => PrimitiveType::Int,
+        "long" => PrimitiveType::Long,
+        "float" => PrimitiveType::Float,
+        "double" => PrimitiveType::Double,
+        "string" => PrimitiveType::String,
+        "binary" => PrimitiveType::Binary,
+        "date" => PrimitiveType::Date,
+        "time" => PrimitiveType::Time,
+        "timestamp" => PrimitiveType::Timestamp,
+        "timestamptz" => PrimitiveType::Timestamptz,
+        "json" => return Ok(Shape::Json),
+        "epoch_s" => return Ok(Shape::Temporal(TimeKind::Timestamptz, SECOND)),
+        "epoch_ms" => return Ok(Shape::Temporal(TimeKind::Timestamptz, MILLISECOND)),
+        "epoch_us" => return Ok(Shape::Temporal(TimeKind::Timestamptz, MICROSECOND)),
+        "epoch_ns" => return Ok(Shape::Temporal(TimeKind::Timestamptz, NANOSECOND)),
+        _ => return Err(ColumnError::UnknownType(text.to_owned())),
+    }))
+}

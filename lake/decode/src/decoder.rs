@@ -1,0 +1,198 @@
+//! Turns records into rows, deletions and dead letters.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_client::Record;
+
+use crate::column::Column;
+use crate::connect::Envelopes;
+use crate::debezium::{self, Event};
+use crate::json::JsonParser;
+use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX};
+use crate::names::Name;
+use crate::parsed::{Change, DeadLetter, Parsed, Row};
+use crate::registry::{Frame, Registry, SchemaId, WriterSchema};
+use crate::shape::{Decoded, Shape};
+use crate::source::Source;
+use crate::undecodable::Undecodable;
+use crate::value::Value;
+
+/// The column of a value that has no fields, such as a number or a list.
+const VALUE_COLUMN: &str = "value";
+
+/// How records change a table.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Every record is a row.
+    #[default]
+    Append,
+    /// A record replaces the row with its key, and a tombstone deletes it.
+    Upsert,
+    /// Records are Debezium's change events.
+    Debezium,
+}
+
+/// How the records of one topic are decoded.
+#[derive(Debug, Clone, Default)]
+pub struct DecodeOptions {
+    /// How records change the table.
+    pub mode: Mode,
+    /// Columns with a declared type.
+    pub columns: Vec<Column>,
+    /// The source of the schemas that records refer to.
+    pub registry: Option<Registry>,
+}
+
+/// Decodes the records of one topic.
+#[derive(Debug, Clone)]
+pub struct Decoder {
+    options: DecodeOptions,
+}
+
+/// Splits records into the chunks that [`Decoder::parse`] takes, so that the memory for one call is bounded.
+pub fn chunks(mut records: &[Record]) -> impl Iterator<Item = &[Record]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = records.iter().take(CHUNK_RECORDS_MAX).take_while(|record| {
+            bytes += record.value.as_ref().map_or(0, Bytes::len);
+            bytes <= CHUNK_BYTES_MAX
+        });
+        records.split_off(..fitting.count().max(1))
+    })
+}
+
+impl Decoder {
+    /// Creates a decoder. It does not contact the registry until a record refers to a schema.
+    pub fn new(options: DecodeOptions) -> Decoder {
+        Decoder { options }
+    }
+
+    /// Decodes one of the [`chunks`] of a partition. While the registry is unavailable it waits, without a time limit.
+    /// It is cancel-safe.
+    pub async fn parse(&self, records: &[Record]) -> Parsed {
+        let mut chunk = Chunk {
+            options: &self.options,
+            json: JsonParser::default(),
+            keys: Envelopes::default(),
+            values: Envelopes::default(),
+            schemas: HashMap::new(),
+            parsed: Parsed { declared: self.options.columns.clone(), ..Parsed::default() },
+        };
+        for record in records {
+            if let Err(reason) = chunk.add(record).await {
+                chunk
+                    .parsed
+                    .dead_letters
+                    .push(DeadLetter { record: record.clone(), reason: reason.to_string() });
+            }
+            if chunk.parsed.truncated_at.is_some() {
+                break;
+            }
+        }
+        chunk.parsed
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Part {
+    Key,
+    Value,
+}
+
+/// The state of one call of [`Decoder::parse`].
+struct Chunk<'a> {
+    options: &'a DecodeOptions,
+    json: JsonParser,
+    keys: Envelopes,
+    values: Envelopes,
+    /// Failures are remembered only here, because a missing schema can still be registered.
+    schemas: HashMap<SchemaId, Result<Arc<WriterSchema>, Undecodable>>,
+    parsed: Parsed,
+}
+
+impl Chunk<'_> {
+    async fn add(&mut self, record: &Record) -> Result<(), Undecodable> {
+        let mut row = self.decode(record, Part::Value).await?;
+        let mut key = record.key.clone();
+        if self.options.mode == Mode::Debezium {
+            let Event::Row(after) = debezium::event(row)? else {
+                self.parsed.truncated_at = Some(record.offset);
+                return Ok(());
+            };
+            row = after;
+            // The schema in a key can change while the primary key stays the same.
+            if let Ok(Decoded { value: Some(fields @ Value::Object(_)), .. }) =
+                self.decode(record, Part::Key).await
+            {
+                key = Some(fields.to_json().into());
+            }
+        }
+        if self.options.mode != Mode::Append {
+            let position = row.value.is_some().then_some(self.parsed.rows.len());
+            self.parsed.changes.push(Change { key: key.clone().ok_or(Undecodable::NoKey)?, row: position });
+            if position.is_none() {
+                return Ok(());
+            }
+        }
+        self.add_row(record, key, row);
+        Ok(())
+    }
+
+    fn add_row(&mut self, record: &Record, key: Option<Bytes>, row: Decoded) {
+        let (mut members, shape) = match (row.value.unwrap_or(Value::Null), row.shape) {
+            (Value::Object(members), shape @ (None | Some(Shape::Struct(_)))) => (members, shape),
+            (Value::Null, shape @ (None | Some(Shape::Struct(_)))) => (Vec::new(), shape),
+            (value, shape) => {
+                let name = Name::plain(VALUE_COLUMN);
+                (vec![(name.clone(), value)], shape.map(|shape| Shape::of_fields(vec![(name, shape)])))
+            }
+        };
+        if shape.as_ref() != self.parsed.shapes.last() {
+            self.parsed.shapes.extend(shape);
+        }
+        let is_debezium = self.options.mode == Mode::Debezium;
+        let unchanged = members.iter().filter(|(_, value)| is_debezium && debezium::is_placeholder(value));
+        let unchanged = unchanged.map(|(name, _)| name.clone()).collect();
+        for column in &self.options.columns {
+            column.row.convert_members(&mut members);
+        }
+        let Record { partition, offset, timestamp_ms, .. } = *record;
+        let source = Source { partition, offset, timestamp_ms, key, headers: record.headers.clone() };
+        self.parsed.rows.push(Row {
+            source,
+            members,
+            bytes: record.value.as_ref().map_or(0, Bytes::len),
+            unchanged,
+        });
+    }
+
+    async fn decode(&mut self, record: &Record, part: Part) -> Result<Decoded, Undecodable> {
+        let (bytes, header, envelopes) = match part {
+            Part::Key => (&record.key, "__key_schema_id", &mut self.keys),
+            Part::Value => (&record.value, "__value_schema_id", &mut self.values),
+        };
+        let Some(bytes) = bytes else { return Ok(Decoded::default()) };
+        let header = record.headers.iter().rfind(|found| found.key == header);
+        let Some(frame) = Frame::find(bytes, header.and_then(|header| header.value.as_deref())) else {
+            return Ok(envelopes.open(self.json.parse(bytes)?));
+        };
+        let Some(registry) = &self.options.registry else {
+            // With its schema id in a header, the value can be plain JSON.
+            return Ok(envelopes.open(self.json.parse(bytes).map_err(|_| Undecodable::NoRegistry(frame.id))?));
+        };
+        let schema = match self.schemas.get(&frame.id) {
+            Some(known) => known.clone(),
+            None => {
+                let fetched = Box::pin(registry.schema(frame.id)).await;
+                self.schemas.entry(frame.id).or_insert(fetched).clone()
+            }
+        };
+        match &*schema? {
+            WriterSchema::Avro(avro) => avro.decode(frame.payload),
+            WriterSchema::Protobuf(protobuf) => protobuf.decode(frame.message_indexes, frame.payload),
+            WriterSchema::Json => Ok(Decoded { value: Some(self.json.parse(frame.payload)?), shape: None }),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Exact conversions of numbers in JSON syntax.
+
+use std::fmt::LowerExp;
+
+use num_bigint::BigInt;
+
+use crate::limits::DECIMAL_BYTES_MAX;
+
+/// The largest precision of an Iceberg decimal.
+pub(crate) const PRECISION_MAX: u32 = 38;
+
+/// A number as `digits × 10^exponent`, without leading or trailing zeros. Zero has no digits.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Scientific {
+    is_negative: bool,
+    digits: String,
+    exponent: i64,
+}
+
+impl Scientific {
+    fn parse(text: &str) -> Option<Scientific> {
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let all = [whole.trim_start_matches('-'), fraction].concat();
+        let significant = all.trim_end_matches('0');
+        if significant.is_empty() {
+            return Some(Scientific::default());
+        }
+        let shift = (all.len() - significant.len()) as i64 - fraction.len() as i64;
+        Some(Scientific {
+            is_negative: whole.starts_with('-'),
+            digits: significant.trim_start_matches('0').to_owned(),
+            exponent: i64::from(exponent.parse::<i32>().ok()?) + shift,
+        })
+    }
+}
+
+/// Whether the number is written without a fraction and an exponent.
+pub(crate) fn is_integer(text: &str) -> bool {
+    !text.contains(['.', 'e', 'E'])
+}
+
+/// The unscaled value of the number in a decimal type, if that type holds it exactly.
+pub(crate) fn unscaled(text: &str, precision: u32, scale: u32) -> Option<i128> {
+    let number = Scientific::parse(text)?;
+    if number.digits.is_empty() {
+        return Some(0);
+    }
+    let zeros = u32::try_from(number.exponent + i64::from(scale)).ok()?;
+    if number.digits.len() as u64 + u64::from(zeros) > u64::from(precision.min(PRECISION_MAX)) {
+        return None;
+    }
+    let magnitude = number.digits.parse::<i128>().ok()? * 10_i128.pow(zeros);
+    Some(if number.is_negative { -magnitude } else { magnitude })
+}
+
+/// The number, if it is a whole number in the range of a long, such as `12.0`.
+pub(crate) fn long(text: &str) -> Option<i64> {
+    i64::try_from(unscaled(text, PRECISION_MAX, 0)?).ok()
+}
+
+/// Whether printing `float` gives the number back, either in its shortest form or with as many digits as the number has.
+pub(crate) fn round_trips(text: &str, float: impl LowerExp) -> bool {
+    let Some(number) = Scientific::parse(text) else { return false };
+    let equals = |printed: String| Scientific::parse(&printed).as_ref() == Some(&number);
+    let digits = number.digits.len();
+    equals(format!("{float:e}")) || (1..=17).contains(&digits) && equals(format!("{float:.0$e}", digits - 1))
+}
+
+/// The number whose unscaled value is `bytes`, in big-endian two's complement.
+pub(crate) fn from_unscaled(bytes: &[u8], scale: i32) -> Option<String> {
+    if bytes.len() > DECIMAL_BYTES_MAX {
+        return None;
+    }
+    let unscaled = BigInt::from_signed_bytes_be(bytes);
+    Some(match u8::try_from(scale).map(usize::from) {
+        Ok(0) => unscaled.to_string(),
+        Ok(scale) => {
+            let sign = if unscaled < BigInt::ZERO { "-" } else { "" };
+            let digits = format!("{:01$}", unscaled.magnitude(), scale + 1);
+            let (whole, fraction) = digits.split_at(digits.len() - scale);
+            format!("{sign}{whole}.{fraction}")
+        }
+        Err(_) => format!("{unscaled}e{}", -i64::from(scale)),
+    })
+}

@@ -1,0 +1,79 @@
+//! The decoded records of one chunk.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_client::Record;
+use iceberg::spec::Schema;
+
+use crate::batch::{self, Rows};
+use crate::column::Column;
+use crate::evolve::{self, Evolution};
+use crate::names::Name;
+use crate::shape::Shape;
+use crate::source::Source;
+use crate::value::Members;
+
+/// A record that cannot be decoded.
+#[derive(Debug, Clone)]
+pub struct DeadLetter {
+    /// The record, unchanged.
+    pub record: Record,
+    /// What is wrong with it.
+    pub reason: String,
+}
+
+/// What one record does to an upsert table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    /// Identifies the row within its partition. It equals the row's `_src_key`.
+    pub key: Bytes,
+    /// The position of the new row in the batch, or `None` for a deletion.
+    pub row: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Row {
+    pub(crate) source: Source,
+    pub(crate) members: Members,
+    /// The size of the record's value.
+    pub(crate) bytes: usize,
+    /// The fields that hold Debezium's placeholder.
+    pub(crate) unchanged: Vec<Arc<Name>>,
+}
+
+/// Decoded records. They do not depend on a table's schema.
+#[derive(Debug, Default)]
+pub struct Parsed {
+    /// The records that cannot be decoded, in order.
+    pub dead_letters: Vec<DeadLetter>,
+    /// The upserts and deletions, in order. It is empty in append mode.
+    pub changes: Vec<Change>,
+    /// The offset of a Debezium truncate event. That record and those after it have not been decoded.
+    pub truncated_at: Option<i64>,
+    pub(crate) rows: Vec<Row>,
+    /// The writers' schemas of the rows.
+    pub(crate) shapes: Vec<Shape>,
+    pub(crate) declared: Vec<Column>,
+}
+
+impl Parsed {
+    /// The number of rows in the batch. Deletions and dead letters have none.
+    pub fn row_count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// The schema that these rows need, or `None` if `schema` is as good as it can be. Changes that need a
+    /// [`Rewrite`](crate::Rewrite) are made only if `may_rewrite` is set; otherwise the values go to `_rest`.
+    pub fn evolve(&self, schema: &Schema, last_column_id: i32, may_rewrite: bool) -> Option<Evolution> {
+        evolve::evolve(self, schema, last_column_id, may_rewrite)
+    }
+
+    /// The rows in the columns of `schema`, with the Arrow types and field ids of `iceberg::arrow::schema_to_arrow_schema`.
+    ///
+    /// # Errors
+    /// No record causes an error. It fails only if another program has changed a source column, or added a required column.
+    pub fn to_batch(&self, schema: &Schema) -> iceberg::Result<Rows> {
+        batch::build(&self.rows, schema)
+    }
+}

@@ -1,0 +1,115 @@
+//! The columns that every table has: where a row came from, and `_rest`.
+
+use std::sync::Arc;
+
+use arrow_array::builder::{LargeBinaryBuilder, StringBuilder};
+use arrow_array::{
+    ArrayRef, Int32Array, Int64Array, LargeBinaryArray, ListArray, StructArray, TimestampMicrosecondArray,
+};
+use arrow_buffer::OffsetBuffer;
+use arrow_schema::{ArrowError, DataType};
+use bytes::Bytes;
+use caudal_client::Header;
+use iceberg::spec::{ListType, NestedField, PrimitiveType, Schema, StructType, Type};
+
+use crate::names::Name;
+use crate::time::READABLE_MICROS;
+use crate::value::{Members, Value};
+
+/// The field ids of the columns that every table has.
+pub mod field {
+    /// `_src_partition`, an int.
+    pub const PARTITION: i32 = 1;
+    /// `_src_offset`, a long.
+    pub const OFFSET: i32 = 2;
+    /// `_src_time`, the record's timestamp, limited to the years 1 to 9999.
+    pub const TIME: i32 = 3;
+    /// `_src_key`, binary. In an upsert table it identifies the row within its partition.
+    pub const KEY: i32 = 4;
+    /// `_src_headers`, a list of keys and values.
+    pub const HEADERS: i32 = 5;
+    /// `_rest`, a JSON object with everything that the other columns do not hold exactly.
+    pub const REST: i32 = 6;
+}
+
+/// The schema of a new table. Its field ids are those that Iceberg assigns when it creates a table.
+pub fn initial_schema() -> Schema {
+    let header = StructType::new(vec![
+        NestedField::optional(8, "key", PrimitiveType::String.into()).into(),
+        NestedField::optional(9, "value", PrimitiveType::Binary.into()).into(),
+    ]);
+    let headers = ListType::new(NestedField::list_element(7, Type::Struct(header), false).into());
+    let columns = [
+        NestedField::required(field::PARTITION, "_src_partition", PrimitiveType::Int.into()),
+        NestedField::required(field::OFFSET, "_src_offset", PrimitiveType::Long.into()),
+        NestedField::required(field::TIME, "_src_time", PrimitiveType::Timestamptz.into()),
+        NestedField::optional(field::KEY, "_src_key", PrimitiveType::Binary.into()),
+        NestedField::optional(field::HEADERS, "_src_headers", Type::List(headers)),
+        NestedField::optional(field::REST, "_rest", PrimitiveType::String.into()),
+    ];
+    Schema::builder()
+        .with_fields(columns.map(Arc::new))
+        .build()
+        .expect("invariant: the names and ids are unique")
+}
+
+pub(crate) fn is_source_column(column: &NestedField) -> bool {
+    (field::PARTITION..=field::REST).contains(&column.id)
+}
+
+/// Where a row came from.
+#[derive(Debug)]
+pub(crate) struct Source {
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    pub(crate) timestamp_ms: i64,
+    pub(crate) key: Option<Bytes>,
+    pub(crate) headers: Vec<Header>,
+}
+
+impl Source {
+    fn micros(&self) -> i64 {
+        self.timestamp_ms.saturating_mul(1_000).clamp(*READABLE_MICROS.start(), *READABLE_MICROS.end())
+    }
+
+    /// Adds what the source columns cannot hold exactly: a timestamp out of range, and header keys that are not UTF-8.
+    pub(crate) fn add_inexact(&self, rest: &mut Members) {
+        if self.timestamp_ms.checked_mul(1_000) != Some(self.micros()) {
+            rest.push((Name::plain("_src_time"), Value::Long(self.timestamp_ms)));
+        }
+        if self.headers.iter().any(|header| str::from_utf8(&header.key).is_err()) {
+            let keys = self.headers.iter().map(|header| Value::Binary(header.key[..].into()));
+            rest.push((Name::plain("_src_headers"), Value::List(keys.collect())));
+        }
+    }
+}
+
+/// The source column with this id, other than `_rest`.
+pub(crate) fn column(id: i32, data_type: &DataType, sources: &[&Source]) -> Result<ArrayRef, ArrowError> {
+    let rows = sources.iter();
+    Ok(match id {
+        field::PARTITION => Arc::new(Int32Array::from_iter_values(rows.map(|row| row.partition))),
+        field::OFFSET => Arc::new(Int64Array::from_iter_values(rows.map(|row| row.offset))),
+        field::TIME => Arc::new(
+            TimestampMicrosecondArray::from_iter_values(rows.map(|row| row.micros())).with_timezone_utc(),
+        ),
+        field::KEY => Arc::new(rows.map(|row| row.key.as_ref()).collect::<LargeBinaryArray>()),
+        _ => Arc::new(headers(data_type, sources)?),
+    })
+}
+
+fn headers(data_type: &DataType, sources: &[&Source]) -> Result<ListArray, ArrowError> {
+    let changed =
+        || ArrowError::SchemaError("the type of the column _src_headers has been changed".to_owned());
+    let DataType::List(element) = data_type else { return Err(changed()) };
+    let DataType::Struct(fields) = element.data_type() else { return Err(changed()) };
+    let (mut keys, mut values) = (StringBuilder::new(), LargeBinaryBuilder::new());
+    for header in sources.iter().flat_map(|source| &source.headers) {
+        keys.append_value(String::from_utf8_lossy(&header.key));
+        values.append_option(header.value.as_ref());
+    }
+    let pairs =
+        StructArray::try_new(fields.clone(), vec![Arc::new(keys.finish()), Arc::new(values.finish())], None)?;
+    let offsets = OffsetBuffer::from_lengths(sources.iter().map(|source| source.headers.len()));
+    ListArray::try_new(element.clone(), offsets, Arc::new(pairs), None)
+}
