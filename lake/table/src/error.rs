@@ -1,0 +1,81 @@
+//! The errors of this crate.
+
+/// Why a destination or a table cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the cases")]
+pub enum Error {
+    #[error(
+        "cannot use {to:?} as a destination: {reason}; specify a directory, or a URL such as s3://BUCKET/PREFIX, \
+         gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"
+    )]
+    Destination { to: String, reason: String },
+    #[error("cannot {action} {url}: {source}")]
+    Store { action: &'static str, url: String, source: Box<object_store::Error> },
+    #[error(
+        "the store at {url} ignores conditional writes (If-None-Match), so concurrent commits would lose records; use a \
+         store that supports them"
+    )]
+    UnconditionalStore { url: String },
+    #[error("{name:?} is not a valid table name: use 1 to 255 letters, digits, '.', '_' and '-'")]
+    TableName { name: String },
+    #[error(
+        "the table at {found} was created at {expected}, and Iceberg's paths are absolute; move it back, or delete it to \
+         load the topic again"
+    )]
+    Moved { expected: String, found: String },
+    #[error(
+        "the table at {url} was deleted while it was in use; start again to load the topic from the beginning"
+    )]
+    Deleted { url: String },
+    #[error(
+        "the table at {url} holds {holds}, not {wanted}; choose another destination, or another name with `table` in \
+         the configuration file"
+    )]
+    Occupied { url: String, holds: String, wanted: String },
+    #[error(
+        "the table at {url} was rolled back to a snapshot {reason}; make a later snapshot of caudal-lake current, or \
+         delete the table to load the topic again"
+    )]
+    RolledBack { url: String, reason: &'static str },
+    #[error("{url} {feature}, which caudal-lake does not support")]
+    Unsupported { url: String, feature: &'static str },
+    #[error("cannot parse {url}: {reason}; restore the file, or delete the table to load the topic again")]
+    Damaged { url: String, reason: String },
+    #[error(
+        "the last commit to {url} is dated {seconds} s in the future; synchronize the clocks of its writers"
+    )]
+    Clock { url: String, seconds: i64 },
+    #[error("an integer in column {column:?} cannot be represented exactly as a floating-point number")]
+    Inexact { column: String },
+    #[error("cannot build the table's metadata: {0}")]
+    Iceberg(#[from] iceberg::Error),
+    #[error("cannot encode the table's metadata: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("cannot convert rows: {0}")]
+    Arrow(#[from] arrow_schema::ArrowError),
+    #[error("cannot encode a Parquet file: {0}")]
+    Parquet(#[from] parquet::errors::ParquetError),
+}
+
+impl Error {
+    /// Whether the same operation may succeed later.
+    pub fn is_retriable(&self) -> bool {
+        use object_store::Error::{Generic, JoinError};
+        match self {
+            Error::Store { source, .. } => {
+                matches!(**source, Generic { .. } | JoinError { .. }) || self.is_not_found()
+            }
+            Error::Clock { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// A file is missing. Usually another writer has replaced and deleted it.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Error::Store { source, .. } if matches!(**source, object_store::Error::NotFound { .. }))
+    }
+
+    pub(crate) fn damaged(url: &str, reason: impl ToString) -> Error {
+        Error::Damaged { url: url.to_owned(), reason: reason.to_string() }
+    }
+}

@@ -1,0 +1,297 @@
+//! Buffers the rows of the partitions that a member owns, and commits them together with their offsets.
+//!
+//! A commit is valid only if the table's offsets are those at which its rows begin. That check alone fences a stale member.
+
+mod append;
+mod evolve;
+mod flush;
+mod upsert;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use arrow_array::RecordBatch;
+use caudal_lake_decode::{Mode, Parsed, Unchanged, initial_schema};
+
+use crate::dead_letters::{self, ErrorTable};
+use crate::deletes::DeleteCache;
+use crate::error::Error;
+use crate::keys::{KeyCache, KeyHash};
+use crate::lake::Lake;
+use crate::layout::{Layout, Partition};
+use crate::maintenance::{Cleaner, Retention, merge};
+use crate::table::{NewTable, Table};
+use crate::version::{Progress, TOPIC, Version};
+
+/// The memory that a commit needs for each upsert or deletion, in addition to the row.
+const CHANGE_BYTES: usize = 96;
+
+/// What a table holds.
+#[derive(Debug, Clone)]
+pub struct Definition {
+    /// The name of the table.
+    pub table: String,
+    /// The name of the topic.
+    pub topic: String,
+    /// How records become rows.
+    pub mode: Mode,
+    /// Where the table begins, if it does not exist yet.
+    pub start: Progress,
+    /// How long snapshots and orphans are kept.
+    pub retention: Retention,
+}
+
+/// The result of a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub enum Outcome {
+    /// The table contains everything that was buffered.
+    Committed,
+    /// The buffered rows do not continue the table. Claim the partitions again, and read from the table's offsets.
+    Stale,
+}
+
+/// What a writer has done.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Activity {
+    /// Committed records, including deletions and dead letters.
+    pub records: u64,
+    /// Committed dead letters.
+    pub dead_letters: u64,
+    /// Committed rows with a value in `_rest`.
+    pub rest_rows: u64,
+    /// Commits of records.
+    pub commits: u64,
+    /// Attempts to commit records that another writer has overtaken.
+    pub conflicts: u64,
+    /// Commits of merged files.
+    pub merges: u64,
+}
+
+/// The rows of some consecutive records.
+struct Chunk {
+    batch: RecordBatch,
+    /// In an upsert table: each key in order, with its new row or `None` for a deletion.
+    changes: Vec<(KeyHash, Option<u32>)>,
+    unchanged: Vec<Unchanged>,
+}
+
+/// What is buffered of one partition.
+#[derive(Default)]
+struct Buffer {
+    /// The table's offset that the rows continue.
+    from: i64,
+    /// The offset after the last buffered record.
+    next: i64,
+    chunks: Vec<Chunk>,
+    dead_letters: Vec<RecordBatch>,
+    gaps: Vec<String>,
+    bytes: usize,
+    records: u64,
+    rest_rows: u64,
+}
+
+impl Buffer {
+    fn at(offset: i64) -> Buffer {
+        Buffer { from: offset, next: offset, ..Buffer::default() }
+    }
+}
+
+/// One of the writers of a table. After an error or a cancelled call, the table is consistent and the writer is still usable.
+pub struct Writer {
+    lake: Lake,
+    table: Table,
+    errors: ErrorTable,
+    is_keyed: bool,
+    buffers: BTreeMap<i32, Buffer>,
+    /// The topic that the buffered rows come from.
+    topic_id: String,
+    /// The table's number of rewrites when the first buffered row was converted.
+    rewrites: u64,
+    keys: KeyCache,
+    deletes: DeleteCache,
+    /// The columns whose old values a rewrite could not convert.
+    inexact: BTreeSet<i32>,
+    has_warned_of_size: bool,
+    cleaners: [Cleaner; 2],
+    activity: Activity,
+}
+
+impl Writer {
+    /// Opens a table and its error table, and creates them if necessary.
+    ///
+    /// # Errors
+    /// [`Error::Occupied`] if one of them holds something else; errors of loading a table.
+    pub async fn open(lake: &Lake, definition: Definition) -> Result<Writer, Error> {
+        let Definition { table: name, topic, mode, start, retention } = definition;
+        let (layout, mode) = match mode {
+            Mode::Append => (Layout::Day, "append"),
+            Mode::Upsert => (Layout::Source, "upsert"),
+            Mode::Debezium => (Layout::Source, "debezium"),
+        };
+        let content = format!("topic {topic} in {mode} mode");
+        let properties = HashMap::from([(TOPIC.to_owned(), topic)]);
+        let new = NewTable { schema: initial_schema(), layout, progress: start, content, properties };
+        let table = Table::open(lake.table(&name)?, new).await?;
+        Ok(Writer {
+            lake: lake.clone(),
+            errors: ErrorTable::open(lake, &name).await?,
+            is_keyed: layout == Layout::Source,
+            buffers: BTreeMap::new(),
+            topic_id: table.progress.topic_id.clone(),
+            rewrites: table.progress.rewrites,
+            table,
+            keys: KeyCache::new(lake.cached_keys.clone()),
+            deletes: DeleteCache::default(),
+            inexact: BTreeSet::new(),
+            has_warned_of_size: false,
+            cleaners: [Cleaner::new(retention), Cleaner::new(retention)],
+            activity: Activity::default(),
+        })
+    }
+
+    /// The newest version that this writer has seen.
+    pub fn version(&self) -> &Version {
+        &self.table.version
+    }
+
+    /// The records that this version contains.
+    pub fn progress(&self) -> &Progress {
+        &self.table.progress
+    }
+
+    /// Whether rows are identified by their keys.
+    pub fn is_keyed(&self) -> bool {
+        self.is_keyed
+    }
+
+    /// The claimed partitions, each with the offset after its last buffered record.
+    pub fn positions(&self) -> BTreeMap<i32, i64> {
+        self.buffers.iter().map(|(&partition, buffer)| (partition, buffer.next)).collect()
+    }
+
+    /// The memory that the buffered rows use.
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffers.values().map(|buffer| buffer.bytes).sum()
+    }
+
+    /// Whether there is anything to commit.
+    pub fn has_progress(&self) -> bool {
+        self.buffers.values().any(|buffer| buffer.next > buffer.from)
+    }
+
+    /// What has been done since the last call.
+    pub fn take_activity(&mut self) -> Activity {
+        std::mem::take(&mut self.activity)
+    }
+
+    /// Loads the newest version, and finishes what a writer that crashed has left undone.
+    ///
+    /// # Errors
+    /// Errors of loading a table or of committing to it.
+    pub async fn refresh(&mut self) -> Result<(), Error> {
+        self.table.repair_hint().await?;
+        self.errors.table.repair_hint().await?;
+        self.errors.deliver(&self.table).await
+    }
+
+    /// Starts to buffer a partition, or starts again. Returns the offset to read from.
+    pub fn claim(&mut self, partition: i32) -> i64 {
+        let offset = self.progress().offset(partition);
+        self.buffers.insert(partition, Buffer::at(offset));
+        if !self.has_progress() {
+            self.rewrites = self.progress().rewrites;
+        }
+        offset
+    }
+
+    /// Drops a partition and its buffered rows.
+    pub fn release(&mut self, partition: i32) {
+        self.buffers.remove(&partition);
+    }
+
+    /// Whether the buffered rows do not continue the newest version that this writer has seen.
+    pub fn is_stale(&self) -> bool {
+        let progress = self.progress();
+        progress.topic_id != self.topic_id
+            || progress.rewrites != self.rewrites
+            || self.buffers.iter().any(|(&partition, buffer)| buffer.from != progress.offset(partition))
+    }
+
+    /// Buffers the next records of a claimed partition, which end before the offset `next`. If they need other columns, the
+    /// schema is committed first.
+    ///
+    /// # Errors
+    /// Errors of committing the schema. The records are then not buffered.
+    pub async fn push(&mut self, partition: i32, parsed: &Parsed, next: i64) -> Result<(), Error> {
+        self.evolve(parsed).await?;
+        let rows = parsed.to_batch(self.table.schema())?;
+        let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
+        if !parsed.dead_letters.is_empty() {
+            let batch = dead_letters::to_batch(&parsed.dead_letters)?;
+            buffer.bytes += batch.get_array_memory_size();
+            buffer.dead_letters.push(batch);
+        }
+        let changes = parsed
+            .changes
+            .iter()
+            .map(|change| (self.keys.hash(&change.key), change.row.map(|row| row as u32)));
+        buffer.next = next;
+        buffer.bytes +=
+            rows.batch.get_array_memory_size() + CHANGE_BYTES * (changes.len() + rows.unchanged.len());
+        buffer.records += (parsed.row_count().max(changes.len()) + parsed.dead_letters.len()) as u64;
+        buffer.rest_rows += rows.rest_rows as u64;
+        buffer.chunks.push(Chunk {
+            batch: rows.batch,
+            changes: changes.collect(),
+            unchanged: rows.unchanged,
+        });
+        Ok(())
+    }
+
+    /// Moves a claimed partition forward to `next` without rows. If records are missed, `gap` describes them for the table.
+    pub fn skip(&mut self, partition: i32, next: i64, gap: Option<String>) {
+        if let Some(buffer) = self.buffers.get_mut(&partition).filter(|buffer| buffer.next < next) {
+            buffer.next = next;
+            buffer.gaps.extend(gap);
+        }
+    }
+
+    /// Does one step of maintenance, and returns whether another may be needed. The `leader` maintains everything except the
+    /// files of an upsert table, which belong to the owners of their partitions. Several leaders only waste work.
+    ///
+    /// # Errors
+    /// Errors of the store, and files that cannot be read. Rows can still be committed.
+    pub async fn maintain(&mut self, leader: bool) -> Result<bool, Error> {
+        let owned: BTreeSet<i32> = self.buffers.keys().copied().collect();
+        let is_keyed = self.is_keyed;
+        let is_mine = move |partition: &Partition| {
+            if is_keyed { partition.value().is_some_and(|source| owned.contains(&source)) } else { leader }
+        };
+        let mut merges = u64::from(merge(&self.lake, &mut self.table, &mut self.deletes, is_mine).await?);
+        self.trim_caches();
+        if leader {
+            merges += u64::from(
+                merge(&self.lake, &mut self.errors.table, &mut DeleteCache::default(), |_| true).await?,
+            );
+            self.cleaners[0].clean(&mut self.table).await?;
+            self.cleaners[1].clean(&mut self.errors.table).await?;
+        }
+        self.activity.merges += merges;
+        Ok(merges > 0)
+    }
+
+    /// Forgets the files that are gone or that belong to other writers.
+    fn trim_caches(&mut self) {
+        let is_mine = |partition: &Partition| {
+            !self.is_keyed || partition.value().is_some_and(|source| self.buffers.contains_key(&source))
+        };
+        let urls: HashSet<&str> = self
+            .table
+            .files()
+            .filter(|file| is_mine(&file.partition))
+            .map(|file| file.url.as_str())
+            .collect();
+        self.keys.retain(&urls);
+        self.deletes.retain(&urls);
+    }
+}

@@ -1,0 +1,115 @@
+//! Commits what a writer has buffered.
+
+use std::collections::HashSet;
+
+use super::{Buffer, Outcome, Writer, append};
+use crate::commit::{Draft, NewFile, Update};
+use crate::dead_letters::stage;
+use crate::error::Error;
+use crate::limits::GAPS_MAX;
+use crate::version::{GAPS, Progress};
+
+/// The files of a commit, apart from those in its draft.
+#[derive(Default)]
+struct Written {
+    dead_letters: Option<NewFile>,
+    /// The data files that its position deletes refer to.
+    targets: HashSet<String>,
+}
+
+impl Writer {
+    /// Commits the buffered rows and the offsets of their partitions. Nothing is written if no offset has advanced.
+    ///
+    /// # Errors
+    /// Errors of the store. The outcome is then unknown: if the commit has succeeded, the next call returns [`Outcome::Stale`].
+    pub async fn commit(&mut self) -> Result<Outcome, Error> {
+        self.table.refresh().await?;
+        loop {
+            if self.is_stale() {
+                return Ok(Outcome::Stale);
+            }
+            if !self.has_progress() {
+                return Ok(Outcome::Committed);
+            }
+            let mut draft = Draft::new(&self.table)?;
+            let mut written = Written::default();
+            match self.write_files(&mut draft, &mut written).await {
+                Ok(()) if self.commit_files(&mut draft, &written).await? => break,
+                Ok(()) => {}
+                Err(error) => self.table.recover(error).await?,
+            }
+            draft.added.extend(written.dead_letters);
+            draft.discard(&self.table).await;
+        }
+        self.activity.commits += 1;
+        for buffer in self.buffers.values_mut() {
+            self.activity.records += buffer.records;
+            self.activity.rest_rows += buffer.rest_rows;
+            self.activity.dead_letters +=
+                buffer.dead_letters.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
+            *buffer = Buffer::at(buffer.next);
+        }
+        self.errors.deliver(&self.table).await?;
+        Ok(Outcome::Committed)
+    }
+
+    async fn write_files(&mut self, draft: &mut Draft, written: &mut Written) -> Result<(), Error> {
+        if self.is_keyed {
+            self.trim_caches();
+            written.targets = self.write_upserts(draft).await?;
+        } else {
+            let chunks = self.buffers.values().flat_map(|buffer| &buffer.chunks);
+            let batches: Vec<_> = chunks.map(|chunk| &chunk.batch).collect();
+            append::write(&mut self.table, &batches, draft).await?;
+        }
+        let letters = self.buffers.values().flat_map(|buffer| buffer.dead_letters.iter().cloned()).collect();
+        written.dead_letters = stage(&self.table, letters).await?.pop();
+        self.table.refresh().await
+    }
+
+    /// Tries to commit the files for as long as they are valid. Returns whether that has succeeded.
+    async fn commit_files(&mut self, draft: &mut Draft, written: &Written) -> Result<bool, Error> {
+        loop {
+            let live_targets = self.table.files().filter(|file| written.targets.contains(&file.url)).count();
+            if self.is_stale() || !draft.is_valid(&self.table)? || live_targets < written.targets.len() {
+                return Ok(false);
+            }
+            let mut progress = self.progress().clone();
+            progress.offsets.extend(self.positions());
+            let mut update = self.update(progress, self.buffers.values().flat_map(|buffer| &buffer.gaps))?;
+            update.properties.extend([self.errors.property(&self.table, written.dead_letters.as_ref())?]);
+            if draft.try_commit(&mut self.table, update).await? {
+                return Ok(true);
+            }
+            self.activity.conflicts += 1;
+        }
+    }
+
+    fn update<'a>(
+        &self,
+        progress: Progress,
+        new_gaps: impl Iterator<Item = &'a String>,
+    ) -> Result<Update, Error> {
+        let mut update = Update::new(progress);
+        let mut gaps = self.version().gaps();
+        gaps.extend(new_gaps.cloned());
+        if !gaps.is_empty() {
+            let recent = &gaps[gaps.len().saturating_sub(GAPS_MAX)..];
+            update.properties.insert(GAPS.to_owned(), serde_json::to_string(recent)?);
+        }
+        Ok(update)
+    }
+
+    /// Tries to replace the table's progress, for a topic that was created again or has gained partitions, and records `gap`.
+    /// Releases all partitions. If another writer has committed first, nothing is changed: check [`Writer::progress`].
+    ///
+    /// # Errors
+    /// Errors of the store.
+    pub async fn adopt(&mut self, progress: Progress, gap: String) -> Result<(), Error> {
+        self.buffers.clear();
+        let update = self.update(progress, [&gap].into_iter())?;
+        Draft::new(&self.table)?.try_commit(&mut self.table, update).await?;
+        self.topic_id = self.progress().topic_id.clone();
+        Ok(())
+    }
+}
