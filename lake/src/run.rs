@@ -1,0 +1,121 @@
+//! Loads one topic into its table, together with any other copies of caudal-lake that have the same destination.
+
+mod counters;
+mod error;
+mod gaps;
+mod member;
+mod topic;
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use caudal_client::Client;
+use caudal_lake_decode::{Decoder, Mode};
+use caudal_lake_table::{Lake, Retention};
+use tokio::sync::watch;
+use tracing::Instrument;
+
+pub(crate) use counters::Counters;
+pub(crate) use error::Error;
+
+/// The default commit interval in a directory.
+const DIRECTORY_INTERVAL: Duration = Duration::from_secs(10);
+/// The default commit interval in an object store, where requests are slow and cost money.
+const STORE_INTERVAL: Duration = Duration::from_secs(60);
+/// After a stop, the last commit may take this long. Without it, the next run only reads the records again.
+const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(10);
+/// The first and the longest pause after a retriable error.
+const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+/// With `--exit-at-end`, this many retriable errors without a commit in between are fatal.
+const BATCH_FAILURES_MAX: u32 = 3;
+
+/// How one table is loaded.
+#[derive(Debug, Clone)]
+pub(crate) struct TableOptions {
+    pub(crate) topic: String,
+    pub(crate) table: String,
+    /// The same as that of the decoder.
+    pub(crate) mode: Mode,
+    /// `None` selects the default for the destination.
+    pub(crate) commit_interval: Option<Duration>,
+    /// The session timeout of the consumer group; `None` selects the SDK's default.
+    pub(crate) session_timeout: Option<Duration>,
+    pub(crate) accept_gap: bool,
+    pub(crate) exit_at_end: bool,
+    pub(crate) retention: Retention,
+    /// The number of tables in this process, which share the memory for buffers.
+    pub(crate) tables: usize,
+}
+
+/// What stays the same when a table's loading starts again after an error.
+struct Job {
+    client: Client,
+    lake: Lake,
+    options: TableOptions,
+    decoder: Decoder,
+    counters: Arc<Counters>,
+    stop: watch::Receiver<bool>,
+}
+
+/// Loads a table until `stop` becomes true or, with `exit_at_end`, until the table has reached the end of the topic.
+pub(crate) async fn run_table(
+    client: Client,
+    lake: Lake,
+    options: TableOptions,
+    decoder: Decoder,
+    counters: Arc<Counters>,
+    stop: watch::Receiver<bool>,
+) -> Result<(), Error> {
+    let span = tracing::warn_span!("table", name = %options.table);
+    let job = Job { client, lake, options, decoder, counters, stop };
+    let overdue = async {
+        job.stopped().await;
+        tokio::time::sleep(SHUTDOWN_PATIENCE).await;
+        tracing::warn!("stopped without a last commit; the next run reads the uncommitted records again");
+    };
+    let run = async {
+        tokio::select! {
+            result = job.run() => result,
+            () = overdue => Ok(()),
+        }
+    };
+    run.instrument(span).await
+}
+
+impl Job {
+    /// The table is the only record of progress, so after any error it is safe to start again from the beginning.
+    async fn run(&self) -> Result<(), Error> {
+        let (mut failures, mut ends) = (0, None);
+        loop {
+            let commits = self.counters.commits.load(Ordering::Relaxed);
+            let Err(error) = member::run(self, &mut ends).await else { return Ok(()) };
+            failures = if self.counters.commits.load(Ordering::Relaxed) > commits { 1 } else { failures + 1 };
+            let is_accepted = self.options.accept_gap && error.is_topic_change();
+            if !(is_accepted || error.is_retriable())
+                || (self.options.exit_at_end && failures >= BATCH_FAILURES_MAX)
+            {
+                return Err(error);
+            }
+            if is_accepted {
+                ends = None;
+            } else {
+                self.counters.failures.fetch_add(1, Ordering::Relaxed);
+                tracing::warn!("{error}; retrying");
+            }
+            let pause = RETRY_PAUSE.0.saturating_mul(2u32.saturating_pow(failures - 1)).min(RETRY_PAUSE.1);
+            if tokio::time::timeout(pause, self.stopped()).await.is_ok() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn stopped(&self) {
+        let _ = self.stop.clone().wait_for(|stop| *stop).await;
+    }
+
+    fn commit_interval(&self) -> Duration {
+        let default = if self.lake.is_directory() { DIRECTORY_INTERVAL } else { STORE_INTERVAL };
+        self.options.commit_interval.unwrap_or(default).max(Duration::from_millis(1))
+    }
+}

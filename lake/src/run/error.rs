@@ -1,0 +1,71 @@
+//! Why a table has stopped.
+
+use caudal_client::ErrorKind;
+
+/// Why a table has stopped.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Broker(#[from] caudal_client::Error),
+    #[error(transparent)]
+    Table(#[from] caudal_lake_table::Error),
+    #[error(
+        "{0}; pass --accept-gap to record this in the table and continue, or delete the table to load the topic again"
+    )]
+    Gap(Gap),
+    #[error(
+        "the table is at offset {offset} of partition {partition}, but the partition ends at offset {end}, so the topic has \
+         lost records; delete the table to load the topic again"
+    )]
+    Ahead { partition: i32, offset: i64, end: i64 },
+    #[error(
+        "the table has already moved on from the topic with id {id}; check that all copies of caudal-lake connect to the \
+         same cluster"
+    )]
+    FormerTopic { id: String },
+}
+
+/// A reason why the table cannot be an exact copy of the topic. The text is also what `--accept-gap` records.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Gap {
+    #[error(
+        "offsets {first} to {last} of partition {partition} were deleted by retention or trimming before they reached the table"
+    )]
+    Deleted { partition: i32, first: i64, last: i64 },
+    #[error("offsets {first} to {last} of partition {partition} cannot be read ({reason})")]
+    Unreadable { partition: i32, first: i64, last: i64, reason: String },
+    #[error(
+        "the source table was truncated at offset {offset} of partition {partition}, but its rows are still in this table"
+    )]
+    Truncated { partition: i32, offset: i64 },
+    #[error("the topic was deleted and created again (its id was {old}, and is now {new})")]
+    Recreated { old: String, new: String },
+    #[error("the topic has grown from {old} to {new} partitions, so a key may now have a row in two of them")]
+    Repartitioned { old: usize, new: usize },
+}
+
+impl Error {
+    /// Whether starting again may help.
+    pub(super) fn is_retriable(&self) -> bool {
+        match self {
+            Error::Broker(error) => error.is_retriable() || error.kind() == ErrorKind::Fenced,
+            Error::Table(error) => error.is_retriable(),
+            Error::Gap(_) | Error::Ahead { .. } | Error::FormerTopic { .. } => false,
+        }
+    }
+
+    /// Whether this is a gap that only a new start can accept.
+    pub(super) fn is_topic_change(&self) -> bool {
+        matches!(self, Error::Gap(Gap::Recreated { .. } | Gap::Repartitioned { .. }))
+    }
+
+    /// The exit code, with the same meaning as for `caudal`.
+    pub(crate) fn exit_code(&self) -> u8 {
+        use caudal_lake_table::Error::{Destination, TableName};
+        match self {
+            Error::Broker(error) if matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut) => 3,
+            Error::Table(Destination { .. } | TableName { .. }) => 2,
+            _ => 1,
+        }
+    }
+}
