@@ -10,7 +10,7 @@ use iceberg::spec::NestedField;
 
 use crate::value::quoted;
 
-/// Iceberg's metadata columns. Spark rejects a table with a top-level column of one of these names.
+/// Iceberg's metadata columns, and the partition field. Engines reject a table with a top-level column of one of these names.
 const RESERVED: &[&str] = &[
     "_change_ordinal",
     "_change_type",
@@ -22,6 +22,7 @@ const RESERVED: &[&str] = &[
     "_pos",
     "_row_id",
     "_spec_id",
+    "_src_time_day",
 ];
 
 const TAG_PREFIX: &str = "Protobuf field ";

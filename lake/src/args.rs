@@ -1,0 +1,139 @@
+//! The command line.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use caudal_lake_decode::{Column, Mode};
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use serde::Deserialize;
+
+use crate::duration::parse_duration;
+
+const EXAMPLES: &str = "Examples:
+  caudal-lake run sales
+  caudal-lake run sales --to s3://bucket/prefix --exit-at-end
+  caudal-lake run shop.public.orders --mode debezium
+  caudal-lake status";
+
+/// Writes topics of Caudal to Apache Iceberg tables, exactly once
+#[derive(Debug, Parser)]
+#[command(name = "caudal-lake", version, after_help = EXAMPLES)]
+pub(crate) struct Cli {
+    #[command(flatten)]
+    pub(crate) global: Global,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Global options")]
+pub(crate) struct Global {
+    /// Bootstrap brokers; one reachable broker is enough [env: CAUDAL_BROKERS] [default: 127.0.0.1:7171]
+    #[arg(short, long, global = true, value_name = "HOST[:PORT][,…]")]
+    pub(crate) brokers: Option<String>,
+    /// Use the brokers and credentials of [profile.NAME] in ~/.config/caudal/config.toml [env: CAUDAL_PROFILE]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) profile: Option<String>,
+    /// Timeout for each request to a broker, including retries [default: 10s]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = parse_duration)]
+    pub(crate) timeout: Option<Duration>,
+    /// Print more details on stderr
+    #[arg(short, long, global = true)]
+    pub(crate) verbose: bool,
+    /// Print only errors on stderr
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    pub(crate) quiet: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Load topics into tables, and keep the tables up to date
+    Run(RunArgs),
+    /// Show the size, errors and lag of tables, and how to query them
+    Status(StatusArgs),
+}
+
+/// Which tables a command is about.
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// The topics [default: those in --config; for `status`, otherwise all in the destination]
+    #[arg(value_name = "TOPIC")]
+    pub(crate) topics: Vec<String>,
+    /// Read tables and settings from a TOML file; options on the command line take precedence
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// The destination: a directory, or an s3://, gs:// or az:// URL [default: ./caudal-lake]
+    #[arg(long, value_name = "DIR|URL")]
+    pub(crate) to: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RunArgs {
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+    /// Exit when the tables contain all records that existed at the start
+    #[arg(long)]
+    pub(crate) exit_at_end: bool,
+    /// How records change the table [default: append]
+    #[arg(long, value_enum)]
+    pub(crate) mode: Option<ModeName>,
+    /// Declare the type of a column, such as total='decimal(12,2)'; can be repeated
+    #[arg(long = "column", value_name = "NAME=TYPE")]
+    pub(crate) columns: Vec<Column>,
+    /// A Confluent-compatible schema registry, for Avro, Protobuf and JSON Schema [env: CAUDAL_LAKE_REGISTRY]
+    #[arg(long, value_name = "URL")]
+    pub(crate) registry: Option<String>,
+    /// How often new rows are committed [default: 10s in a directory, 60s in an object store]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub(crate) commit_interval: Option<Duration>,
+    /// Continue although records are missing from a table, and record the gap in the table
+    #[arg(long)]
+    pub(crate) accept_gap: bool,
+    /// Serve a read-only Iceberg REST catalog, without authentication
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) catalog: Option<String>,
+    /// Serve Prometheus metrics at /metrics
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) metrics: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table, value_name = "FORMAT")]
+    pub(crate) output: Format,
+    /// Same as --output json
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    /// Human-readable text
+    Table,
+    /// One JSON document
+    Json,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum ModeName {
+    /// Every record is a row
+    Append,
+    /// A record replaces the row with its key, and a tombstone deletes it
+    Upsert,
+    /// Records are Debezium's change events
+    Debezium,
+}
+
+impl From<ModeName> for Mode {
+    fn from(name: ModeName) -> Mode {
+        match name {
+            ModeName::Append => Mode::Append,
+            ModeName::Upsert => Mode::Upsert,
+            ModeName::Debezium => Mode::Debezium,
+        }
+    }
+}
