@@ -90,7 +90,10 @@ async fn route(lake: &Lake, request: &Request) -> Result<Value, Rejection> {
             return Err(Rejection::not_found("NoSuchNamespaceException", message));
         }
         _ => {
-            return Err(Rejection::not_found("NotFoundException", "no such route; see /v1/config".to_owned()));
+            return Err(Rejection::not_found(
+                "NotFoundException",
+                "no such route; see /v1/config".to_owned(),
+            ));
         }
     })
 }

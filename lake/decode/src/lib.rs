@@ -21,6 +21,8 @@ mod protobuf;
 mod registry;
 mod shape;
 mod source;
+#[cfg(test)]
+mod tests;
 mod time;
 mod undecodable;
 mod value;
