@@ -15,7 +15,7 @@ finish() {
     local code=$?
     trap - EXIT
     stop
-    if [ "$code" -ne 0 ]; then tail -n 50 "$scratch"/*.log >&2 || true; fi
+    if [ "$code" -ne 0 ]; then tail -n 50 "$scratch"/*.log >&2 2>/dev/null || true; fi
     rm -rf "$scratch"
     exit "$code"
 }

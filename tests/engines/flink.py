@@ -8,6 +8,7 @@ from sales import Sales
 
 JOB = Path(__file__).with_name("FlinkTotals.java")
 OPENS = [f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "util")]
+LOOPBACK = {f"{server}.bind-{key}": "127.0.0.1" for server, key in (("rest", "address"), ("jobmanager", "host"), ("taskmanager", "host"))}
 
 
 def latest_checkpoint(directory):
@@ -27,7 +28,7 @@ def run(brokers, programs, jars, naming):
         "restart-strategy.type": "fixed-delay",
         "restart-strategy.fixed-delay.attempts": 5,
         "parallelism.default": 2,
-        **{f"{server}.bind-{key}": "127.0.0.1" for server, key in (("rest", "address"), ("jobmanager", "host"), ("taskmanager", "host"))},
+        **LOOPBACK,
     }
     main = programs.compile(jars, JOB)
     job = programs.java(jars, main, settings, options=OPENS)

@@ -12,7 +12,7 @@ import lifeline
 from brokers import Brokers
 from checks import say
 from clients import Broken
-from programs import Programs
+from programs import Programs, print_logs
 
 
 def main():
@@ -26,9 +26,7 @@ def main():
             brokers.wait_until_well()
             brokers.stop()
     except Broken as failure:
-        for log in sorted(directory.glob("*.log")):
-            lines = log.read_text(errors="replace").splitlines()[-40:]
-            print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
+        print_logs(directory)
         sys.exit(f"FAILED: {name}: {failure}")
     say(f"{name} passed")
 

@@ -2,6 +2,7 @@
 
 import signal
 import subprocess
+import sys
 
 import checks
 import lifeline
@@ -17,6 +18,12 @@ def output(*command, **options):
     if done.returncode != 0:
         raise Broken(f"{command} exited with {done.returncode}: {done.stderr.decode(errors='replace')}")
     return done.stdout
+
+
+def print_logs(directory):
+    for log in sorted(directory.glob("*.log")):
+        lines = log.read_text(errors="replace").splitlines()[-40:]
+        print(f"--- {log.name}", *(line[:400] for line in lines), sep="\n", file=sys.stderr)
 
 
 class Program:

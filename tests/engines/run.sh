@@ -9,20 +9,10 @@ set -Eeuo pipefail
 engines=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/kafka/both.sh
 source "$engines/../kafka/both.sh"
+# shellcheck source=tests/engines/jars.sh
+source "$engines/jars.sh"
 
-kept=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/engines")
 export PYTHONPATH=$root/tests/faults
-# Short runs on few cores: small heaps, and no optimizing compiler. This variable overrides the command line.
-export _JAVA_OPTIONS="-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
-
-# fetch NAME: copies the dependencies of jars/NAME/pom.xml to $kept/NAME, unless they are there.
-fetch() {
-    local pom=$engines/jars/$1/pom.xml
-    if cmp -s "$pom" "$kept/$1.pom"; then return; fi
-    rm -rf "${kept:?}/$1"
-    mvn --quiet --batch-mode -f "$pom" dependency:copy-dependencies -DincludeScope=runtime "-DoutputDirectory=$kept/$1"
-    cp "$pom" "$kept/$1.pom"
-}
 
 # scenario MODULE [ARGUMENT…]
 scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$name" "${@:2}"; }
