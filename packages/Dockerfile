@@ -1,4 +1,4 @@
-# The image of a broker: one static binary and packages/container.toml.
+# The image of a broker: the static binaries caudal and caudal-lake, and packages/container.toml.
 #
 #   docker build -f packages/Dockerfile -t caudal .
 #   docker run -p 7171:7171 -p 9092:9092 -v caudal:/var/lib/caudal caudal
@@ -6,6 +6,8 @@ FROM rust:1-slim AS build
 WORKDIR /caudal
 COPY . .
 RUN cargo rustc --locked --release -p caudal --bin caudal -- -C target-feature=+crt-static \
+    && cargo rustc --locked --release --manifest-path lake/Cargo.toml --target-dir target -p caudal-lake --bin caudal-lake \
+        -- -C target-feature=+crt-static \
     && packages/image.sh target/release/caudal /image
 
 FROM scratch

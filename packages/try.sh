@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs the Debian package on a copy of this machine's root, lays out the container's root, and in each starts the broker as
-# it is started there, writes a record and reads it. Needs root, overlayfs and dpkg-dev. Nothing of the machine is changed, and
-# its ports are not used: all that is mounted, written and started here is gone with its namespaces.
+# it is started there, writes a record, reads it and loads it into a table. Needs root, overlayfs and dpkg-dev. Nothing of the machine
+# is changed, and its ports are not used: all that is mounted, written and started here is gone with its namespaces.
 # The package is installed as an upgrade of older ones. CAUDAL_RELEASED may name a binary of 0.1.0 or 0.2.0 for the first of them.
-# usage: try.sh BINARY
+# usage: try.sh BINARY LAKE_BINARY
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
@@ -14,19 +14,21 @@ possible() {
         mount -t overlay overlay -o lowerdir=/,upperdir=changed,workdir=work root' sh "$1" 2>/dev/null
 }
 
-if [ "${2:-}" != inside ]; then
+if [ "${3:-}" != inside ]; then
     scratch=$(mktemp -d)
     trap 'rmdir "$scratch"' EXIT
     if ! possible "$scratch"; then
         echo "!!! SKIPPED: the package and the container: this machine allows no namespaces, or no overlay of its root"
         exit
     fi
-    unshare --mount --net --pid --fork --kill-child "$0" "$(realpath "$1")" inside "$scratch"
+    unshare --mount --net --pid --fork --kill-child "$0" "$(realpath "$1")" "$(realpath "$2")" inside "$scratch"
     exit
 fi
-binary=$1
-scratch=$3
+scratch=$4
 mount -t tmpfs tmpfs "$scratch"
+binary=$scratch/bin/caudal
+install -D "$1" "$binary"
+install "$2" "$binary-lake"
 ip link set lo up
 # As a container has one beside its loopback interface.
 outside=172.17.0.2
@@ -44,7 +46,7 @@ system() {
     mount --bind /dev "$1/dev"
 }
 
-# try ROOT USER ADDRESS COMMAND…: starts a broker, writes and reads a record, and stops it.
+# try ROOT USER ADDRESS COMMAND…: starts a broker, writes, reads and loads a record, and stops it.
 try() {
     local root=$1 user=$2 address=$3 ready broker
     shift 3
@@ -55,6 +57,12 @@ try() {
     chroot "$root" /usr/bin/caudal topic create -b "$address" greetings
     echo hello | chroot "$root" /usr/bin/caudal produce -b "$address" greetings
     [ "$(chroot "$root" /usr/bin/caudal consume -b "$address" greetings -e)" = hello ] || wrong "another record came back"
+    echo '{"greeting": "hello"}' | chroot "$root" /usr/bin/caudal produce -b "$address" greetings
+    # Unlike caudal, it does not look for the key's file.
+    CAUDAL_CLUSTER_KEY=${CAUDAL_CLUSTER_KEY:-$(cat "$root/etc/caudal/cluster.key" 2>/dev/null)} \
+        chroot "$root" /usr/bin/caudal-lake run -b "$address" greetings --to /tables --exit-at-end
+    [ -n "$(find "$root/tables/caudal/greetings" -name '*.parquet')" ] || wrong "caudal-lake wrote no data file"
+    rm -r "$root/tables"
     chroot "$root" /usr/bin/caudal topic delete -b "$address" greetings --yes
     kill "$broker"
     wait "$broker" || wrong "it stopped with exit code $?: $(cat "$scratch/log")"
@@ -113,7 +121,7 @@ root=$scratch/container
 "$here/image.sh" "$binary" "$root"
 system "$root"
 # A binary for tests is not static, as the image's is: its libraries go beside it.
-for library in $(ldd "$binary" 2>/dev/null | grep -oE '/[^ ]+'); do install -D "$library" "$root$library"; done
+for library in $({ ldd "$binary"; ldd "$binary-lake"; } 2>/dev/null | grep -oE '/[^ ]+'); do install -D "$library" "$root$library"; done
 user=$(sed -n 's/^USER //p' "$here/Dockerfile")
 chown "$user" "$root/var/lib/caudal"
 read -r -a entry < <(sed -n 's/^ENTRYPOINT //p' "$here/Dockerfile" | tr -d '[],"')
