@@ -16,6 +16,7 @@ export CAUDAL_CI_RUN="$$-$RANDOM$RANDOM"
 exec </dev/null
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+lake_target=$(realpath -m "${CARGO_TARGET_DIR:-lake/target}")
 scratch=$(mktemp -d)
 touch "$scratch/times" "$scratch/tests.log"
 names=()
@@ -164,7 +165,7 @@ need() {
     apt-get -q install -y --no-install-recommends "$@"
 }
 
-rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml lake/Cargo.toml | sort -V | tail -n1)
 rust_is_enough() {
     local have
     have=$(cargo --version 2>/dev/null | sed -n 's/^cargo \([0-9.]*\).*/\1/p') || true
@@ -225,6 +226,12 @@ timed() {
 use_test_binaries() {
     export CAUDAL_BIN=$target/debug/caudal CHECK_HISTORY=$target/debug/check-history
     export WORKER_BIN=$target/debug/examples/worker
+}
+
+# Builds the binaries of lake/ with the features of its tests, so that no dependency is compiled twice.
+use_lake_binaries() {
+    cargo build --locked --manifest-path lake/Cargo.toml --workspace --all-targets --quiet
+    export CAUDAL_LAKE_BIN=$lake_target/debug/caudal-lake RECOMMENDER_BIN=$lake_target/debug/examples/recommender
 }
 
 trap finish EXIT
