@@ -44,7 +44,7 @@ pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
     }
     let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
     let mut columns = StructColumns::new(&payload);
-    let (mut rest, mut unchanged) = (StringBuilder::new(), Vec::new());
+    let (mut rest, mut unchanged) = (StringBuilder::with_capacity(0, 0), Vec::new());
     for (position, row) in rows.iter().enumerate() {
         let mut inexact = columns.append(&row.members, &mut cells_max(row.bytes));
         row.source.add_inexact(&mut inexact);

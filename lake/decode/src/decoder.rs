@@ -56,7 +56,7 @@ pub fn chunks(mut records: &[Record]) -> impl Iterator<Item = &[Record]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let fitting = records.iter().take(CHUNK_RECORDS_MAX).take_while(|record| {
-            bytes += record.value.as_ref().map_or(0, Bytes::len);
+            bytes += record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
             bytes <= CHUNK_BYTES_MAX
         });
         records.split_off(..fitting.count().max(1))

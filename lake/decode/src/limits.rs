@@ -18,7 +18,7 @@ pub(crate) const RECORD_VALUES_MAX: usize = 2_000_000;
 /// Records in one chunk. Every row takes memory in every column, even if the record is empty.
 pub(crate) const CHUNK_RECORDS_MAX: usize = 1_024;
 
-/// Bytes in a chunk of more than one record.
+/// Bytes of keys and values in a chunk of more than one record.
 pub(crate) const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 /// The unscaled value of a decimal. Converting it to digits takes quadratic time.
@@ -52,3 +52,6 @@ pub(crate) const PROTO_DEPTH_MAX: usize = 32;
 
 /// Compiled schemas in memory.
 pub(crate) const SCHEMAS_CACHED_MAX: usize = 1_000;
+
+/// Characters that describe an invalid schema. They can quote the schema, and are stored with every record that uses it.
+pub(crate) const PROBLEM_CHARS_MAX: usize = 300;

@@ -61,6 +61,8 @@ pub(crate) struct Protobuf {
     file: FileDescriptor,
     /// By full name, including those of imported files.
     messages: HashMap<String, Message>,
+    /// Message indexes count the messages in the text, which includes the entries of maps only if it spells them out.
+    has_entry_messages: bool,
 }
 
 impl Protobuf {
@@ -70,7 +72,7 @@ impl Protobuf {
         let all = file.parent_pool().all_messages().enumerate();
         let messages =
             all.map(|(id, message)| (message.full_name().to_owned(), Message::new(id, &message))).collect();
-        Ok(Protobuf { file, messages })
+        Ok(Protobuf { file, messages, has_entry_messages: text.contains("map_entry") })
     }
 
     /// Decodes a record. The indexes that select its message type precede the payload, unless they are in a header.
@@ -95,9 +97,11 @@ impl Protobuf {
             let index = usize::try_from(indexes.zigzag()?).unwrap_or(usize::MAX);
             selected = match level {
                 0 => self.file.messages().nth(index),
-                // Confluent's serializers do not count the messages that are generated for maps.
                 _ => selected.and_then(|outer| {
-                    outer.child_messages().filter(|inner| !inner.is_map_entry()).nth(index)
+                    outer
+                        .child_messages()
+                        .filter(|inner| self.has_entry_messages || !inner.is_map_entry())
+                        .nth(index)
                 }),
             };
         }
@@ -114,9 +118,12 @@ impl Protobuf {
             (Some(WellKnown::Decimal), _) => Shape::VariableDecimal,
             (Some(WellKnown::Wrapper), [(_, only)]) => self.item_shape(only, expansion),
             _ => expansion.of_struct(message.id, &message.fields, |field, expansion| match field.kind() {
-                Kind::Message(entry) if field.is_map() => expansion.nested(|expansion| {
-                    Shape::Map(self.item_shape(&entry.map_entry_value_field(), expansion).into())
-                }),
+                Kind::Message(entry)
+                    if field.is_map()
+                        && let Some(value) = entry.get_field(2) =>
+                {
+                    expansion.nested(|expansion| Shape::Map(self.item_shape(&value, expansion).into()))
+                }
                 _ if field.is_list() => {
                     expansion.nested(|expansion| Shape::List(self.item_shape(field, expansion).into()))
                 }

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::avro::{Avro, AvroError};
-use crate::limits::{SCHEMA_BYTES_MAX, SCHEMA_REFERENCES_MAX, SCHEMAS_CACHED_MAX};
+use crate::limits::{PROBLEM_CHARS_MAX, SCHEMA_BYTES_MAX, SCHEMA_REFERENCES_MAX, SCHEMAS_CACHED_MAX};
 use crate::protobuf::{ProtoError, Protobuf};
 use crate::undecodable::Undecodable;
 pub(crate) use frame::{Frame, SchemaId};
@@ -82,9 +82,10 @@ impl Registry {
             Lookup::TooLarge => Err(Unusable::TooLarge),
             Lookup::NotFound => return Err(Undecodable::UnknownSchema(id)),
         };
-        let schema = Arc::new(
-            compiled.map_err(|error| Undecodable::InvalidSchema { id, problem: error.to_string() })?,
-        );
+        let schema = Arc::new(compiled.map_err(|error| Undecodable::InvalidSchema {
+            id,
+            problem: error.to_string().chars().take(PROBLEM_CHARS_MAX).collect(),
+        })?);
         let mut cache = self.cache();
         if cache.len() == SCHEMAS_CACHED_MAX {
             cache.clear();

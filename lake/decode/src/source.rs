@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::builder::{LargeBinaryBuilder, StringBuilder};
-use arrow_array::{
-    ArrayRef, Int32Array, Int64Array, LargeBinaryArray, ListArray, StructArray, TimestampMicrosecondArray,
-};
+use arrow_array::{ArrayRef, Int32Array, Int64Array, ListArray, StructArray, TimestampMicrosecondArray};
 use arrow_buffer::OffsetBuffer;
 use arrow_schema::{ArrowError, DataType};
 use bytes::Bytes;
@@ -93,7 +91,11 @@ pub(crate) fn column(id: i32, data_type: &DataType, sources: &[&Source]) -> Resu
         field::TIME => Arc::new(
             TimestampMicrosecondArray::from_iter_values(rows.map(|row| row.micros())).with_timezone_utc(),
         ),
-        field::KEY => Arc::new(rows.map(|row| row.key.as_ref()).collect::<LargeBinaryArray>()),
+        field::KEY => {
+            let mut keys = LargeBinaryBuilder::with_capacity(sources.len(), 0);
+            keys.extend(rows.map(|row| row.key.as_ref()));
+            Arc::new(keys.finish())
+        }
         _ => Arc::new(headers(data_type, sources)?),
     })
 }
@@ -103,7 +105,8 @@ fn headers(data_type: &DataType, sources: &[&Source]) -> Result<ListArray, Arrow
         || ArrowError::SchemaError("the type of the column _src_headers has been changed".to_owned());
     let DataType::List(element) = data_type else { return Err(changed()) };
     let DataType::Struct(fields) = element.data_type() else { return Err(changed()) };
-    let (mut keys, mut values) = (StringBuilder::new(), LargeBinaryBuilder::new());
+    let (mut keys, mut values) =
+        (StringBuilder::with_capacity(0, 0), LargeBinaryBuilder::with_capacity(0, 0));
     for header in sources.iter().flat_map(|source| &source.headers) {
         keys.append_value(String::from_utf8_lossy(&header.key));
         values.append_option(header.value.as_ref());

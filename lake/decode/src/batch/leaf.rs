@@ -41,23 +41,24 @@ pub(super) enum Leaf {
 type Cell<T> = Option<(T, bool)>;
 
 impl Leaf {
+    /// Nothing is reserved, because an array keeps its capacity while it waits for a commit, even if it has one row.
     pub(super) fn new(primitive: &PrimitiveType) -> Leaf {
-        let timestamp = |kind| Leaf::Timestamp(TimestampMicrosecondBuilder::new(), kind);
+        let timestamp = |kind| Leaf::Timestamp(TimestampMicrosecondBuilder::with_capacity(0), kind);
         match *primitive {
-            PrimitiveType::Boolean => Leaf::Boolean(BooleanBuilder::new()),
-            PrimitiveType::Int => Leaf::Int(Int32Builder::new()),
-            PrimitiveType::Long => Leaf::Long(Int64Builder::new()),
-            PrimitiveType::Float => Leaf::Float(Float32Builder::new()),
-            PrimitiveType::Double => Leaf::Double(Float64Builder::new()),
+            PrimitiveType::Boolean => Leaf::Boolean(BooleanBuilder::with_capacity(0)),
+            PrimitiveType::Int => Leaf::Int(Int32Builder::with_capacity(0)),
+            PrimitiveType::Long => Leaf::Long(Int64Builder::with_capacity(0)),
+            PrimitiveType::Float => Leaf::Float(Float32Builder::with_capacity(0)),
+            PrimitiveType::Double => Leaf::Double(Float64Builder::with_capacity(0)),
             PrimitiveType::Decimal { precision, scale } => {
-                Leaf::Decimal { builder: Decimal128Builder::new(), precision, scale }
+                Leaf::Decimal { builder: Decimal128Builder::with_capacity(0), precision, scale }
             }
-            PrimitiveType::Date => Leaf::Date(Date32Builder::new()),
-            PrimitiveType::Time => Leaf::Time(Time64MicrosecondBuilder::new()),
+            PrimitiveType::Date => Leaf::Date(Date32Builder::with_capacity(0)),
+            PrimitiveType::Time => Leaf::Time(Time64MicrosecondBuilder::with_capacity(0)),
             PrimitiveType::Timestamp => timestamp(TimeKind::Timestamp),
             PrimitiveType::Timestamptz => timestamp(TimeKind::Timestamptz),
-            PrimitiveType::String => Leaf::String(StringBuilder::new()),
-            PrimitiveType::Binary => Leaf::Binary(LargeBinaryBuilder::new()),
+            PrimitiveType::String => Leaf::String(StringBuilder::with_capacity(0, 0)),
+            PrimitiveType::Binary => Leaf::Binary(LargeBinaryBuilder::with_capacity(0, 0)),
             _ => Leaf::Unsupported(0),
         }
     }

@@ -112,7 +112,7 @@ impl Builder {
             }
             Type::List(list) => Builder::List(Repeated::new(&list.element_field.field_type)),
             Type::Map(map) if *map.key_field.field_type == Type::Primitive(PrimitiveType::String) => {
-                Builder::Map(Repeated::new(&map.value_field.field_type), StringBuilder::new())
+                Builder::Map(Repeated::new(&map.value_field.field_type), StringBuilder::with_capacity(0, 0))
             }
             Type::Map(_) | Type::Variant(_) => Builder::Leaf(Leaf::Unsupported(0)),
         }

@@ -21,7 +21,7 @@ fn long(number: i64) -> Vec<u8> {
     encode(&json!("long"), number)
 }
 
-fn sale_schema() -> Value {
+pub(super) fn sale_schema() -> Value {
     record_of(
         "shop.Sale",
         &json!({

@@ -9,7 +9,7 @@ use prost::Message;
 use super::mock::Mock;
 use super::*;
 
-const SALE: &str = "syntax = 'proto3';
+pub(super) const SALE: &str = "syntax = 'proto3';
     message Sale {
         int32 a = 1; sint64 b = 2; uint64 c = 3; fixed32 d = 4; sfixed64 e = 5; double f = 6; optional bool g = 7;
         repeated sint32 packed = 8; repeated Line lines = 9; map<int32, string> names = 10;
@@ -113,6 +113,25 @@ fn indexes_select_a_nested_message() {
     ]);
     assert_eq!(loaded.payload(), json!([{"n": 7}]));
     loaded.assert_reasons(&["unknown message index", "unknown message index", "invalid integer"]);
+}
+
+#[test]
+fn a_map_can_be_spelled_out_as_a_message() {
+    let mock = Mock::start();
+    let schema = |entry: &str| {
+        mock.protobuf(&format!(
+            "syntax = 'proto3';
+            message A {{ repeated MEntry m = 1; message MEntry {{ option map_entry = true; {entry} }} message B {{ int32 n = 1; }} }}"
+        ))
+    };
+    let (valid, invalid) = (schema("string key = 1; int32 value = 2;"), schema("A key = 1;"));
+    let loaded = mock.table(Mode::Append).load(&[
+        valid(&[0, 10, 2, 16, 1]),
+        valid(&[4, 0, 2, 8, 7]),
+        invalid(&[0, 10, 0]),
+    ]);
+    assert_eq!(loaded.payload(), json!([{"m": [["", 1]]}, {"n": 7}]));
+    assert_eq!(loaded.parsed.dead_letters.len(), 1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Only a definite response of the registry makes a dead letter.
 
 use caudal_client::Header;
+use proptest::prelude::*;
 
 use super::mock::Mock;
 use super::*;
@@ -128,4 +129,20 @@ fn json_with_a_schema_id_is_json() {
     let loaded = mock.table(Mode::Append).load(&[frame(br#"{"n":1}"#), br#"{"n":2}"#.to_vec(), frame(b"{")]);
     assert_eq!(loaded.payload(), json!([{"n": 1}, {"n": 2}]));
     loaded.assert_reasons(&["not JSON"]);
+}
+
+proptest! {
+    #![proptest_config(seeded(60))]
+
+    #[test]
+    fn a_record_with_a_damaged_schema_is_a_row_or_a_dead_letter(
+        avro in json::damaged(Just(avro::sale_schema().to_string().into_bytes())),
+        protobuf in json::damaged(Just(protobuf::SALE.into())),
+    ) {
+        let mock = Mock::start();
+        let avro = mock.register(json!({"schema": String::from_utf8_lossy(&avro)}));
+        let protobuf = mock.protobuf(&String::from_utf8_lossy(&protobuf));
+        let loaded = mock.table(Mode::Append).load(&[avro(&[0; 15]), protobuf(&[0, 8, 1])]);
+        prop_assert_eq!(loaded.cells.len() + loaded.parsed.dead_letters.len(), 2);
+    }
 }
