@@ -34,6 +34,9 @@ pub(crate) struct Global {
     /// Use the brokers and credentials of [profile.NAME] in ~/.config/caudal/config.toml [env: CAUDAL_PROFILE]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) profile: Option<String>,
+    /// Authenticate as the operator with this key; a user with fewer permissions is safer
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) cluster_key: Option<PathBuf>,
     /// Timeout for each request to a broker, including retries [default: 10s]
     #[arg(long, global = true, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,

@@ -25,7 +25,11 @@ pub(crate) async fn connect(global: &Global) -> Result<Client, Failure> {
     config.request_timeout = global.timeout.or(timeout).unwrap_or(DEFAULT_TIMEOUT);
     config.connect_timeout = config.connect_timeout.min(config.request_timeout);
     config.client_id = concat!("caudal-lake/", env!("CARGO_PKG_VERSION")).to_owned();
-    Client::from_profile(profile).config(config).connect().await.map_err(|error| match error.kind() {
+    let mut client = Client::from_profile(profile).config(config);
+    if let Some(path) = &global.cluster_key {
+        client = client.cluster_key_file(path);
+    }
+    client.connect().await.map_err(|error| match error.kind() {
         ErrorKind::Unreachable if is_default => Failure::from(error)
             .about("using the default broker (pass -b HOST or --profile NAME for another)"),
         _ => error.into(),

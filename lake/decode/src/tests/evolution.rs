@@ -32,6 +32,7 @@ fn what_does_not_fit_is_in_rest_and_the_column_has_what_it_can_hold() {
         (r#"{"at":"2026-03-06T12:00:00.123456789Z"}"#, json!({"at": "2026-03-06T12:00:00.123456Z"})),
         (r#"{"l":[1,"x"]}"#, json!({"l": [1, null]})),
         (r#"{"empty":[]}"#, json!({})),
+        (r#"{"empty":[],"empty":null}"#, json!({})),
     ] {
         let mut row = table.load(&[document]).payload()[0].take();
         assert_eq!(row.as_object_mut().unwrap().remove("_rest").unwrap(), document);
