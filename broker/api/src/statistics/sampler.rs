@@ -147,8 +147,9 @@ mod tests {
         let histogram = Histogram::default();
         let percentile = |share| percentile_ms(&histogram.read().buckets, share);
         assert!(percentile(0.5).is_nan());
-        [1_500, 1_500, 1_500, 1_500, 30_000, 30_000, 30_000, u32::MAX]
-            .map(|micros| histogram.observe(micros.into()));
+        for micros in [1_500, 1_500, 1_500, 1_500, 30_000, 30_000, 30_000, 60_000_000] {
+            histogram.observe(micros);
+        }
         assert_eq!([0.25, 0.5, 0.875, 0.99].map(percentile), [1.5, 2.0, 50.0, 10_000.0]);
     }
 
