@@ -51,9 +51,10 @@ class Tab:
         self._settle(navigation.value)
 
     def _settle(self, response):
-        """Reloads a page that is temporarily unavailable, as it is during an election."""
-        if response.status == 503:
-            eventually("the page is available", lambda: self.page.reload().status != 503)
+        """Reloads a page during an election, and until the broker has learned of a new topic."""
+        temporary = (404, 503) if response.request.method == "GET" else (503,)
+        if response.status in temporary:
+            eventually(f"{response.url} is available", lambda: self.page.reload().status not in temporary)
 
     def field(self, label):
         return self.page.get_by_label(label, exact=True).filter(visible=True)
@@ -83,7 +84,10 @@ class Tab:
 
         def is_shown():
             shown = self.main.inner_text()
-            return all(text in shown for text in texts) or (self.page.reload() and False)
+            if all(text in shown for text in texts):
+                return True
+            self.page.reload()
+            return False
 
         eventually(f"{self.page.url} shows {texts}", is_shown)
 

@@ -30,7 +30,7 @@ def test_users_acls_and_the_audit_log_are_shown(tab, site):
 
 
 def test_the_keyboard_reaches_pages_rows_and_the_search(tab, topic):
-    tab.open()
+    tab.open(f"topics/{topic}")
     tab.page.keyboard.type("gt")
     tab.page.wait_for_url("**/topics")
     tab.page.keyboard.press("/")

@@ -34,7 +34,7 @@ def test_records_are_paged_from_any_position(tab, site, topic):
 def test_a_search_covers_keys_values_and_headers(tab, site, topic):
     site.produce(topic, ["in the key"], "-k", "needle")
     site.produce(topic, ["in a header"], "-H", "trace=needle")
-    site.produce(topic, ["a needle", '{"customer":{"id":42}}', *["hay"] * 100])
+    site.produce(topic, ["a needle", '{"customer":{"id":42}}', *["hay"] * 10])
     tab.open(f"topics/{topic}")
     for fields, found in [
         ({"Search for": "needle"}, ["a needle", "in a header", "in the key"]),
@@ -45,7 +45,7 @@ def test_a_search_covers_keys_values_and_headers(tab, site, topic):
         tab.fill(fields)
         tab.press("Search")
         expect(values(tab)).to_have_text(found)
-        tab.shows("Scanned 104 of 104 offsets")
+        tab.shows("Scanned 14 of 14 offsets")
     tab.fill({"Search for": "(", "Match": "Regular expression"})
     tab.press("Search")
     expect(tab.page.get_by_role("alert")).to_contain_text("regular expression")

@@ -3,6 +3,7 @@
 import shlex
 
 from playwright.sync_api import expect
+from sites import eventually
 
 
 def test_a_topic_is_created_listed_and_described(tab, site):
@@ -19,6 +20,7 @@ def test_a_topic_is_created_listed_and_described(tab, site):
     assert tab.equivalent_command() == "caudal topic create invoices --partitions 3 --config retention.ms=2d"
 
     tab.follow("Topics")
+    tab.reload_until("invoices")
     tab.field("Filter topics").fill("INVOI")
     tab.field("Filter topics").press("Enter")
     tab.page.wait_for_url("**q=INVOI*")
@@ -45,7 +47,7 @@ def test_a_setting_is_changed_and_partitions_are_added(tab, site, topic):
     tab.press("Preview")
     tab.press("Add partitions")
     tab.shows("for a total of 3")
-    assert len(site.json("cluster", "partitions", topic)["partitions"]) == 3
+    eventually("there are three", lambda: len(site.json("cluster", "partitions", topic)["partitions"]) == 3)
 
 
 def test_a_trim_needs_the_name_and_equals_its_command(tab, site, topic):
@@ -78,4 +80,4 @@ def test_a_deletion_spares_a_topic_that_was_created_again(tab, site, topic):
     tab.open(f"topics/{topic}/delete")
     tab.confirm(topic, "Delete topic")
     tab.shows(f"Deleted topic {topic}")
-    assert site.run("topic", "describe", topic)[0] != 0
+    eventually("the topic is gone", lambda: site.run("topic", "describe", topic)[0] != 0)
