@@ -42,6 +42,11 @@ pub(crate) enum Gap {
     Recreated { old: String, new: String },
     #[error("the topic has grown from {old} to {new} partitions, so a key may now have a row in two of them")]
     Repartitioned { old: usize, new: usize },
+    #[error(
+        "partition {partition} was compacted beyond the table's offset {offset}, and more than delete.retention.ms after the \
+         last commit, so the table may keep rows whose tombstones are gone"
+    )]
+    Tombstones { partition: i32, offset: i64 },
 }
 
 impl Error {

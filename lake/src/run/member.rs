@@ -1,19 +1,22 @@
 //! One member of a table's consumer group: it reads, decodes and commits the partitions that the group assigns to it.
 
+mod checks;
+mod commits;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use caudal_client::{Consumer, ConsumerEvent, GroupConfig, NewOffset, Record, Start};
-use caudal_lake_decode::chunks;
+use caudal_client::{Consumer, ConsumerEvent, GroupConfig, Record, Start};
+
 use caudal_lake_table::{Outcome, Writer};
 use tokio::time::{Interval, interval};
 
 use super::Job;
 use super::error::{Error, Gap};
-use super::gaps::{empty_ranges, lost_records};
-use super::topic::{self, Offsets, Topic};
+use super::gaps::lost_records;
+use super::topic::{self, Offsets};
 
 const MIB: usize = 1 << 20;
 /// The decoded rows of all tables. A table commits early when its share is full.
@@ -223,163 +226,5 @@ impl Member<'_> {
             self.positions.remove(partition);
             self.writer.release(*partition);
         }
-    }
-
-    /// Moves the records that were read to the writer, and commits whenever its buffer is full.
-    async fn decode(&mut self) -> Result<(), Error> {
-        self.record_bytes = 0;
-        while let Some((partition, records)) = self.records.pop_first() {
-            self.job.counters.records_read.fetch_add(records.len() as u64, Relaxed);
-            let mut rest = &records[..];
-            while let Some(chunk) = chunks(rest).next() {
-                let parsed = self.job.decoder.parse(chunk).await;
-                let next = parsed.truncated_at.unwrap_or(chunk[chunk.len() - 1].offset + 1);
-                self.writer.push(partition, &parsed, next).await?;
-                let is_full = self.writer.buffered_bytes() >= share(self.job, ROW_BYTES);
-                if (is_full || parsed.truncated_at.is_some())
-                    && self.commit_and_maintain().await? == Outcome::Stale
-                {
-                    return Ok(());
-                }
-                if let Some(offset) = parsed.truncated_at {
-                    self.accept(partition, offset + 1, Gap::Truncated { partition, offset })?;
-                }
-                let done = parsed
-                    .truncated_at
-                    .map_or(chunk.len(), |at| chunk.partition_point(|record| record.offset <= at));
-                rest = &rest[done..];
-            }
-        }
-        Ok(())
-    }
-
-    /// Commits everything that was read.
-    async fn commit(&mut self) -> Result<Outcome, Error> {
-        let positions = self.positions.clone();
-        self.decode().await?;
-        let outcome = self.commit_decoded().await?;
-        Ok(if self.positions == positions { outcome } else { Outcome::Stale })
-    }
-
-    /// Commits the writer's rows. If they are stale, all partitions are read again from the table's offsets.
-    async fn commit_decoded(&mut self) -> Result<Outcome, Error> {
-        let outcome = self.writer.commit().await?;
-        if outcome == Outcome::Stale {
-            if self.writer.progress().topic_id != self.topic_id {
-                let (old, new) = (self.topic_id.clone(), self.writer.progress().topic_id.clone());
-                return Err(Error::Gap(Gap::Recreated { old, new }));
-            }
-            tracing::info!("another writer has changed the table; reading again from its offsets");
-            for partition in self.writer.positions().into_keys() {
-                self.claim(partition).await;
-            }
-        }
-        self.commit_group_offsets();
-        self.job.counters.collect(&mut self.writer);
-        Ok(outcome)
-    }
-
-    async fn commit_and_maintain(&mut self) -> Result<Outcome, Error> {
-        let outcome = self.commit_decoded().await?;
-        self.maintain(MAINTENANCE_STEPS).await;
-        Ok(outcome)
-    }
-
-    /// The group's offsets are never read. They only show the lag in `caudal group describe`.
-    fn commit_group_offsets(&self) {
-        let offset = |&partition| {
-            NewOffset::new(&self.job.options.topic, partition, self.writer.progress().offset(partition))
-        };
-        if !self.positions.is_empty() {
-            drop(self.consumer.commit_offsets(self.positions.keys().map(offset).collect()));
-        }
-    }
-
-    async fn maintain(&mut self, steps: usize) {
-        for _ in 0..steps {
-            match self.writer.maintain(self.positions.contains_key(&0)).await {
-                Ok(true) if !*self.job.stop.borrow() => {}
-                Ok(_) => break,
-                Err(error) => {
-                    self.job.counters.failures.fetch_add(1, Relaxed);
-                    tracing::warn!("maintenance has failed, and will be tried again: {error}");
-                    break;
-                }
-            }
-        }
-        self.job.counters.collect(&mut self.writer);
-    }
-
-    /// Fails if the topic has changed. A broker may assign a new partition before another one describes it.
-    async fn check_topic(&mut self, assigned: Option<i32>) -> Result<(), Error> {
-        self.writer.refresh().await?;
-        let mut topic = Topic::describe(self.job).await?;
-        topic.partitions.extend(topic.partitions.len() as i32..=assigned.unwrap_or(-1));
-        topic.check(&self.topic_id, &self.writer).map_err(Error::Gap)
-    }
-
-    /// Notices what has happened without a record: changes of the topic and of the table, and offsets without records.
-    async fn check(&mut self) -> Result<(), Error> {
-        self.check_topic(None).await?;
-        if self.writer.is_stale() {
-            let _ = self.commit_decoded().await?;
-        }
-        let checked = std::mem::replace(&mut self.checked, self.positions.clone());
-        let mut quiet = self.positions.clone();
-        quiet.retain(|partition, position| {
-            checked.get(partition) == Some(position) && self.lag(*partition) > 0
-        });
-        self.skip_empty_ranges(quiet).await?;
-        self.maintain(MAINTENANCE_STEPS).await;
-        Ok(())
-    }
-
-    /// Moves these partitions to their ends, unless there are records before that. Otherwise the table would never reach the
-    /// end, and retention could seem to have overtaken it.
-    async fn skip_empty_ranges(&mut self, from: Offsets) -> Result<(), Error> {
-        if from.is_empty() {
-            return Ok(());
-        }
-        self.decode().await?;
-        for (partition, end) in empty_ranges(self.job, &from).await {
-            if self.positions.get(&partition) == from.get(&partition) {
-                self.writer.skip(partition, end, None);
-                self.positions.insert(partition, end);
-            }
-        }
-        Ok(())
-    }
-
-    fn lag(&self, partition: i32) -> i64 {
-        let end = match &self.ends {
-            Some(ends) => ends.get(&partition).copied(),
-            None => self.consumer.tail(&self.job.options.topic, partition).map(|tail| tail.high_watermark),
-        };
-        end.map_or(0, |end| (end - self.positions[&partition]).max(0))
-    }
-
-    /// Updates the gauges. Returns whether the table has reached the goal of `--exit-at-end`, through any of its writers.
-    async fn poll(&mut self) -> Result<bool, Error> {
-        let mut behind = self.positions.clone();
-        behind.retain(|&partition, _| self.lag(partition) > 0);
-        self.job
-            .counters
-            .lag
-            .store(behind.keys().map(|&partition| self.lag(partition).unsigned_abs()).sum(), Relaxed);
-        self.job.counters.partitions.store(self.positions.len() as u64, Relaxed);
-        let Some(ends) = self.ends.clone() else { return Ok(false) };
-        if std::mem::replace(&mut self.polled, self.positions.clone()) == self.positions {
-            self.skip_empty_ranges(behind).await?;
-        }
-        if self.positions.keys().any(|&partition| self.lag(partition) > 0)
-            || self.commit().await? == Outcome::Stale
-        {
-            return Ok(false);
-        }
-        if ends.iter().any(|(&partition, &end)| self.writer.progress().offset(partition) < end) {
-            return Ok(false);
-        }
-        self.writer.refresh().await?;
-        Ok(true)
     }
 }

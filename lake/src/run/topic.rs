@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{EachPartition, Isolation, ListedOffset, OffsetSpec};
+use caudal_client::{EachPartition, Isolation, ListedOffset, OffsetSpec, PartitionCompaction};
 use caudal_lake_table::{Definition, Progress, Writer};
 
 use super::Job;
@@ -15,16 +15,41 @@ pub(super) type Offsets = BTreeMap<i32, i64>;
 pub(super) struct Topic {
     pub(super) id: String,
     pub(super) partitions: Vec<i32>,
+    compaction: BTreeMap<i32, PartitionCompaction>,
+    delete_retention_ms: Option<i64>,
 }
 
 impl Topic {
     pub(super) async fn describe(job: &Job) -> Result<Topic, Error> {
-        let mut topics = job.client.admin().describe_topics(&[&job.options.topic]).await?;
-        let topic = topics.pop().expect("invariant: one result for each topic").1?;
+        let mut topics = job.client.admin().topic_details(&[&job.options.topic]).await?;
+        let details = topics.pop().expect("invariant: one result for each topic").1?;
+        let topic = details.description;
+        let retention = topic.configs.iter().find(|setting| setting.key == "delete.retention.ms");
         Ok(Topic {
             id: topic.id.to_string(),
             partitions: topic.partitions.iter().map(|of| of.partition).collect(),
+            compaction: details.compaction,
+            delete_retention_ms: retention.and_then(|setting| setting.value.parse().ok()),
         })
+    }
+
+    /// Fails if tombstones may have been removed before an upsert table has seen them. A tombstone is kept for
+    /// `delete.retention.ms` after the values that it deletes, so that takes a cleaning this long after the last commit.
+    fn check_tombstones(&self, writer: &Writer) -> Result<(), Gap> {
+        let version = writer.version();
+        let last_commit = version.last_commit_ms().filter(|_| writer.is_keyed() && version.totals().rows > 0);
+        let Some((committed_ms, retention_ms)) = last_commit.zip(self.delete_retention_ms) else {
+            return Ok(());
+        };
+        for (&partition, compaction) in &self.compaction {
+            let offset = writer.progress().offset(partition);
+            let is_late =
+                compaction.last_cleaned_ms.is_some_and(|cleaned_ms| cleaned_ms - committed_ms > retention_ms);
+            if is_late && (1..compaction.clean_end).contains(&offset) {
+                return Err(Gap::Tombstones { partition, offset });
+            }
+        }
+        Ok(())
     }
 
     /// Fails if this is not the topic with that id, or if the keys of an upsert table may have moved.
@@ -54,7 +79,9 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         retention: options.retention,
     };
     let mut writer = Writer::open(&job.lake, definition).await?;
-    while let Err(gap) = topic.check(&writer.progress().topic_id, &writer) {
+    while let Err(gap) =
+        topic.check(&writer.progress().topic_id, &writer).and_then(|()| topic.check_tombstones(&writer))
+    {
         if writer.version().gaps().iter().any(|gap| gap.contains(&format!("was {}", topic.id))) {
             return Err(Error::FormerTopic { id: topic.id });
         }

@@ -28,7 +28,7 @@ pub enum Error {
     )]
     Deleted { url: String },
     #[error(
-        "the table at {url} holds {holds}, not {wanted}; choose another destination, or another name with `table` in \
+        "the table at {url} holds {holds}, not {wanted}; choose another destination, or another name with `name` in \
          the configuration file"
     )]
     Occupied { url: String, holds: String, wanted: String },

@@ -63,6 +63,7 @@ impl Cleaner {
         {
             return Ok(());
         }
+        let number = table.version.number;
         let mut result = expire::expire(table, &self.retention).await;
         if result.is_ok() && now_ms() >= self.next_sweep_ms {
             self.next_sweep_ms =
@@ -70,6 +71,8 @@ impl Cleaner {
             result = orphans::sweep(table, self.retention.orphan_age).await;
         }
         match result {
+            // Another writer has expired a snapshot in the meantime. What is left is removed as orphans.
+            Err(error) if error.is_not_found() && table.version.number > number => Ok(()),
             Err(error) => table.recover(error).await,
             Ok(()) => Ok(()),
         }

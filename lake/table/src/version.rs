@@ -161,6 +161,11 @@ impl Version {
         std::iter::successors(self.metadata.current_snapshot(), parent).take(self.metadata.snapshots().len())
     }
 
+    /// The time of the newest snapshot of caudal-lake, in milliseconds since the epoch, unless it has expired.
+    pub fn last_commit_ms(&self) -> Option<i64> {
+        self.ancestors().find(|snapshot| has_progress(snapshot)).map(|snapshot| snapshot.timestamp_ms())
+    }
+
     /// Descriptions of the most recent gaps that were accepted, oldest first.
     pub fn gaps(&self) -> Vec<String> {
         self.property(GAPS).unwrap_or_default()

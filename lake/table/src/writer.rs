@@ -267,15 +267,18 @@ impl Writer {
         let is_mine = move |partition: &Partition| {
             if is_keyed { partition.value().is_some_and(|source| owned.contains(&source)) } else { leader }
         };
-        let mut merges = u64::from(merge(&self.lake, &mut self.table, &mut self.deletes, is_mine).await?);
+        let merged = merge(&self.lake, &mut self.table, &mut self.deletes, is_mine).await;
         self.trim_caches();
+        let mut merges = 0;
         if leader {
+            self.cleaners[0].clean(&mut self.table).await?;
             merges += u64::from(
                 merge(&self.lake, &mut self.errors.table, &mut DeleteCache::default(), |_| true).await?,
             );
-            self.cleaners[0].clean(&mut self.table).await?;
             self.cleaners[1].clean(&mut self.errors.table).await?;
         }
+        // A file that cannot be merged must not prevent the expiry of snapshots.
+        merges += u64::from(merged?);
         self.activity.merges += merges;
         Ok(merges > 0)
     }

@@ -100,7 +100,7 @@ impl Writer {
         Ok(update)
     }
 
-    /// Tries to replace the table's progress, for a topic that was created again or has gained partitions, and records `gap`.
+    /// Tries to replace the table's progress, for a topic that has changed while the table did not follow it, and records `gap`.
     /// Releases all partitions. If another writer has committed first, nothing is changed: check [`Writer::progress`].
     ///
     /// # Errors

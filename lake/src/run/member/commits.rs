@@ -1,0 +1,100 @@
+//! Decodes and commits what a member has read.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use caudal_client::NewOffset;
+use caudal_lake_decode::chunks;
+use caudal_lake_table::Outcome;
+
+use super::{MAINTENANCE_STEPS, Member, ROW_BYTES, share};
+use crate::run::error::{Error, Gap};
+
+impl Member<'_> {
+    /// Moves the records that were read to the writer, and commits whenever its buffer is full.
+    pub(super) async fn decode(&mut self) -> Result<(), Error> {
+        self.record_bytes = 0;
+        while let Some((partition, records)) = self.records.pop_first() {
+            self.job.counters.records_read.fetch_add(records.len() as u64, Relaxed);
+            let mut rest = &records[..];
+            while let Some(chunk) = chunks(rest).next() {
+                let parsed = self.job.decoder.parse(chunk).await;
+                let next = parsed.truncated_at.unwrap_or(chunk[chunk.len() - 1].offset + 1);
+                self.writer.push(partition, &parsed, next).await?;
+                let is_full = self.writer.buffered_bytes() >= share(self.job, ROW_BYTES);
+                if (is_full || parsed.truncated_at.is_some())
+                    && self.commit_and_maintain().await? == Outcome::Stale
+                {
+                    return Ok(());
+                }
+                if let Some(offset) = parsed.truncated_at {
+                    self.accept(partition, offset + 1, Gap::Truncated { partition, offset })?;
+                }
+                let done = parsed
+                    .truncated_at
+                    .map_or(chunk.len(), |at| chunk.partition_point(|record| record.offset <= at));
+                rest = &rest[done..];
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits everything that was read.
+    pub(super) async fn commit(&mut self) -> Result<Outcome, Error> {
+        let positions = self.positions.clone();
+        self.decode().await?;
+        let outcome = self.commit_decoded().await?;
+        Ok(if self.positions == positions { outcome } else { Outcome::Stale })
+    }
+
+    /// Commits the writer's rows. If they are stale, all partitions are read again from the table's offsets.
+    pub(super) async fn commit_decoded(&mut self) -> Result<Outcome, Error> {
+        let has_progress = self.writer.has_progress();
+        let outcome = self.writer.commit().await?;
+        if outcome == Outcome::Stale {
+            if self.writer.progress().topic_id != self.topic_id {
+                let (old, new) = (self.topic_id.clone(), self.writer.progress().topic_id.clone());
+                return Err(Error::Gap(Gap::Recreated { old, new }));
+            }
+            tracing::info!("another writer has changed the table; reading again from its offsets");
+            for partition in self.writer.positions().into_keys() {
+                self.claim(partition).await;
+            }
+        }
+        if has_progress {
+            self.commit_group_offsets();
+        }
+        self.job.counters.collect(&mut self.writer);
+        Ok(outcome)
+    }
+
+    pub(super) async fn commit_and_maintain(&mut self) -> Result<Outcome, Error> {
+        let outcome = self.commit_decoded().await?;
+        self.maintain(MAINTENANCE_STEPS).await;
+        Ok(outcome)
+    }
+
+    /// The group's offsets are never read. They only show the lag in `caudal group describe`.
+    pub(super) fn commit_group_offsets(&self) {
+        let offset = |&partition| {
+            NewOffset::new(&self.job.options.topic, partition, self.writer.progress().offset(partition))
+        };
+        if !self.positions.is_empty() {
+            drop(self.consumer.commit_offsets(self.positions.keys().map(offset).collect()));
+        }
+    }
+
+    pub(super) async fn maintain(&mut self, steps: usize) {
+        for _ in 0..steps {
+            match self.writer.maintain(self.positions.contains_key(&0)).await {
+                Ok(true) if !*self.job.stop.borrow() => {}
+                Ok(_) => break,
+                Err(error) => {
+                    self.job.counters.failures.fetch_add(1, Relaxed);
+                    tracing::warn!("maintenance has failed, and will be tried again: {error}");
+                    break;
+                }
+            }
+        }
+        self.job.counters.collect(&mut self.writer);
+    }
+}
