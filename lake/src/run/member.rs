@@ -163,6 +163,7 @@ impl Member<'_> {
             return Ok(());
         };
         *position = record.offset + 1;
+        self.job.counters.records_read.fetch_add(1, Relaxed);
         if self.ends.as_ref().is_some_and(|ends| ends.get(&partition).is_none_or(|end| *position >= *end)) {
             // This fails only if the partition has been lost, which the next event says.
             let _ = self.consumer.pause(&self.job.options.topic, partition).await;

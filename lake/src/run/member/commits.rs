@@ -14,7 +14,6 @@ impl Member<'_> {
     pub(super) async fn decode(&mut self) -> Result<(), Error> {
         self.record_bytes = 0;
         while let Some((partition, records)) = self.records.pop_first() {
-            self.job.counters.records_read.fetch_add(records.len() as u64, Relaxed);
             let mut rest = &records[..];
             while let Some(chunk) = chunks(rest).next() {
                 let parsed = self.job.decoder.parse(chunk).await;
