@@ -33,12 +33,16 @@ const RECORD_OVERHEAD: usize = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The topic and the table are checked once in each commit interval, within these bounds.
 const CHECK_INTERVAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+/// The longest pause that leaves the table to other members.
+const YIELD_MAX: Duration = Duration::from_secs(5);
 /// The steps of maintenance between two commits.
 const MAINTENANCE_STEPS: usize = 4;
 
 struct Member<'a> {
     job: &'a Job,
     topic_id: String,
+    /// The number of partitions that the topic had at the start.
+    partitions: usize,
     writer: Writer,
     consumer: Consumer,
     /// With `--exit-at-end`: the offsets that the table must reach.
@@ -71,6 +75,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
     let mut member = Member {
         job,
         topic_id: topic.id,
+        partitions: topic.partitions.len(),
         writer,
         consumer: consumer.buffer_bytes(share(job, FETCH_BYTES)).build().await?,
         ends: ends.clone(),
@@ -109,28 +114,25 @@ impl Member<'_> {
         loop {
             // Each timer starts again after its work, so that slow work does not starve the reading.
             tokio::select! {
-                biased;
-                () = &mut stopped => return self.commit().await.map(drop),
-                _ = commit.tick() => {
-                    self.decode().await?;
-                    if self.writer.has_progress() {
-                        let _ = self.commit_and_maintain().await?;
-                    }
-                    commit.reset();
-                }
-                _ = check.tick() => {
-                    self.check().await?;
-                    check.reset();
-                }
-                _ = poll.tick() => {
-                    if self.poll().await? {
-                        self.maintain(usize::MAX).await;
-                        return Ok(());
-                    }
-                    poll.reset();
-                }
-                event = self.consumer.next_event() => self.on_event(event).await?,
-            }
+                            biased;
+                            () = &mut stopped => return self.commit().await.map(drop),
+                            _ = commit.tick() => {
+                                let pause = self.commit_on_time().await?;
+            commit.reset_after(pause.max(job.commit_interval()));
+                            }
+                            _ = check.tick() => {
+                                self.check().await?;
+                                check.reset();
+                            }
+                            _ = poll.tick() => {
+                                if self.poll().await? {
+                                    self.maintain(usize::MAX).await;
+                                    return Ok(());
+                                }
+                                poll.reset();
+                            }
+                            event = self.consumer.next_event() => self.on_event(event).await?,
+                        }
         }
     }
 

@@ -42,6 +42,8 @@ pub(crate) const MERGE_FILES_MIN: usize = 8;
 pub(crate) const SETTLED_COMMITS: i64 = 100;
 /// One commit of merged files reads at most about this many files, so that new records do not wait long.
 pub(crate) const MERGE_FILES_MAX: usize = 256;
+/// Maintenance is postponed when other writers have overtaken it this often, so that its writer gets back to its records.
+pub(crate) const MAINTENANCE_ATTEMPTS: usize = 5;
 /// The entries of a full manifest.
 pub(crate) const MANIFEST_FILES: usize = 128;
 /// Snapshots over the limit expire in groups of at least this many, because expiry reads all manifests.

@@ -1,12 +1,13 @@
 //! Decodes and commits what a member has read.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use caudal_client::NewOffset;
 use caudal_lake_decode::chunks;
-use caudal_lake_table::Outcome;
+use caudal_lake_table::{Outcome, now_ms};
 
-use super::{MAINTENANCE_STEPS, Member, ROW_BYTES, share};
+use super::{MAINTENANCE_STEPS, Member, ROW_BYTES, YIELD_MAX, share};
 use crate::run::error::{Error, Gap};
 
 impl Member<'_> {
@@ -66,7 +67,23 @@ impl Member<'_> {
         Ok(outcome)
     }
 
-    pub(super) async fn commit_and_maintain(&mut self) -> Result<Outcome, Error> {
+    /// Commits because the interval has passed. Returns the least time until the next such commit.
+    ///
+    /// A writer that has lost a version must load the new one before it tries again, so it would never overtake members that commit
+    /// without a pause. Together, the members therefore leave the table alone for about half of the time.
+    pub(super) async fn commit_on_time(&mut self) -> Result<Duration, Error> {
+        self.decode().await?;
+        if !self.writer.has_progress() {
+            return Ok(Duration::ZERO);
+        }
+        let began_ms = now_ms();
+        let _ = self.commit_and_maintain().await?;
+        let members = self.partitions.div_ceil(self.positions.len().max(1)) as u64;
+        let took_ms = if members > 1 { began_ms.abs_diff(now_ms()) } else { 0 };
+        Ok(Duration::from_millis(2 * members * took_ms).min(YIELD_MAX))
+    }
+
+    async fn commit_and_maintain(&mut self) -> Result<Outcome, Error> {
         let outcome = self.commit_decoded().await?;
         self.maintain(MAINTENANCE_STEPS).await;
         Ok(outcome)

@@ -7,15 +7,15 @@ use iceberg::spec::{SnapshotRef, SnapshotReference};
 use super::{Reachable, Retention};
 use crate::clock::{millis, now_ms};
 use crate::error::Error;
-use crate::limits::{EXPIRE_SNAPSHOTS_MIN, VERSIONS_KEPT};
+use crate::limits::{EXPIRE_SNAPSHOTS_MIN, MAINTENANCE_ATTEMPTS, VERSIONS_KEPT};
 use crate::table::Table;
 use crate::version::{has_progress, number_of};
 
 pub(super) async fn expire(table: &mut Table, retention: &Retention) -> Result<(), Error> {
-    let lists = loop {
+    for _ in 0..MAINTENANCE_ATTEMPTS {
         let expired = expired(table, retention)?;
         if expired.is_empty() {
-            return Ok(());
+            break;
         }
         let ids: Vec<i64> = expired.iter().map(|snapshot| snapshot.snapshot_id()).collect();
         let kept = table.metadata().snapshots().filter(|snapshot| !ids.contains(&snapshot.snapshot_id()));
@@ -30,12 +30,13 @@ pub(super) async fn expire(table: &mut Table, retention: &Retention) -> Result<(
             .iter()
             .fold(metadata, |metadata, &id| metadata.remove_statistics(id).remove_partition_statistics(id));
         if table.alter(metadata).await? {
-            break expired.iter().map(|snapshot| snapshot.manifest_list().to_owned()).collect();
+            let lists = expired.iter().map(|snapshot| snapshot.manifest_list().to_owned()).collect();
+            let unreachable = Reachable::of(table).await?.add(table, lists).await?;
+            table.store.discard(unreachable).await;
+            return delete_versions(table, retention).await;
         }
-    };
-    let unreachable = Reachable::of(table).await?.add(table, lists).await?;
-    table.store.discard(unreachable).await;
-    delete_versions(table, retention).await
+    }
+    Ok(())
 }
 
 /// The snapshots to expire now.

@@ -13,8 +13,8 @@ use crate::error::Error;
 use crate::lake::Lake;
 use crate::layout::Partition;
 use crate::limits::{
-    DELETED_SHARE, FILE_BYTES, MERGE_BYTES, MERGE_FILES_MAX, MERGE_FILES_MIN, SETTLED_COMMITS,
-    SMALL_FILE_BYTES,
+    DELETED_SHARE, FILE_BYTES, MAINTENANCE_ATTEMPTS, MERGE_BYTES, MERGE_FILES_MAX, MERGE_FILES_MIN,
+    SETTLED_COMMITS, SMALL_FILE_BYTES,
 };
 use crate::manifests::LiveFile;
 use crate::reader::{FileReader, Selection};
@@ -56,17 +56,16 @@ async fn try_merge(
         return Ok(false);
     }
     let mut draft = Draft::new(table)?;
-    let rewrites = table.progress.rewrites;
     let turn = lake.rewriting.lock().await;
     for plan in &plans {
         plan.write(table, &mut draft).await?;
     }
     drop(turn);
     table.refresh().await?;
-    while draft.is_valid(table)?
-        && table.progress.rewrites == rewrites
-        && !has_new_deletes(table, cache, &plans).await?
-    {
+    for _ in 0..MAINTENANCE_ATTEMPTS {
+        if !draft.is_valid(table)? || has_new_deletes(table, cache, &plans).await? {
+            break;
+        }
         if draft.try_commit(table, Update::new(table.progress.clone())).await? {
             return Ok(true);
         }

@@ -10,6 +10,7 @@ use super::Reachable;
 use crate::clock::{millis, now_ms};
 use crate::dead_letters::{STAGING, staged};
 use crate::error::Error;
+use crate::limits::MAINTENANCE_ATTEMPTS;
 use crate::table::Table;
 use crate::version::SWEEPS;
 
@@ -23,16 +24,16 @@ pub(super) async fn sweep(table: &mut Table, age: Duration) -> Result<(), Error>
     if orphans.is_empty() {
         return Ok(());
     }
-    loop {
+    for _ in 0..MAINTENANCE_ATTEMPTS {
         let sweeps = table.version.property::<u64>(SWEEPS)? + 1;
         let properties = HashMap::from([(SWEEPS.to_owned(), sweeps.to_string())]);
         if table.alter(table.next_metadata().set_properties(properties)?).await? {
+            retain_unreachable(table, &mut orphans).await?;
+            tracing::info!("removing {} orphan files from {}", orphans.len(), table.store.url());
+            table.store.discard(orphans).await;
             break;
         }
     }
-    retain_unreachable(table, &mut orphans).await?;
-    tracing::info!("removing {} orphan files from {}", orphans.len(), table.store.url());
-    table.store.discard(orphans).await;
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use caudal_lake_decode::Mode;
 
-use super::faulty::{any_write, next_version, nth};
+use super::faulty::{Faulty, any_write, next_version, nth};
 use super::model::{check_rows, finish, topic, world_at};
 use super::world::{Member, World};
 use crate::Outcome;
@@ -161,4 +161,25 @@ async fn a_slow_writer_does_not_leave_an_old_hint() {
     member.load(&topic(2)).await.unwrap();
     let hint = world.store("t").get(&world.store("t").file("metadata/version-hint.text")).await.unwrap();
     assert_eq!(hint, world.version("t").await.number.to_string());
+}
+
+/// Lets another writer win the next versions, up to this number.
+fn overtake(connection: Faulty, world: World, times: usize) {
+    connection.clone().pause(next_version, async move {
+        world.edit(|_| ()).await;
+        if times > 1 {
+            overtake(connection, world, times - 1);
+        }
+    });
+}
+
+#[tokio::test]
+async fn maintenance_that_is_always_overtaken_gives_up_and_deletes_nothing() {
+    let world = world_at(Mode::Upsert, 2).await;
+    load(world.clone(), &[0], 4).await;
+    let (mut member, files) = (world.eager().member(&[0]).await, world.files("t", ".parquet").await);
+    overtake(member.connection.clone(), world.clone(), 30);
+    member.maintain().await.unwrap();
+    assert!(!member.connection.disarm(), "it has waited until the other writer was done");
+    assert_eq!(world.files("t", ".parquet").await, files);
 }
