@@ -13,7 +13,9 @@ def test_the_overview_shows_problems_brokers_and_charts(tab, site):
         tab.reload_until("30 records", "6 under-replicated")
         tab.follow("Overview")
     else:
-        tab.reload_until("The cluster is healthy", "1 of 1 up")
+        # The disk of the machine that runs the tests may be nearly full.
+        is_full = "disk-nearly-full" in site.run("cluster", "health")[2]
+        tab.reload_until("disk-nearly-full" if is_full else "The cluster is healthy", "1 of 1 up")
     expect(tab.rows("Brokers").first).to_be_visible()
     chart = tab.page.locator(".chart").first
     chart.locator("svg").hover()
