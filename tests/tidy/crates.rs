@@ -23,7 +23,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
             "caudal-proto" | "caudal-display" | "caudal-client" | "caudal-broker" | "caudal-stamp"
         ),
         "lake" | "lake/decode" | "lake/table" => {
-            matches!(other, "caudal-proto" | "caudal-client" | "caudal-stamp")
+            matches!(other, "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-stamp")
                 || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
