@@ -85,6 +85,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
         polled: Offsets::new(),
         checked: Offsets::new(),
     };
+    job.counters.collect(&mut member.writer);
     let result = member.work().await;
     job.counters.collect(&mut member.writer);
     job.counters.partitions.store(0, Relaxed);
