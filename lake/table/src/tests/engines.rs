@@ -11,6 +11,7 @@ use crate::commit::{Draft, NewFile, Update};
 use crate::deletes::{Positions, write_deletes};
 use crate::layout::Layout;
 use crate::table::{NewTable, Table};
+use crate::version::CONTENT;
 use crate::{Error, Outcome, Progress, Writer};
 
 fn make_current(metadata: &mut Value, id: i64) {
@@ -123,18 +124,18 @@ async fn a_tagged_snapshot_does_not_expire() {
     assert_eq!(world.version("t").await.metadata.snapshots().len(), 2);
 }
 
-/// An append table with eight small files of one row each, and a draft for another engine.
-async fn eight_files() -> (World, Table, Draft) {
-    let world = World::new(Mode::Append);
+/// A table with eight small files of one row each, and a draft for another engine.
+async fn eight_files(mode: Mode) -> (World, Table, Draft) {
+    let world = World::new(mode);
     let mut member = world.member(&[0]).await;
-    for _ in 0..8 {
-        member.put("k", "{}").await;
+    for key in 0..8 {
+        member.put(&key.to_string(), "{}").await;
     }
     let new = NewTable {
         schema: caudal_lake_decode::initial_schema(),
         layout: Layout::Day,
         progress: Progress::default(),
-        content: "topic t in append mode".to_owned(),
+        content: member.writer.version().metadata.properties()[CONTENT].clone(),
         properties: [].into(),
     };
     let table = Table::open(world.store("t"), new).await.unwrap();
@@ -142,14 +143,20 @@ async fn eight_files() -> (World, Table, Draft) {
     (world, table, draft)
 }
 
-#[tokio::test]
-async fn a_merge_applies_the_position_deletes_of_another_engine() {
-    let (world, mut table, mut draft) = eight_files().await;
+/// The same, after another engine has deleted the first row.
+async fn first_row_deleted(mode: Mode) -> World {
+    let (world, mut table, mut draft) = eight_files(mode).await;
     let file = table.files().min_by_key(|file| file.sequence_number).unwrap().clone();
     draft.added =
         write_deletes(&table.store, &file.partition, Positions::from([(file.url, vec![0])])).await.unwrap();
     let update = Update::new(table.progress.clone());
     assert!(draft.try_commit(&mut table, update).await.unwrap());
+    world
+}
+
+#[tokio::test]
+async fn a_merge_applies_the_position_deletes_of_another_engine() {
+    let world = first_row_deleted(Mode::Append).await;
     world.member(&[0]).await.maintain().await.unwrap();
     assert_eq!(world.select("t", &["_src_offset"]).await, ["1", "2", "3", "4", "5", "6", "7"]);
     let totals = world.version("t").await.totals();
@@ -157,8 +164,20 @@ async fn a_merge_applies_the_position_deletes_of_another_engine() {
 }
 
 #[tokio::test]
+async fn an_upsert_replaces_a_row_that_a_rollback_restores_in_the_meantime() {
+    let world = first_row_deleted(Mode::Upsert).await;
+    let (mut member, other) = (world.member(&[0]).await, world.clone());
+    let before = member.writer.version().metadata.current_snapshot().unwrap().parent_snapshot_id().unwrap();
+    member
+        .connection
+        .pause(next_version, async move { other.edit(|metadata| make_current(metadata, before)).await });
+    member.put("0", "{}").await;
+    assert_eq!(world.select("t", &["_src_offset"]).await, ["1", "2", "3", "4", "5", "6", "7", "8"]);
+}
+
+#[tokio::test]
 async fn files_are_not_merged_while_there_are_equality_deletes() {
-    let (world, mut table, mut draft) = eight_files().await;
+    let (world, mut table, mut draft) = eight_files(Mode::Append).await;
     let partition = table.files().next().unwrap().partition.clone();
     let mut file = DataFileBuilder::default();
     file.content(DataContentType::EqualityDeletes)

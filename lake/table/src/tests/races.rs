@@ -29,7 +29,9 @@ async fn pause_at_every_write<F: Future<Output = ()> + Send + 'static>(
 }
 
 async fn load(world: World, partitions: &[i32], length: i64) {
-    world.member(partitions).await.load(&topic(length)).await.unwrap();
+    let mut member = world.member(partitions).await;
+    member.writer.refresh().await.unwrap();
+    member.load(&topic(length)).await.unwrap();
 }
 
 async fn load_and_clean(world: World, partitions: &[i32], length: i64) {
