@@ -131,7 +131,8 @@ impl Table {
     }
 
     async fn base_exists(&self) -> Result<bool, Error> {
-        Ok(self.store.size(&self.version.metadata_url()).await? == Some(self.version.bytes))
+        let stored = found(self.store.get(&self.version.metadata_url()).await)?;
+        Ok(stored.is_some_and(|stored| stored == self.version.content))
     }
 
     /// Moves to a version; or to a later one, if the manifests of this one have expired in the meantime.
@@ -180,7 +181,7 @@ impl Table {
             return Err(Error::Clock { url: self.store.url().to_owned(), seconds: skew / 1000 });
         }
         let content = Bytes::from(serde_json::to_vec(&metadata)?);
-        let version = Version { number: self.version.number + 1, metadata, bytes: content.len() as u64 };
+        let version = Version { number: self.version.number + 1, metadata, content: content.clone() };
         let progress = version.progress()?;
         let is_ours = create_version(&self.store, version.number, content).await?;
         let attempt = match (is_ours, self.base_exists().await?) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use bytes::Bytes;
 use iceberg::spec::{SnapshotRef, TableMetadata};
 use serde::de::DeserializeOwned;
 
@@ -29,8 +30,8 @@ pub struct Version {
     pub number: u64,
     /// The content of the file.
     pub metadata: TableMetadata,
-    /// The size of the file.
-    pub(crate) bytes: u64,
+    /// The file as it is stored, which tells it from another one with the same number.
+    pub(crate) content: Bytes,
 }
 
 /// Which records a snapshot contains.
@@ -111,7 +112,7 @@ impl Version {
                 found: store.url().to_owned(),
             });
         }
-        Ok(Version { number, metadata, bytes: content.len() as u64 })
+        Ok(Version { number, metadata, content })
     }
 
     /// The URL of the metadata file.

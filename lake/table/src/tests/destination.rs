@@ -65,6 +65,16 @@ async fn a_table_that_holds_something_else_is_not_written() {
 }
 
 #[tokio::test]
+async fn another_table_with_the_same_version_and_size_stops_the_writer() {
+    let world = World::new(Mode::Append);
+    let mut member = world.member(&[0]).await;
+    world.store("t").discard(world.files("t", "").await).await;
+    world.member(&[0]).await;
+    assert!(matches!(member.load(&topic(1)).await, Err(Error::Deleted { .. })));
+    assert_eq!(world.version("t").await.number, 1);
+}
+
+#[tokio::test]
 async fn a_deleted_table_stops_its_writer_and_can_be_loaded_again() {
     let world = world_at(Mode::Append, 3).await;
     let mut member = world.member(&[0, 1]).await;
