@@ -18,6 +18,9 @@ const API: &str = "proto/api.txt";
 
 /// The source of the commands: a folder for each verb.
 const COMMANDS: &str = "cli/src";
+/// The verbs whose JSON is partly defined in files that they share with the console.
+const SHARED: [(&str, &str); 2] =
+    [("cluster", "display/src/health.rs"), ("consume", "display/src/record.rs")];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -63,10 +66,12 @@ fn json() -> BTreeSet<String> {
     let folder = root().join(COMMANDS);
     let mut files = Vec::new();
     sources(&folder, &mut files);
-    let mut lines = BTreeSet::new();
-    for path in files {
+    let own = files.iter().map(|path| {
         let inside = path.strip_prefix(&folder).unwrap().components().collect::<Vec<_>>();
-        let verb = if inside.len() > 1 { inside[0].as_os_str().to_str().unwrap() } else { "all" };
+        (if inside.len() > 1 { inside[0].as_os_str().to_str().unwrap() } else { "all" }, path.clone())
+    });
+    let mut lines = BTreeSet::new();
+    for (verb, path) in own.chain(SHARED.map(|(verb, path)| (verb, root().join(path)))) {
         for item in syn::parse_file(&fs::read_to_string(&path).unwrap()).unwrap().items {
             let Item::Struct(item) = item else { continue };
             if traits(&item.attrs).contains(&"Serialize".to_owned()) {
