@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn an_idle_connection_is_closed_first_and_a_change_last() {
-        let mut open = vec![Activity::Active; limits::HTTP_CONNECTIONS_MAX];
+        let mut open = [Activity::Active; limits::HTTP_CONNECTIONS_MAX];
         assert_eq!(to_close(open[1..].iter().copied()), None);
         open[0] = Activity::Changing;
         assert_eq!(to_close(open.iter().copied()), Some(1));
