@@ -20,8 +20,15 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "client" | "display" => other == "caudal-proto",
         "cli" => matches!(
             other,
-            "caudal-proto" | "caudal-display" | "caudal-client" | "caudal-broker" | "caudal-stamp"
+            "caudal-proto"
+                | "caudal-display"
+                | "caudal-client"
+                | "caudal-broker"
+                | "caudal-stamp"
+                | "caudal-transfer"
         ),
+        "transfer" => is_protocol || matches!(other, "caudal-client" | "caudal-transfer-kafka"),
+        "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(other, "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-stamp")
                 || other.starts_with("caudal-lake-")

@@ -1,0 +1,1 @@
+//! The Kafka client with which a migration reads its source.

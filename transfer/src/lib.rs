@@ -1,0 +1,1 @@
+//! Copies topics with their offsets: from Kafka, into a backup, and out of one.
