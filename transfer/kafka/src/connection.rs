@@ -1,0 +1,202 @@
+//! One connection to a broker: TLS, the negotiation of versions, and one request at a time.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use bytes::Bytes;
+use caudal_kafka::messages::api_versions;
+use caudal_kafka::{Api, Output, Request, read_response};
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use crate::error::{Error, check};
+use crate::limits::{CONNECT_TIMEOUT, RESPONSE_BYTES_MAX, SILENCE_MAX};
+use crate::security::Security;
+
+/// The name under which the source's quotas and logs see this client.
+const CLIENT_ID: &str = "caudal-migrate";
+
+/// The versions that this client uses. Kafka 2.1 has the first of each range, except for `ConsumerGroupDescribe`.
+const VERSIONS: &[(Api, i16, i16)] = &[
+    (Api::Fetch, 10, 13),
+    (Api::ListOffsets, 2, 7),
+    (Api::Metadata, 4, 12),
+    (Api::OffsetFetch, 2, 8),
+    (Api::DescribeGroups, 0, 5),
+    (Api::ListGroups, 0, 5),
+    (Api::SaslHandshake, 1, 1),
+    (Api::DescribeConfigs, 1, 4),
+    (Api::SaslAuthenticate, 0, 1),
+    (Api::ConsumerGroupDescribe, 0, 0),
+];
+
+/// The beginning of a TLS alert, with which a TLS listener rejects plaintext.
+const TLS_ALERT: [u8; 2] = [0x15, 0x03];
+
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + std::fmt::Debug> Stream for T {}
+
+/// After an error or a cancelled request, a connection must not be used again.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) address: String,
+    stream: Box<dyn Stream>,
+    /// The newest version of each API that both sides support.
+    versions: BTreeMap<Api, i16>,
+    requests: i32,
+    /// The likely cause if the broker closes the connection at the next request.
+    hint: &'static str,
+}
+
+/// The host and the port of an address.
+pub(crate) fn split(address: &str) -> Result<(&str, u16), Error> {
+    let parts = address.rsplit_once(':').and_then(|(host, port)| {
+        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let is_host = !host.is_empty() && !host.contains(['/', ' ', ',']);
+        Some((host, port.parse().ok().filter(|_| is_host)?))
+    });
+    parts.ok_or_else(|| Error::Address { address: address.to_owned() })
+}
+
+impl Connection {
+    /// Connects, negotiates versions and authenticates.
+    pub(crate) async fn open(address: &str, security: &Security) -> Result<Connection, Error> {
+        let stream =
+            timeout(CONNECT_TIMEOUT, dial(address, security)).await.map_err(|_| Error::Connect {
+                address: address.to_owned(),
+                cause: format!("no response within {} s", CONNECT_TIMEOUT.as_secs()),
+                hint: "",
+            })??;
+        let hint = match security.tls {
+            None => "; check that this is a Kafka listener, and whether it requires TLS",
+            Some(_) => "; check that this is a Kafka listener, and whether it requires a client certificate",
+        };
+        let address = address.to_owned();
+        let mut connection = Connection { address, stream, versions: BTreeMap::new(), requests: 0, hint };
+        connection.negotiate().await?;
+        match &security.sasl {
+            Some(sasl) => sasl.authenticate(&mut connection).await?,
+            None => connection.hint = "; check whether the listener requires SASL",
+        }
+        Ok(connection)
+    }
+
+    async fn negotiate(&mut self) -> Result<(), Error> {
+        // Every broker accepts version 0.
+        let response = self.call_version(0, &api_versions::Request::default()).await?;
+        check(response.error_code, "the list of API versions")?;
+        for &(api, min, max) in VERSIONS {
+            if let Some(theirs) = response.api_keys.iter().find(|range| range.api_key == api as i16)
+                && theirs.min_version <= max
+                && theirs.max_version >= min
+            {
+                self.versions.insert(api, theirs.max_version.min(max));
+            }
+        }
+        self.version(Api::Fetch).map(drop)
+    }
+
+    /// The newest version that both sides support.
+    pub(crate) fn version(&self, api: Api) -> Result<i16, Error> {
+        let version = self.versions.get(&api).copied();
+        version.ok_or_else(|| Error::Unsupported { address: self.address.clone(), api })
+    }
+
+    pub(crate) async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, Error> {
+        self.call_version(self.version(R::API)?, request).await
+    }
+
+    pub(crate) async fn call_version<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        self.requests = self.requests.wrapping_add(1);
+        let mut output = Output::default();
+        output.request(version, self.requests, CLIENT_ID, request);
+        let size = self.send(&output.take().concat()).await.map_err(|error| self.failed(R::API, &error))?;
+        let (address, bytes) = (self.address.clone(), u32::from_be_bytes(size) as usize);
+        if R::API == Api::ApiVersions && size[0] != 0 {
+            let is_tls = size.starts_with(&TLS_ALERT);
+            return Err(if is_tls { Error::TlsRequired { address } } else { Error::NotKafka { address } });
+        }
+        if bytes > RESPONSE_BYTES_MAX {
+            return Err(Error::TooLarge { address, bytes, max: RESPONSE_BYTES_MAX });
+        }
+        let frame = self.receive(bytes).await.map_err(|error| self.failed(R::API, &error))?;
+        self.hint = "";
+        let cause = match read_response(version, frame) {
+            Ok((number, response)) if number == self.requests => return Ok(response),
+            _ if R::API == Api::ApiVersions => return Err(Error::NotKafka { address }),
+            Ok((number, _)) => format!("its correlation id is {number}, not {}", self.requests),
+            Err(error) => error.to_string(),
+        };
+        Err(Error::Malformed { address, cause })
+    }
+
+    /// Sends a request, and returns the length field of the response.
+    async fn send(&mut self, frame: &[u8]) -> io::Result<[u8; 4]> {
+        let mut size = [0; 4];
+        let exchange = async {
+            self.stream.write_all(frame).await?;
+            self.stream.flush().await?;
+            self.stream.read_exact(&mut size).await
+        };
+        timeout(SILENCE_MAX, exchange).await??;
+        Ok(size)
+    }
+
+    async fn receive(&mut self, bytes: usize) -> io::Result<Bytes> {
+        let mut frame = Vec::with_capacity(bytes);
+        let mut rest = (&mut self.stream).take(bytes as u64);
+        while frame.len() < bytes {
+            if timeout(SILENCE_MAX, rest.read_buf(&mut frame)).await?? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(frame.into())
+    }
+
+    fn failed(&self, api: Api, error: &io::Error) -> Error {
+        let address = self.address.clone();
+        // With TLS 1.3, a rejected client certificate is reported after the handshake.
+        if api == Api::ApiVersions && is_tls(error) {
+            return Error::Tls { address, cause: caudal_proto::tls::explain(error) };
+        }
+        Error::Disconnected { address, api, cause: describe(error), hint: self.hint }
+    }
+}
+
+async fn dial(address: &str, security: &Security) -> Result<Box<dyn Stream>, Error> {
+    let (host, port) = split(address)?;
+    let failed = |error, hint| Error::Connect { address: address.to_owned(), cause: describe(&error), hint };
+    let socket = TcpStream::connect((host, port)).await.map_err(|error| failed(error, ""))?;
+    socket.set_nodelay(true).map_err(|error| failed(error, ""))?;
+    let Some(config) = &security.tls else { return Ok(Box::new(socket)) };
+    let name =
+        ServerName::try_from(host.to_owned()).map_err(|_| Error::Address { address: address.to_owned() })?;
+    match TlsConnector::from(config.clone()).connect(name, socket).await {
+        Ok(stream) => Ok(Box::new(stream)),
+        Err(error) if is_tls(&error) => {
+            Err(Error::Tls { address: address.to_owned(), cause: caudal_proto::tls::explain(&error) })
+        }
+        Err(error) => Err(failed(error, "; check that the listener uses TLS, as security.protocol says")),
+    }
+}
+
+fn is_tls(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>())
+}
+
+fn describe(error: &io::Error) -> String {
+    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+    match error.kind() {
+        UnexpectedEof | ConnectionReset | BrokenPipe => "the broker closed the connection".to_owned(),
+        ConnectionRefused | TimedOut => error.kind().to_string(),
+        _ => error.to_string(),
+    }
+}
