@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "access",
     "cluster",
     "error",
@@ -14,6 +14,7 @@ const FILES: [&str; 11] = [
     "statistics",
     "topic",
     "transaction",
+    "transfer",
 ];
 
 const PEER: &str = "caudal/peer/v1/peer.proto";

@@ -3,9 +3,11 @@
 //! Any broker accepts topic calls, and forwards them. Offsets are requested from the leader of each partition.
 
 mod cluster;
+mod credentials;
 mod group_state;
 mod group_wire;
 mod groups;
+mod import;
 mod rules;
 mod security;
 mod topic_builder;
@@ -19,10 +21,12 @@ pub use cluster::{
     ClusterState, NodeScrub, NodeState, PartitionState, Problem, Recovery, RecoveryDetails, RecoveryPlan,
     ReplicaRemains, ReplicaState,
 };
+pub use credentials::Credential;
 pub use group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember,
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
+pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, ToleratedClient};
 pub use topic_builder::TopicBuilder;

@@ -201,6 +201,9 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::InvalidTransactionState
         | Reason::TransactionFull
         | Reason::DeleteNotInPolicy
+        | Reason::ImportMode
+        | Reason::NotImporting
+        | Reason::OffsetCommitted
         | Reason::MoveUnderWay
         | Reason::NoMove
         | Reason::CannotRemoveNode

@@ -64,6 +64,7 @@ pub use admin::{
     TopicBuilder, TopicPartitions, TransactionDescription, TransactionList, TransactionState, User,
     UserBuilder,
 };
+pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};

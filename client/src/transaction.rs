@@ -17,7 +17,7 @@ use caudal_proto::v1::{self as wire, Reason};
 
 use self::batches::Batches;
 use self::requests::Coordinator;
-pub(crate) use self::requests::service;
+pub(crate) use self::requests::{Attempts, attempt, is_transient, service};
 use crate::client::Client;
 use crate::config::TRANSACTION_TIMEOUT;
 use crate::consumer::Consumer;
@@ -334,7 +334,7 @@ impl fmt::Debug for TransactionalProducer {
     }
 }
 
-fn offset_to_commit(new: NewOffset) -> wire::OffsetToCommit {
+pub(crate) fn offset_to_commit(new: NewOffset) -> wire::OffsetToCommit {
     let NewOffset { topic, partition, offset, leader_epoch, metadata } = new;
     wire::OffsetToCommit { topic_id: Default::default(), topic, partition, offset, leader_epoch, metadata }
 }

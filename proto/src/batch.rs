@@ -8,6 +8,7 @@
 //!   of a compressed one. [`records`] reads a batch, and [`batches`] splits several.
 //! * [`recompress`] and [`date`] are the changes that a broker makes, if the topic is configured so. [`check_and_correct`]
 //!   repairs the timestamp in a header. [`Unpacked`] removes records, for compaction.
+//! * [`without_producer`] prepares another cluster's batch for an import, and [`check_imported`] checks the result.
 //! * Nothing here panics. No memory is allocated for a claimed size before that size is known to be true.
 //!
 //! ```
@@ -34,6 +35,7 @@ mod codec;
 mod error;
 mod header;
 mod headers;
+mod imported;
 mod layout;
 mod marker;
 mod plain;
@@ -59,6 +61,7 @@ pub use codec::{Codec, UnknownCodecName};
 pub use error::{Error, Lie};
 pub use header::{HEADER_BYTES, Header, STAMP_BYTES};
 pub use headers::{Headers, HeadersIter};
+pub use imported::{check_imported, without_producer};
 pub use marker::Marker;
 pub use records::{Record, Records, records};
 pub use split::{Batches, batches};

@@ -68,6 +68,7 @@ fn answer(names: &Names, reply: &Reply) -> String {
         Reply::Produced(Ok(receipt)) => return appended(names, receipt),
         Reply::Trimmed(Ok((before, after))) => return format!("log start {before} -> {after}"),
         Reply::Control(Ok(reply)) => control(reply),
+        Reply::Imported(Ok((log_start, end))) => format!("imported {log_start} {end}"),
         Reply::Skipped(Ok(lost)) => format!("skipped {lost:?}"),
         Reply::Producers(producers) => format!("producers {producers:?}"),
         Reply::Transferring(Ok(())) => "transferring".to_owned(),
@@ -75,6 +76,7 @@ fn answer(names: &Names, reply: &Reply) -> String {
         Reply::Group(Ok(reply)) => groups::told(names, reply),
         Reply::Produced(Err(refusal))
         | Reply::Trimmed(Err(refusal))
+        | Reply::Imported(Err(refusal))
         | Reply::Skipped(Err(refusal))
         | Reply::Transferring(Err(refusal))
         | Reply::Confirmed(Err(refusal))

@@ -259,6 +259,7 @@ impl World {
             offsets.iter().map(|(id, at)| (*id, at.offset)).collect();
         let with = |id: PartitionId| {
             let at = committed.get(&id).map(|offset| CommittedOffset {
+                imported: false,
                 offset: *offset,
                 leader_epoch: -1,
                 metadata: Arc::default(),

@@ -193,6 +193,17 @@ pub enum Refusal {
     )]
     DeleteNotInPolicy { topic: String },
     #[error(
+        "topic {topic} is read-only because it is in import mode: finish its migration with `caudal migrate finish`, or \
+         complete its restore"
+    )]
+    ImportMode { topic: String },
+    /// `import_source` is the topic's own; empty if it has none.
+    #[error(
+        "topic {topic} {}: import into a new topic, or delete this one first",
+        if import_source.is_empty() { "is not in import mode".to_owned() } else { format!("imports from another source, {import_source}") }
+    )]
+    NotImporting { topic: String, import_source: String },
+    #[error(
         "a batch must be transactional exactly if its producer and its request have a transactional id, and only \
          brokers write control batches"
     )]

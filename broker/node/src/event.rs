@@ -61,6 +61,19 @@ impl Batch {
     }
 }
 
+/// A conditional change of a partition in import mode. Its parts take effect in the order of the fields.
+#[derive(Debug, Clone, Default)]
+pub struct Import {
+    /// Nothing changes unless the log ends here.
+    pub expected_end: Offset,
+    /// They passed [`caudal_proto::batch::check_imported`].
+    pub batches: Vec<(Header, Bytes)>,
+    /// The log ends here or later afterwards,
+    pub advance_to: Offset,
+    /// and begins here or later.
+    pub trim_to: Offset,
+}
+
 /// The sequence with which a producer may begin in a partition that does not know it. Only the leader decides this: other
 /// replicas, of any release, take the producer's sequence from whichever batch they find in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +94,7 @@ pub enum Call {
         batch: Batch,
         acks: Acks,
     },
+    Import(PartitionId, Import),
     /// Deletes the records before an offset.
     Trim {
         partition: PartitionId,

@@ -57,8 +57,8 @@ use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
 pub use event::{
-    Acks, Batch, BatchTransaction, Call, CleanOrder, CleanOutput, DiskSpace, Effect, FirstSequence, Input,
-    LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
+    Acks, Batch, BatchTransaction, Call, CleanOrder, CleanOutput, DiskSpace, Effect, FirstSequence, Import,
+    Input, LogEvent, NO_ROOM_FOR_LOG, Now, Output, ReplicaStart, Ticket,
 };
 pub use identity::{Founder, Identity};
 pub use partition::Elsewhere;
@@ -188,6 +188,14 @@ impl Node {
                 Ok((partition, shard)) => partition.produce(now, ticket, batch, acks, disk, shard),
                 Err(refusal) => self.shard.reply(ticket, Reply::Produced(Err(refusal))),
             },
+            Call::Import(id, import) => {
+                let begun = self
+                    .find(id)
+                    .and_then(|(partition, shard)| partition.import(now, ticket, import, disk, shard));
+                if let Err(refusal) = begun {
+                    self.shard.reply(ticket, Reply::Imported(Err(refusal)));
+                }
+            }
             Call::Trim { partition: id, before, validate_only } => match self.find(id) {
                 Ok((partition, shard)) => partition.trim(now, ticket, before, validate_only, disk, shard),
                 Err(refusal) => self.shard.reply(ticket, Reply::Trimmed(Err(refusal))),

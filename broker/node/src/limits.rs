@@ -143,3 +143,6 @@ pub const TRANSACTION_REQUESTS_HELD_MAX: usize = 4 * TRANSACTION_PARTICIPANTS_MA
 
 /// Open transactions in one partition.
 pub const OPEN_TRANSACTIONS_MAX: usize = 10_000;
+
+/// The highest end of an imported log. Half of all offsets remain for producers, so that no sum overflows.
+pub const IMPORTED_OFFSET_MAX: i64 = 1 << 62;

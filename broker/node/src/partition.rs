@@ -3,7 +3,7 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs` |
+//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
@@ -19,6 +19,7 @@ mod full_disks;
 mod groups;
 mod high_watermark;
 mod idle_timer;
+mod import;
 mod leadership;
 mod log_events;
 mod log_start;
@@ -40,9 +41,10 @@ mod write_progress;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, TopicId};
+use bytes::Bytes;
+use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, TopicId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, LogStart, ProducerFrame};
+use caudal_broker_log::{Entry, FRAME_HEADER_BYTES, Kind, LogStart, ProducerFrame};
 use caudal_broker_state::{Producers, ReplicaReport, TopicConfig};
 use caudal_proto::peer;
 
@@ -316,8 +318,31 @@ impl OpenReplica {
         now: Now,
         shard: &mut ShardState,
     ) -> Option<Entry> {
+        self.propose_at(id, proposal, self.replica.next_offset(), now, shard)
+    }
+
+    /// Adds an entry without records that moves the end of the log to `to`. Readers skip the offsets before it.
+    fn skip_to(&mut self, id: PartitionId, to: Offset, now: Now, shard: &mut ShardState) -> Option<Entry> {
+        let payload = Bytes::copy_from_slice(&self.replica.next_offset().0.to_le_bytes());
+        self.propose_at(
+            id,
+            Proposal { kind: Kind::Loss, count: 0, max_timestamp: -1, payload },
+            to,
+            now,
+            shard,
+        )
+    }
+
+    fn propose_at(
+        &mut self,
+        id: PartitionId,
+        proposal: Proposal,
+        base_offset: Offset,
+        now: Now,
+        shard: &mut ShardState,
+    ) -> Option<Entry> {
         let bytes = entry_bytes(proposal.payload.len());
-        let entry = self.replica.propose(proposal, now.wall_ms)?;
+        let entry = self.replica.propose_at(proposal, base_offset, now.wall_ms)?;
         self.uncommitted.add(entry.index, bytes);
         shard.uncommitted_bytes += bytes;
         shard.dirty.insert(id);

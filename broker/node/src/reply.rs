@@ -15,6 +15,8 @@ pub enum Reply {
     Group(Result<GroupReply, Refusal>),
     /// The answer to `Trim`: the log start before and after.
     Trimmed(Result<(Offset, Offset), Refusal>),
+    /// The response to `Import`: the committed log start and end.
+    Imported(Result<(Offset, Offset), Refusal>),
     /// The response to `SkipLost`: the offsets that no replica has.
     Skipped(Result<Vec<OffsetRange>, Refusal>),
     Producers(Result<Vec<ProducerFrame>, Refusal>),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{OffsetRange, ProducerFrame};
-use caudal_broker_node::{Acks, Batch, Call, Receipt, ShardStats, shard_of};
+use caudal_broker_node::{Acks, Batch, Call, Import, Receipt, ShardStats, shard_of};
 use caudal_broker_state::Producer;
 use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
 use tokio::sync::{mpsc, oneshot};
@@ -135,6 +135,16 @@ impl Handle {
         let (to, outcome) = oneshot::channel();
         let call = ShardCall::Machine(Call::Trim { partition, before, validate_only }, ReplyTo::Trim(to));
         self.send(partition, call).await?;
+        outcome.await.unwrap_or(Err(Refusal::UnknownOutcome))
+    }
+
+    /// Changes a partition in import mode. Returns its committed log start and end.
+    ///
+    /// # Errors
+    /// What it refuses, or the broker stops.
+    pub async fn import(&self, partition: PartitionId, import: Import) -> Result<(Offset, Offset), Refusal> {
+        let (to, outcome) = oneshot::channel();
+        self.send(partition, ShardCall::Machine(Call::Import(partition, import), ReplyTo::Trim(to))).await?;
         outcome.await.unwrap_or(Err(Refusal::UnknownOutcome))
     }
 

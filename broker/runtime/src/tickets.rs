@@ -31,7 +31,7 @@ pub enum ReplyTo {
     Control(oneshot::Sender<Result<ControlReply, Refusal>>),
     /// A request to the coordinator of a group.
     Group(oneshot::Sender<Result<GroupReply, Refusal>>),
-    /// A trim request.
+    /// A trim or an import.
     Trim(oneshot::Sender<Result<(Offset, Offset), Refusal>>),
     /// A request to give up lost records.
     Skip(oneshot::Sender<Result<Vec<OffsetRange>, Refusal>>),
@@ -59,7 +59,7 @@ impl ReplyTo {
             }
             (ReplyTo::Control(to), Reply::Control(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Group(to), Reply::Group(outcome)) => drop(to.send(outcome)),
-            (ReplyTo::Trim(to), Reply::Trimmed(outcome)) => drop(to.send(outcome)),
+            (ReplyTo::Trim(to), Reply::Trimmed(outcome) | Reply::Imported(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Skip(to), Reply::Skipped(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Producers(to), Reply::Producers(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Transfer(to), Reply::Transferring(outcome))

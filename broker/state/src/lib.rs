@@ -68,8 +68,8 @@ pub use request::{
 };
 pub use topic::{PartitionPlacement, Topic};
 pub use topic_config::{
-    Accepts, ConfigSource, ConfigValue, Durability, Effect, KEYS as TOPIC_KEYS, TopicConfig, TopicKey,
-    Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,
+    Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, TopicConfig,
+    TopicKey, Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,
 };
 pub use topic_defaults::TopicDefaults;
 pub use transactions::{

@@ -14,6 +14,9 @@ pub const REPLICAS_PER_BROKER_MAX: u64 = 20_000;
 /// The smallest segment a topic may have: Kafka's.
 pub const SEGMENT_BYTES_MIN: u64 = 1024 * 1024;
 
+/// The longest `import.source`: room for a cluster id, a topic id and a topic name.
+pub const IMPORT_SOURCE_BYTES_MAX: usize = 512;
+
 /// The largest command of the control partition: it is one Raft entry, and one message to a follower.
 pub const COMMAND_BYTES_MAX: usize = 8 * 1024 * 1024;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::recovery::SuccessorReplica;
-use super::topic_config::{ConfigSource, ConfigValue, Effect, KEYS, TopicConfig, Values};
+use super::topic_config::{ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KEYS, TopicConfig, Values};
 
 /// One topic. It is never changed in place: a change makes a new value, so that readers of the old one always see a consistent
 /// topic.
@@ -91,6 +91,7 @@ impl Topic {
             match (self.values.get(key.name), &key.effect) {
                 (Some(value), _) => shown.push((key.name, value.clone())),
                 (None, Effect::Stored) => {}
+                (None, _) if key.name == IMPORT_SOURCE => {}
                 (None, Effect::Acts(_) | Effect::ActsWhereSet(_) | Effect::Only { .. }) => {
                     shown.push((key.name, built_in()));
                 }

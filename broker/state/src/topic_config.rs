@@ -18,7 +18,7 @@ mod keys;
 #[cfg(test)]
 mod tests;
 
-pub use keys::{Accepts, Effect, KEYS, TopicKey};
+pub use keys::{Accepts, Effect, IMPORT_SOURCE, KEYS, TopicKey};
 pub(super) use keys::{CLEANUP_POLICY, MEMORY_SYNC, level};
 
 /// A topic's configuration as the broker uses it.
@@ -51,6 +51,8 @@ pub struct TopicConfig {
     /// Whether it contains `compact`.
     pub compacts: bool,
     pub compaction: CompactionConfig,
+    /// Whether `import.source` is set: only imports change the log.
+    pub importing: bool,
 }
 
 impl Default for TopicConfig {
@@ -71,6 +73,7 @@ impl Default for TopicConfig {
             deletes: true,
             compacts: false,
             compaction: CompactionConfig::default(),
+            importing: false,
         }
     }
 }
@@ -134,6 +137,18 @@ pub fn check(name: &str, value: &str) -> Result<String, Refusal> {
     Ok(text)
 }
 
+/// As [`check`], for a value that does not come with the creation of its topic.
+pub(super) fn check_later(name: &str, value: &str) -> Result<String, Refusal> {
+    if name == IMPORT_SOURCE {
+        return Err(invalid(
+            name,
+            value,
+            "it can be set only on a new topic, and then only be removed".to_owned(),
+        ));
+    }
+    check(name, value)
+}
+
 /// The values of a new topic: its own, then the broker's defaults, then the built-in ones. All keys are checked, alone and
 /// together.
 pub fn resolve(set: &BTreeMap<String, String>, defaults: &TopicDefaults) -> Result<Values, Refusal> {
@@ -190,9 +205,10 @@ impl TopicConfig {
         segment_bytes / 8 + keys::EIGHTH_SLACK_BYTES
     }
 
-    /// Whether syncs may wait, and readers see what a majority has written.
+    /// Whether syncs may wait, and readers see what a majority has written. Never in import mode, because a new
+    /// leader of a paced partition may skip offsets.
     pub fn is_paced(&self) -> bool {
-        self.paced && self.durability == Durability::Memory
+        self.paced && self.durability == Durability::Memory && !self.importing
     }
 
     /// Whether a batch's largest timestamp is allowed, if the time is at most `latest_ms`.

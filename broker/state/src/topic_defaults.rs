@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use caudal_broker_base::refusal::Refusal;
 
-use super::topic_config::{ConfigSource, ConfigValue, Effect, MEMORY_SYNC, TopicConfig, Values, check, key};
+use super::topic_config::{
+    ConfigSource, ConfigValue, Effect, MEMORY_SYNC, TopicConfig, Values, check_later, key,
+};
 
 /// Values from the broker's configuration for topics that set none. Those that equal the built-in ones are not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -17,7 +19,7 @@ impl TopicDefaults {
     pub fn new(set: &BTreeMap<String, String>) -> Result<TopicDefaults, Refusal> {
         let mut defaults = TopicDefaults::default();
         for (name, value) in set {
-            let value = check(name, value)?;
+            let value = check_later(name, value)?;
             // New memory topics do not get the built-in `memory.sync` unless it is asked for.
             if value != key(name)?.default || name == MEMORY_SYNC {
                 defaults.values.insert(name.clone(), value);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use caudal_proto::v1 as wire;
 
-use super::Admin;
 use super::security::access;
+use super::{Admin, Credential};
 use crate::client::Repeat;
 use crate::error::{Error, ErrorKind};
 use crate::topic_wire::malformed;
@@ -72,6 +72,12 @@ impl UserBuilder {
     /// Its password, for both SCRAM mechanisms. It is sent only over TLS.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.change.password = Some(password.into());
+        self
+    }
+
+    /// Restores its password for one SCRAM mechanism from [`Admin::export_credentials`]. Call it for each mechanism.
+    pub fn credential(mut self, credential: &Credential) -> Self {
+        self.change.credentials.push(credential.to_wire());
         self
     }
 

@@ -19,34 +19,35 @@ pub(crate) fn service(channel: Channel) -> TransactionServiceClient<Channel> {
 }
 
 /// Whether the same request may succeed later.
-pub(super) fn is_transient(error: &Error) -> bool {
+pub(crate) fn is_transient(error: &Error) -> bool {
     use ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
     matches!(error.kind(), Busy | Unreachable | TimedOut | UnknownOutcome)
 }
 
 /// The attempts of one request.
-pub(super) struct Attempts {
+pub(crate) struct Attempts {
     deadline: Instant,
     round: u32,
     patience: Duration,
 }
 
 impl Attempts {
-    pub(super) fn new(client: &Client) -> Attempts {
-        Attempts {
-            deadline: clock::now() + client.config().request_timeout,
-            round: 0,
-            patience: TRANSACTION_PATIENCE,
-        }
+    pub(crate) fn new(client: &Client) -> Attempts {
+        Attempts::with_patience(client, TRANSACTION_PATIENCE)
+    }
+
+    /// `patience` is how long the first attempt may take.
+    pub(crate) fn with_patience(client: &Client, patience: Duration) -> Attempts {
+        Attempts { deadline: clock::now() + client.config().request_timeout, round: 0, patience }
     }
 
     /// How long the next attempt may take.
-    pub(super) fn patience(&self) -> Duration {
+    pub(crate) fn patience(&self) -> Duration {
         self.patience.min(self.deadline.saturating_duration_since(clock::now()))
     }
 
     /// Waits before the next attempt. Returns the error if there is no time for one.
-    pub(super) async fn pause(&mut self, error: Error) -> Result<(), Error> {
+    pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Error> {
         let wait = retry::backoff(self.round, clock::random()).max(error.retry_after().unwrap_or_default());
         if clock::now() + wait >= self.deadline {
             return Err(error);
@@ -54,7 +55,7 @@ impl Attempts {
         if error.kind() == ErrorKind::TimedOut {
             self.patience = self.patience.saturating_mul(2);
         }
-        tracing::debug!(%error, "repeating a request of a transaction");
+        tracing::debug!(%error, "repeating a request");
         self.round += 1;
         tokio::time::sleep(wait).await;
         Ok(())
@@ -62,7 +63,7 @@ impl Attempts {
 }
 
 /// One attempt on one broker.
-pub(super) async fn attempt<T, Fut>(
+pub(crate) async fn attempt<T, Fut>(
     client: &Client,
     address: &str,
     patience: Duration,

@@ -70,6 +70,12 @@ pub enum Error {
         /// The larger one: the base timestamp, or that of a record.
         found: i64,
     },
+    /// An imported batch has a producer.
+    #[error("an imported batch must have the producer id -1, not {id}")]
+    ImportedProducer {
+        /// The producer id.
+        id: i64,
+    },
     /// Producer id, epoch and sequence number do not match.
     #[error(
         "producer id {id}, epoch {epoch} and sequence {sequence} are inconsistent: either all are at least 0, \

@@ -23,7 +23,7 @@ const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 
 pub(super) const CODEC_BITS: u16 = 0x07;
-const APPEND_TIME_BIT: u16 = 0x08;
+pub(super) const APPEND_TIME_BIT: u16 = 0x08;
 pub(super) const TRANSACTIONAL_BIT: u16 = 0x10;
 pub(super) const CONTROL_BIT: u16 = 0x20;
 

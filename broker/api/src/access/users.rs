@@ -9,8 +9,8 @@ use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::tls::Mode;
 use caudal_broker_state::{
-    ACCESS_LEVEL, Access, AccessChange, AccessChanged, NewCredential, Quota, Reply, Request, SaltKey,
-    SubjectKind, User, UserChange,
+    ACCESS_LEVEL, Access, AccessChange, AccessChanged, Credential, NewCredential, Quota, Reply, Request,
+    SaltKey, SubjectKind, User, UserChange,
 };
 use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
@@ -44,6 +44,24 @@ impl RequestContext {
         Ok(v1::ListUsersResponse {
             users: self.users_and_acls()?.users().map(|user| description(self, user)).collect(),
         })
+    }
+
+    /// The keys of the current passwords of all users. The export is recorded in the audit trail.
+    ///
+    /// # Errors
+    /// As [`RequestContext::users_and_acls`].
+    pub async fn export_credentials(&self) -> Result<v1::ExportCredentialsResponse, Refusal> {
+        let current = |(mechanism, stored): (&Mechanism, &Credential)| {
+            let (salt, keys) = (stored.salt.clone(), stored.passwords.first()?.keys.clone());
+            Some(credential(*mechanism, NewCredential { salt, iterations: stored.iterations, keys }))
+        };
+        let export = |user: &User| v1::UserCredentials {
+            name: user.name.to_string(),
+            credentials: user.credentials.iter().filter_map(current).collect(),
+        };
+        let users: Vec<_> = self.users_and_acls()?.users().map(|user| export(user)).collect();
+        let event = format!("exported the credentials of {} users", users.len());
+        self.audited(|_| async move { Ok(([event], v1::ExportCredentialsResponse { users })) }).await
     }
 
     /// # Errors

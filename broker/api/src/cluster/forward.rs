@@ -15,6 +15,7 @@ use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
+use caudal_proto::v1::transfer_service_client::TransferServiceClient;
 use tokio::time::timeout;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -106,6 +107,7 @@ services! {
     produce ProduceServiceClient;
     topics TopicServiceClient;
     transactions TransactionServiceClient;
+    transfer TransferServiceClient;
 }
 
 /// The answer to a forwarded request. If the other broker was not reached, nothing was done and the caller may ask again. If

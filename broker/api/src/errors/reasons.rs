@@ -57,6 +57,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::InvalidTimestamp { .. } => (Reason::InvalidTimestamp, Wrong),
         Refusal::KeyRequired { .. } => (Reason::KeyRequired, Wrong),
         Refusal::DeleteNotInPolicy { .. } => (Reason::DeleteNotInPolicy, Wrong),
+        Refusal::ImportMode { .. } => (Reason::ImportMode, Wrong),
+        Refusal::NotImporting { .. } => (Reason::NotImporting, Wrong),
         Refusal::TransactionsUnsupported => (Reason::TransactionsUnsupported, Wrong),
         Refusal::ProducerUnknown { .. } => (Reason::ProducerUnknown, Wrong),
         Refusal::ProducerFenced { .. } => (Reason::ProducerFenced, Wrong),
@@ -95,6 +97,7 @@ fn of_group(refusal: &GroupRefusal) -> (Reason, Advice) {
         GroupRefusal::FencedEpoch { .. } => (Reason::FencedMemberEpoch, Wrong),
         GroupRefusal::FencedInstance { .. } => (Reason::FencedInstance, Wrong),
         GroupRefusal::NotAssigned { .. } => (Reason::NotAssigned, Wrong),
+        GroupRefusal::OffsetCommitted { .. } => (Reason::OffsetCommitted, Wrong),
         GroupRefusal::NotEmpty { .. } => (Reason::GroupNotEmpty, Wrong),
         GroupRefusal::InvalidPattern { .. } => (Reason::InvalidPattern, Wrong),
         GroupRefusal::SubscriptionTooLarge { .. } => (Reason::SubscriptionTooLarge, Wrong),
@@ -150,6 +153,7 @@ fn of_batch(error: &batch::Error) -> Reason {
         | batch::Error::Checksum { .. }
         | batch::Error::Attributes { .. }
         | batch::Error::Producer { .. }
+        | batch::Error::ImportedProducer { .. }
         | batch::Error::Record { .. }
         | batch::Error::Inflate { .. }
         | batch::Error::Deflate { .. } => Reason::CorruptBatch,
@@ -186,7 +190,9 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::KeyRequired { topic, record, .. } => {
             values([("topic", topic as &dyn ToString), ("record", record)])
         }
-        Refusal::DeleteNotInPolicy { topic } => values([("topic", topic)]),
+        Refusal::DeleteNotInPolicy { topic }
+        | Refusal::ImportMode { topic }
+        | Refusal::NotImporting { topic, .. } => values([("topic", topic)]),
         Refusal::Batch(batch::Error::InflatesTooLarge { max }) => values([("limit", max)]),
         Refusal::InvalidTimestamp { timestamp_ms, now_ms } => {
             values([("timestamp_ms", timestamp_ms), ("now_ms", now_ms)])
@@ -256,6 +262,9 @@ fn about_group(refusal: &GroupRefusal) -> BTreeMap<&'static str, String> {
         }
         GroupRefusal::NotAssigned { member, partition } => {
             values([("member", member as &dyn ToString), ("partition", partition)])
+        }
+        GroupRefusal::OffsetCommitted { partition, offset } => {
+            values([("partition", partition as &dyn ToString), ("offset", offset)])
         }
         GroupRefusal::NotEmpty { group, members } => values([("group", group), ("members", members)]),
         GroupRefusal::InvalidPattern { pattern, .. } => values([("pattern", pattern)]),

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{Commit, GroupReply, GroupRequest, NewOffset};
 use caudal_proto::name::GroupName;
 use caudal_proto::v1;
 
-use super::{ends, requests, responses};
+use super::{coordinator, ends, requests, responses};
 use crate::RequestContext;
+use crate::cluster::forward::{self, answered};
 use crate::errors::reasons::partition_error;
-use crate::errors::{check_count, mismatched_reply};
+use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
 
 impl RequestContext {
@@ -26,11 +28,56 @@ impl RequestContext {
         member: Option<(Arc<str>, i32)>,
         offsets: &[v1::OffsetToCommit],
     ) -> Result<Vec<v1::OffsetError>, Refusal> {
+        let (valid, mut errors) = self.check_offsets(group, offsets, |_| Ok(())).await?;
+        let refused = self.store_offsets(group, member, None, valid).await?;
+        errors.extend(refused.into_iter().map(|(id, refusal)| responses::refused(&self.views, id, refusal)));
+        Ok(errors)
+    }
+
+    /// Commits offsets of topics in import mode. Any broker accepts the request.
+    ///
+    /// # Errors
+    /// The caller lacks a permission, or the group has no coordinator at the moment.
+    pub async fn import_offsets(
+        &self,
+        request: v1::ImportOffsetsRequest,
+    ) -> Result<v1::CommitOffsetsResponse, Failed> {
+        self.check(Right::cluster(Operation::Alter))?;
+        let group = coordinator::group(&request.group_id)?;
+        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
+            return answered(forward::transfer(coordinator).import_offsets(self.forward(request))).await;
+        }
+        // An import may have been finished while this broker was down.
+        if !self.views.topics_are_known() {
+            return Err(Refusal::LeaderNotReady.into());
+        }
+        let is_importing = |new: &NewOffset| match self.topic_by_id(new.partition.topic)? {
+            topic if topic.config.importing => Ok(()),
+            topic => {
+                Err(Refusal::NotImporting { topic: topic.name.to_string(), import_source: String::new() })
+            }
+        };
+        let (offsets, mut errors) = self.check_offsets(&group, &request.offsets, is_importing).await?;
+        let import = GroupRequest::Import { group: group.clone(), offsets };
+        let GroupReply::Committed(refused) = self.coordinate(&group, import).await? else {
+            return Err(mismatched_reply().into());
+        };
+        errors.extend(refused.into_iter().map(|(id, refusal)| responses::refused(&self.views, id, refusal)));
+        Ok(v1::CommitOffsetsResponse { errors })
+    }
+
+    /// Separates the offsets that lie within their logs and pass `check` from the errors of the others.
+    async fn check_offsets(
+        &self,
+        group: &GroupName,
+        offsets: &[v1::OffsetToCommit],
+        check: impl Fn(&NewOffset) -> Result<(), Refusal>,
+    ) -> Result<(Vec<NewOffset>, Vec<v1::OffsetError>), Refusal> {
         check_count("offsets", offsets.len(), GROUP_OFFSETS_PER_REQUEST_MAX)?;
         self.on_group(group.as_str())?;
         let (mut errors, mut valid) = (Vec::new(), Vec::with_capacity(offsets.len()));
         for offset in offsets {
-            match requests::offset(self, offset) {
+            match requests::offset(self, offset).and_then(|new| check(&new).map(|()| new)) {
                 Ok(new) => valid.push(new),
                 Err(refusal) => errors.push(not_committed(offset, partition_error(&refusal))),
             }
@@ -41,9 +88,7 @@ impl RequestContext {
             let (topic_id, topic) = responses::topic(&self.views, id.topic);
             v1::OffsetError { topic_id, topic, partition: id.partition, error: Some(error) }
         }));
-        let refused = self.store_offsets(group, member, None, valid).await?;
-        errors.extend(refused.into_iter().map(|(id, refusal)| responses::refused(&self.views, id, refusal)));
-        Ok(errors)
+        Ok((valid, errors))
     }
 
     /// Commits offsets of partitions that the listener has looked up, without comparing them with the ends of the logs. Returns those

@@ -137,6 +137,7 @@ fn without_records(view: &PartitionHandle) -> v1::FetchResult {
         last_stable_offset,
         log_start: view.log_start().0,
         leader_epoch: view.leader_epoch(),
+        tombstones_to: view.0.reader().map_or(i64::MAX, |reader| reader.tombstones_to().0),
         ..v1::FetchResult::default()
     }
 }

@@ -7,6 +7,7 @@ pub mod convert;
 mod corrections;
 pub(crate) mod counted;
 pub(crate) mod fetch;
+mod import;
 pub(crate) mod list_offsets;
 mod partition;
 mod plain;

@@ -52,6 +52,11 @@ pub enum GroupRefusal {
         /// The instance.
         instance: String,
     },
+    #[error(
+        "the group has committed offset {offset} for partition {partition} in this cluster, and an import does not \
+         replace that: delete the offset with `caudal group delete-offsets`"
+    )]
+    OffsetCommitted { partition: PartitionId, offset: i64 },
     /// The member does not have the partition.
     #[error("partition {partition} is not assigned to member {member}, or the member's epoch is out of date")]
     NotAssigned {

@@ -33,6 +33,7 @@ mod status;
 mod subscription;
 mod topics;
 mod transactions;
+mod transfer;
 pub mod waiting;
 mod weight;
 
@@ -51,6 +52,7 @@ use caudal_proto::v1::metadata_service_server::MetadataServiceServer;
 use caudal_proto::v1::produce_service_server::ProduceServiceServer;
 use caudal_proto::v1::topic_service_server::TopicServiceServer;
 use caudal_proto::v1::transaction_service_server::TransactionServiceServer;
+use caudal_proto::v1::transfer_service_server::TransferServiceServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::ServingStatus;
@@ -59,7 +61,7 @@ use tonic_health::server::HealthReporter;
 pub use self::counted::METHODS;
 
 /// The names of the services, for the health service.
-const SERVICES: [&str; 8] = [
+const SERVICES: [&str; 9] = [
     "caudal.v1.AccessService",
     "caudal.v1.ProduceService",
     "caudal.v1.FetchService",
@@ -68,6 +70,7 @@ const SERVICES: [&str; 8] = [
     "caudal.v1.ClusterService",
     "caudal.v1.GroupService",
     "caudal.v1.TransactionService",
+    "caudal.v1.TransferService",
 ];
 
 const STANDARD_SERVICES: [&str; 3] = [
@@ -138,6 +141,7 @@ async fn serve(
         .add_service(limited!(ClusterServiceServer::new(cluster::Cluster)))
         .add_service(limited!(GroupServiceServer::new(groups::Groups)))
         .add_service(limited!(TransactionServiceServer::new(transactions::Transactions)))
+        .add_service(limited!(TransferServiceServer::new(transfer::Transfer)))
         .add_service(limited!(MetadataServiceServer::new(metadata::Metadata)))
         .add_service(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         .add_service(described().build_v1()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))

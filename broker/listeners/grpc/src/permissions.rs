@@ -42,6 +42,12 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
         "CommitOffsetsInTransaction" => Needs::Group(Read, Read),
         "FetchStableOffsets" => Needs::Group(Describe, Describe),
         "AbortTransaction" => Needs::Cluster(Alter),
+        // The broker checks the permission to alter the cluster in addition to these two.
+        "Import" => Needs::Topic(Write),
+        "ImportOffsets" => Needs::Group(Read, Read),
+        "ListImports" => Needs::Topic(Describe),
+        // A user who may change users can replace any password, too.
+        "ExportCredentials" => Needs::Access(Alter),
         "ListProblems" | "Scrub" => Needs::Cluster(Describe),
         "MovePartition" | "CancelMove" | "TransferLeader" | "DrainNode" | "RemoveNode"
         | "RecoverPartition" | "SkipLostOffsets" => Needs::Cluster(Alter),

@@ -61,7 +61,9 @@ fn code(reason: Reason) -> Code {
         Reason::TlsRequired | Reason::NotAuthenticated => Code::Unauthenticated,
         Reason::NotAllowed | Reason::InternalTopic => Code::PermissionDenied,
 
-        Reason::DeleteNotInPolicy => Code::FailedPrecondition,
+        Reason::DeleteNotInPolicy | Reason::ImportMode | Reason::NotImporting | Reason::OffsetCommitted => {
+            Code::FailedPrecondition
+        }
         Reason::InvalidTransactionalId | Reason::InvalidTransactionTimeout => Code::InvalidArgument,
         Reason::UnknownTransactionalId => Code::NotFound,
         Reason::ProducerIdMismatch | Reason::InvalidTransactionState => Code::FailedPrecondition,

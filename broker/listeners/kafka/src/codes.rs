@@ -22,7 +22,9 @@ pub(super) fn of_data(reason: Reason) -> ErrorCode {
         Reason::UnsupportedBatchFormat => ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT,
         Reason::UnsupportedCodec => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
         Reason::InvalidRecordCount | Reason::KeyRequired => ErrorCode::INVALID_RECORD,
-        Reason::DeleteNotInPolicy => ErrorCode::POLICY_VIOLATION,
+        Reason::DeleteNotInPolicy | Reason::ImportMode | Reason::NotImporting | Reason::OffsetCommitted => {
+            ErrorCode::POLICY_VIOLATION
+        }
         Reason::InvalidTimestamp => ErrorCode::INVALID_TIMESTAMP,
         Reason::ProducerUnknown => ErrorCode::UNKNOWN_PRODUCER_ID,
         Reason::ProducerFenced => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -182,6 +182,13 @@ impl CleanProgress {
 }
 
 impl Reader {
+    /// Tombstones below this offset may have been removed from the clean files.
+    pub fn tombstones_to(&self) -> Offset {
+        Offset(
+            summaries(&self.shared().clean.layout()).map(|summary| summary.tombstones_to).max().unwrap_or(0),
+        )
+    }
+
     /// The offsets that cannot be read because of damage, and those of them that no responding replica has.
     pub fn damaged_and_lost(&self) -> (Vec<OffsetRange>, Vec<OffsetRange>) {
         let shared = self.shared();

@@ -277,6 +277,11 @@ impl Replica {
         self.propose_at(proposal, self.next_offset(), now_ms)
     }
 
+    /// The last entry, including those that no `Ready` has returned yet.
+    pub fn last_proposed(&self) -> Index {
+        Index(self.raw.raft.raft_log.last_index())
+    }
+
     /// The next record's offset, if this replica goes on leading.
     pub fn next_offset(&self) -> Offset {
         self.proposed.0
@@ -293,7 +298,7 @@ impl Replica {
             return None;
         }
         let entry = Entry {
-            index: Index(self.raw.raft.raft_log.last_index()).next(),
+            index: self.last_proposed().next(),
             term: self.term(),
             kind: proposal.kind,
             base_offset,

@@ -140,7 +140,9 @@ impl Store {
             let before = self.entry_ends.end();
             let entry = from_raft(raft, before)
                 .ok_or_else(|| format!("entry {index} carries a context that this version does not know"))?;
-            let left_out = entry.kind == Kind::Loss && entry.base_offset > before.next_offset;
+            // An imported batch keeps the gap before it.
+            let left_out =
+                matches!(entry.kind, Kind::Loss | Kind::Batch) && entry.base_offset > before.next_offset;
             if entry.base_offset != before.next_offset && !left_out {
                 return Err(format!(
                     "entry {index} begins at offset {}, but the log continues at {}",

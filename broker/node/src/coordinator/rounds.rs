@@ -225,7 +225,7 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
                     _ => 0,
                 }
         }
-        GroupCommand::Seek { offsets: new, .. } => offsets(new),
+        GroupCommand::Seek { offsets: new, .. } | GroupCommand::Import { offsets: new, .. } => offsets(new),
         GroupCommand::Beat(update) => {
             let wants = update.subscription.as_deref().map_or(0, subscription);
             update.resolution.as_ref().map_or(0, topics) + wants + partitions(&update.released)
@@ -252,6 +252,7 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
 fn bytes_of_request(request: &GroupRequest) -> usize {
     match request {
         GroupRequest::Commit(commit) => offsets(&commit.offsets),
+        GroupRequest::Import { offsets: new, .. } => offsets(new),
         GroupRequest::AsMember { request, .. } => bytes_of_request(request),
         GroupRequest::Beat(beat) | GroupRequest::KafkaBeat { beat, .. } => {
             beat.subscription.as_ref().map_or(0, subscription) + beat.owned.as_deref().map_or(0, partitions)

@@ -117,12 +117,18 @@ impl Partition {
     ) -> Result<Option<AppendedBatch>, Refusal> {
         let bytes = entry_bytes(batch.bytes.len());
         let live = self.writable()?;
+        self.check_not_importing(shard)?;
         self.check_batch(now, batch)?;
         match live.repeated(self.id, &batch.header) {
             Ok(None) => {}
             Err(Refusal::ProducerUnknown { .. }) if self.first_batches.admit(batch) => {}
             duplicate_or_refusal => return duplicate_or_refusal,
         }
+        self.check_budgets(bytes, shard).map(|()| None)
+    }
+
+    /// Checks that this leader can accept an entry of this size now, except for this disk's space.
+    pub(super) fn check_budgets(&self, bytes: u64, shard: &ShardState) -> Result<(), Refusal> {
         let live = self.writable()?;
         if shard.stopping {
             return Err(Refusal::ShuttingDown);
@@ -133,8 +139,7 @@ impl Partition {
         if live.uncommitted.bytes() + bytes > PARTITION_UNCOMMITTED_BYTES_MAX {
             return Err(Refusal::Throttled { limit: "the partition's budget for uncommitted bytes" });
         }
-        live.full_disks.check(&live.replica, &self.placement, bytes)?;
-        Ok(None)
+        live.full_disks.check(&live.replica, &self.placement, bytes)
     }
 
     fn check_batch(&self, now: Now, batch: &Batch) -> Result<(), Refusal> {
@@ -186,14 +191,8 @@ impl Partition {
         let Some(resume_at) = live.resume_at(placement).filter(|_| live.replica.is_ready_leader()) else {
             return;
         };
-        let Some(lost_from) = live.lost_from(placement) else { return };
-        let payload = Bytes::copy_from_slice(&lost_from.0.to_le_bytes());
-        let bytes = entry_bytes(payload.len());
-        let proposal = Proposal { kind: Kind::Loss, count: 0, max_timestamp: -1, payload };
-        if let Some(entry) = live.replica.propose_at(proposal, resume_at, now.wall_ms) {
-            live.uncommitted.add(entry.index, bytes);
-            shard.uncommitted_bytes += bytes;
-            shard.dirty.insert(*id);
+        if live.lost_from(placement).is_some() {
+            live.skip_to(*id, resume_at, now, shard);
         }
     }
 

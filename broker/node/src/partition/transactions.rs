@@ -229,6 +229,15 @@ impl Partition {
         shard: &mut ShardState,
     ) {
         let (Some(live), Some(marker)) = (self.live(), marker_of(request)) else { return };
+        // A transaction that only added this partition has no batch here. Its marker would take an offset of the source.
+        if self.config.importing && live.producers.open_epoch(marker.producer_id).is_none() {
+            return self.confirm_without_marker(
+                now,
+                about_marker(TransactionKind::Marked, &request.id, marker, self.id),
+                disk,
+                shard,
+            );
+        }
         let is_superseded =
             live.producers.open_epoch(marker.producer_id).is_some_and(|epoch| epoch > marker.epoch);
         let is_needed =
@@ -244,6 +253,24 @@ impl Partition {
             // The marker, or a later entry. The replica's last index does not include what was proposed in this pass.
             let index = live.producers.last_of(marker.producer_id).map(|last| last.index);
             live.participation.confirmations.push((index.unwrap_or_default(), confirmation));
+        }
+    }
+
+    /// Confirms a marker once an entry without an offset is committed. That proves that no other leader has accepted a batch of
+    /// the transaction, which it could if it knew that the import is finished.
+    fn confirm_without_marker(
+        &mut self,
+        now: Now,
+        confirmation: peer::Transaction,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        let Some(live) = self.live() else { return };
+        if live.participation.confirmations.iter().all(|(_, it)| *it != confirmation)
+            && let Ok(index) = self.advance(now, live.replica.next_offset(), disk, shard)
+            && let Some(live) = self.live_mut()
+        {
+            live.participation.confirmations.push((index, confirmation));
         }
     }
 

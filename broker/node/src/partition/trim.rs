@@ -40,7 +40,7 @@ impl Partition {
         disk: &mut dyn DiskSpace,
         shard: &mut ShardState,
     ) -> Result<Option<(Offset, Offset)>, Refusal> {
-        let (from, to) = self.judge_trim(before)?;
+        let (from, to) = self.judge_trim(before, shard)?;
         if validate_only || to == from {
             return Ok(Some((from, to)));
         }
@@ -55,8 +55,9 @@ impl Partition {
     }
 
     /// The log start before and after a trim.
-    fn judge_trim(&self, before: Offset) -> Result<(Offset, Offset), Refusal> {
+    fn judge_trim(&self, before: Offset, shard: &ShardState) -> Result<(Offset, Offset), Refusal> {
         let live = self.writable()?;
+        self.check_not_importing(shard)?;
         if !self.config.deletes {
             return Err(Refusal::DeleteNotInPolicy { topic: self.topic.to_string() });
         }
@@ -79,7 +80,7 @@ impl Partition {
         if shard.stopping || !shard.is_caught_up || !self.config.deletes {
             return;
         }
-        let Ok(live) = self.writable() else { return };
+        let Some(live) = self.writable().ok().filter(|_| !self.config.importing) else { return };
         let config = RetentionConfig {
             retention_ms: self.config.retention_ms.unwrap_or(-1),
             retention_bytes: self.config.retention_bytes.map_or(-1, |bytes| bytes as i64),
@@ -91,7 +92,7 @@ impl Partition {
         }
     }
 
-    fn propose_log_start(
+    pub(super) fn propose_log_start(
         &mut self,
         now: Now,
         to: Offset,

@@ -221,6 +221,7 @@ impl OpenReplica {
                     Reply::Produced(Ok(appended.receipt(&self.replica, placement, |_| false)))
                 }
                 Awaited::Trim { before, after } => Reply::Trimmed(Ok((before, after))),
+                Awaited::Import { log_start, end } => Reply::Imported(Ok((log_start, end))),
                 Awaited::Command(answered) => Reply::Control(
                     result.map(|applied| answered.complete(applied)).ok_or(Refusal::UnknownOutcome),
                 ),

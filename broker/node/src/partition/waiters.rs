@@ -63,6 +63,11 @@ pub(super) enum Awaited {
         before: Offset,
         after: Offset,
     },
+    /// An import, with the bounds of the log at its entry.
+    Import {
+        log_start: Offset,
+        end: Offset,
+    },
     /// A command of the control partition, with the known part of its answer.
     Command(Answered),
 }
@@ -169,6 +174,7 @@ impl Waiters {
             let reply = match waiter.awaited {
                 Awaited::Batch(_) => Reply::Produced(Err(refusal.clone())),
                 Awaited::Trim { .. } => Reply::Trimmed(Err(refusal.clone())),
+                Awaited::Import { .. } => Reply::Imported(Err(refusal.clone())),
                 Awaited::Command(_) => Reply::Control(Err(refusal.clone())),
             };
             shard.reply(waiter.ticket, reply);

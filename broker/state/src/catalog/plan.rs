@@ -176,7 +176,7 @@ impl Catalog {
         let topic = self.changeable(&wanted.name)?;
         let mut values = Vec::with_capacity(wanted.set.len());
         for (key, value) in &wanted.set {
-            let value = topic_config::check(key, value)?;
+            let value = topic_config::check_later(key, value)?;
             values.push((key.clone(), Some(ConfigValue { value, source: ConfigSource::Topic })));
         }
         for key in wanted.unset.into_iter().collect::<BTreeSet<_>>() {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Voters;
 
@@ -61,7 +61,9 @@ impl Catalog {
         partition: i32,
         evidence: &dyn Fn(PartitionId) -> Evidence,
     ) -> Result<(Recovery, RecoverySpec), Refusal> {
-        let id = PartitionId { topic: self.changeable(topic)?.id, partition };
+        let groups = self.topic(topic).filter(|found| found.id == TopicId::GROUPS);
+        let found = groups.map_or_else(|| self.changeable(topic), |groups| Ok(&**groups))?;
+        let id = PartitionId { topic: found.id, partition };
         let placement = self.placement(id)?;
         let (named, evidence) = (format!("{topic}:{partition}"), evidence(id));
         let replicas = self.survivors(&placement, &evidence, &named)?;
@@ -77,7 +79,11 @@ impl Catalog {
         let known_end = ends.chain(evidence.told.map(|(_, end)| end)).fold(lost_from, Offset::max);
         let terms = evidence.reports.iter().map(|report| report.term);
         let term = terms.chain(evidence.told.map(|(term, _)| term)).fold(Term(0), Term::max);
-        let resume_at = Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT));
+        // Groups have no offsets, and an importer writes the same records at the same offsets again.
+        let resume_at = match groups.is_some() || found.config.importing {
+            true => Offset(0),
+            false => Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT)),
+        };
         let spec = RecoverySpec {
             partition: id,
             before: replica_ids(&placement),
@@ -92,7 +98,7 @@ impl Catalog {
             log_start: best.map_or(resume_at, |best| best.log_start),
             lost_from,
             known_end,
-            resume_at,
+            resume_at: resume_at.max(lost_from),
             replicas,
             to,
         };

@@ -113,6 +113,7 @@ impl Groups {
             }
             GroupCommand::Commit(commit) => self.commit(commit, time_ms).into(),
             GroupCommand::Seek { group, offsets } => self.seek(&group, offsets, time_ms).into(),
+            GroupCommand::Import { group, offsets } => self.import(&group, offsets, time_ms).into(),
             GroupCommand::Delete { group } => self.delete(&group).into(),
             GroupCommand::DeleteOffsets { group, partitions } => {
                 let deleted = self.delete_offsets(&group, &partitions);

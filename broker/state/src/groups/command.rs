@@ -11,7 +11,9 @@ use caudal_proto::name::GroupName;
 use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, NewOffset, Subscription};
 use super::subscription::Resolution;
 use super::wire;
-use crate::level::{ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, LEVEL, TRANSACTIONS_LEVEL};
+use crate::level::{
+    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, TRANSACTIONS_LEVEL,
+};
 use crate::transactions::TransactionCommand;
 
 /// Commands that are replicated together, as one entry. The results of assignors are part of the commands' level.
@@ -49,6 +51,11 @@ pub enum GroupCommand {
     /// Sets committed offsets from outside the group.
     Seek {
         /// The group; it is created if it does not exist.
+        group: GroupName,
+        offsets: Vec<NewOffset>,
+    },
+    /// Sets the offsets of partitions that have none, or an imported one.
+    Import {
         group: GroupName,
         offsets: Vec<NewOffset>,
     },
@@ -157,6 +164,7 @@ impl GroupCommand {
         match self {
             GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Transaction(_) => TRANSACTIONS_LEVEL,
+            GroupCommand::Import { .. } => IMPORT_LEVEL,
             GroupCommand::Convert { .. } => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Beat(update)
                 if update.subscription.as_ref().is_some_and(|of| of.reader.is_some()) =>

@@ -88,7 +88,8 @@ impl Groups {
         let (mut added, mut freed) = (0, 0);
         for NewOffset { partition, offset, leader_epoch, metadata } in offsets {
             added += bytes(&metadata);
-            let new = CommittedOffset { offset, leader_epoch, metadata, committed_ms: time_ms };
+            let new =
+                CommittedOffset { offset, leader_epoch, metadata, committed_ms: time_ms, imported: false };
             freed += group.offsets.insert(partition, new).map_or(0, |old| bytes(&old.metadata));
         }
         self.bytes = self.bytes + added - freed;
@@ -117,6 +118,42 @@ impl Groups {
             self.remove(name);
         }
         Ok(self.finish_commit(name, overridden, refused))
+    }
+
+    /// Sets offsets that were committed in another cluster. An offset that was committed here is newer, and stays.
+    pub(super) fn import(
+        &mut self,
+        name: &GroupName,
+        offsets: Vec<NewOffset>,
+        time_ms: i64,
+    ) -> Result<GroupReply, GroupRefusal> {
+        if !self.groups.contains_key(name) {
+            self.check_room(name, "", None)?;
+        }
+        let group = self.group_or_new(name, time_ms);
+        if group.members.is_empty() {
+            group.idle_since_ms = time_ms;
+        }
+        let mut refused = Vec::new();
+        let Some(group) = self.groups.get_mut(name) else { return Ok(GroupReply::Committed(refused)) };
+        for new in offsets {
+            let partition = new.partition;
+            let result = match group.offsets.get(&partition) {
+                Some(own) if !own.imported && own.is_position() => {
+                    Err(GroupRefusal::OffsetCommitted { partition, offset: own.offset.0 })
+                }
+                // The epochs of another cluster would make consumers see a truncation here.
+                _ => group.set(NewOffset { leader_epoch: -1, ..new }, time_ms, &mut self.bytes),
+            };
+            match result {
+                Ok(()) => drop(group.offsets.entry(partition).and_modify(|offset| offset.imported = true)),
+                Err(refusal) => refused.push((partition, refusal)),
+            }
+        }
+        if group.is_nothing() {
+            self.remove(name);
+        }
+        Ok(GroupReply::Committed(refused))
     }
 
     /// The group, if it may be deleted.
@@ -190,8 +227,10 @@ impl Group {
             return Err(full_of_bytes());
         }
         *used = *used + after - before;
-        self.offsets
-            .insert(partition, CommittedOffset { offset, leader_epoch, metadata, committed_ms: time_ms });
+        self.offsets.insert(
+            partition,
+            CommittedOffset { offset, leader_epoch, metadata, committed_ms: time_ms, imported: false },
+        );
         Ok(())
     }
 

@@ -40,6 +40,10 @@ impl Groups {
             GroupRequest::Seek { group, offsets, validate_only } => {
                 self.plan_seek(group, offsets, validate_only)
             }
+            GroupRequest::Import { group, offsets } if !offsets.is_empty() => {
+                check_offsets(&offsets).map(|()| propose(GroupCommand::Import { group, offsets }))
+            }
+            GroupRequest::Import { .. } => Ok(answer(GroupReply::Committed(Vec::new()))),
             GroupRequest::Delete { group, validate_only } => self.check_deletion(&group).map(|known| {
                 if validate_only {
                     return answer(GroupReply::Offsets(known.committed(&[])));

@@ -55,6 +55,11 @@ pub enum GroupRequest {
         /// Checks the request without changing anything.
         validate_only: bool,
     },
+    /// Sets the offsets of partitions that have none, or an imported one. The group may have members.
+    Import {
+        group: GroupName,
+        offsets: Vec<NewOffset>,
+    },
     /// Deletes a group without members, and its offsets.
     Delete {
         group: GroupName,
@@ -190,6 +195,8 @@ pub struct CommittedOffset {
     pub metadata: Arc<str>,
     /// When it was committed, by the coordinator's clock, in ms since the epoch.
     pub committed_ms: i64,
+    /// Whether it comes from [`GroupRequest::Import`].
+    pub imported: bool,
 }
 
 impl CommittedOffset {
@@ -331,7 +338,7 @@ pub enum GroupReply {
     Classic(Box<ClassicView>),
     /// To requests without any other answer.
     Done,
-    /// To `Commit` and `Seek`: the refused offsets; the others are committed.
+    /// To `Commit`, `Seek` and `Import`: the refused offsets; the others are committed.
     Committed(Vec<(PartitionId, GroupRefusal)>),
     /// To `Offsets`, `DeleteOffsets` and `Delete`: the committed offsets, or the deleted ones.
     Offsets(Vec<(PartitionId, CommittedOffset)>),

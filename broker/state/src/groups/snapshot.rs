@@ -147,6 +147,8 @@ struct WireOffset {
     metadata: String,
     #[prost(int64, tag = "5")]
     committed_ms: i64,
+    #[prost(bool, tag = "6")]
+    imported: bool,
 }
 
 impl Groups {
@@ -274,6 +276,7 @@ fn write_offsets(offsets: &BTreeMap<PartitionId, CommittedOffset>) -> Vec<WireCo
             leader_epoch: known.leader_epoch,
             metadata: known.metadata.to_string(),
             committed_ms: known.committed_ms,
+            imported: known.imported,
         };
         if let Some(run) = runs.last_mut() {
             run.offsets.push(wire);
@@ -317,6 +320,7 @@ fn read_group(wire: WireGroup) -> Result<Group, GroupsError> {
                 leader_epoch: wire.leader_epoch,
                 metadata: read_text(wire.metadata),
                 committed_ms: wire.committed_ms,
+                imported: wire.imported,
             };
             (PartitionId { topic: topic.id(), partition: wire.partition }, known)
         };

@@ -35,7 +35,7 @@ struct WireRound {
 struct WireCommand {
     #[prost(string, tag = "1")]
     group: String,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     kind: Option<WireKind>,
 }
 
@@ -68,6 +68,8 @@ enum WireKind {
     /// The command's `group` is the transactional id.
     #[prost(message, boxed, tag = "14")]
     Transaction(Box<WireTransactionCommand>),
+    #[prost(message, tag = "15")]
+    Import(WireCommit),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -212,6 +214,9 @@ fn write_command(command: &GroupCommand) -> WireCommand {
             let topics = write_offsets(offsets);
             (group, WireKind::Seek(WireCommit { topics, ..WireCommit::default() }))
         }
+        GroupCommand::Import { group, offsets } => {
+            (group, WireKind::Import(WireCommit { topics: write_offsets(offsets), ..WireCommit::default() }))
+        }
         GroupCommand::Delete { group } => (group, WireKind::Delete(WireNothing {})),
         GroupCommand::DeleteOffsets { group, partitions } => {
             (group, WireKind::DeleteOffsets(write_partitions(partitions)))
@@ -255,6 +260,7 @@ fn read_command(wire: WireCommand) -> Result<GroupCommand, GroupsError> {
             GroupCommand::Commit(Commit { group, member, offsets: read_offsets(topics) })
         }
         WireKind::Seek(wire) => GroupCommand::Seek { group, offsets: read_offsets(wire.topics) },
+        WireKind::Import(wire) => GroupCommand::Import { group, offsets: read_offsets(wire.topics) },
         WireKind::Delete(WireNothing {}) => GroupCommand::Delete { group },
         WireKind::DeleteOffsets(wire) => {
             GroupCommand::DeleteOffsets { group, partitions: read_partitions(wire) }

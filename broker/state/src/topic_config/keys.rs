@@ -1,10 +1,12 @@
-//! The table of topic configuration keys: those of Kafka 4, `durability` and `memory.sync`.
+//! The table of topic configuration keys: those of Kafka 4, `durability`, `memory.sync` and `import.source`.
 
 use caudal_proto::batch::Codec;
 
 use super::{Durability, TopicConfig};
-use crate::level::{BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, LEVEL, PACED_SYNCS_LEVEL};
-use crate::limits::{BATCH_BYTES_CEILING, SEGMENT_BYTES_MIN};
+use crate::level::{
+    BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, PACED_SYNCS_LEVEL,
+};
+use crate::limits::{BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN};
 
 /// A key of a topic's configuration.
 pub struct TopicKey {
@@ -50,11 +52,13 @@ pub enum Accepts {
     Ratio,
     /// Replicas as `partition:broker`, separated by commas, or `*`, or nothing.
     Replicas,
+    /// Printable ASCII without spaces, up to this length.
+    Identifier(usize),
 }
 
 impl Accepts {
     /// Checks a value. Returns it in its stored form, with a number: the whole number, the position of the word (`false` is 0),
-    /// one bit for each of several words, a ratio in millionths, or 0. The error says which values are valid.
+    /// one bit for each of several words, a ratio in millionths, the length of an identifier, or 0. The error says which values are valid.
     pub fn parse(&self, value: &str) -> Result<(String, i64), String> {
         match self {
             Accepts::Integer(min, max) => match value.parse::<i64>() {
@@ -84,6 +88,14 @@ impl Accepts {
                 }
                 _ => Err("expected a number from 0 to 1".to_owned()),
             },
+            Accepts::Identifier(max)
+                if value.len() <= *max && value.bytes().all(|byte| byte.is_ascii_graphic()) =>
+            {
+                Ok((value.to_owned(), value.len() as i64))
+            }
+            Accepts::Identifier(max) => {
+                Err(format!("expected at most {max} printable ASCII characters without spaces"))
+            }
             Accepts::Replicas => {
                 let number = |text: &str| text.parse::<i32>().is_ok_and(|number| number >= 0);
                 let pair = |pair: &str| pair.split_once(':').is_some_and(|(p, b)| number(p) && number(b));
@@ -102,6 +114,7 @@ pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 pub(crate) const MEMORY_SYNC: &str = "memory.sync";
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
+pub const IMPORT_SOURCE: &str = "import.source";
 pub(super) const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
 pub(super) const PACED: &str = "paced";
 const IMMEDIATE: &str = "immediate";
@@ -134,6 +147,7 @@ pub(crate) fn level(key: &str, value: &str) -> u32 {
         | (TIMESTAMP_BEFORE, "9223372036854775807") => FIRST_LEVEL,
         (COMPRESSION_TYPE | TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE, _) => BATCHES_CHANGED_LEVEL,
         (MEMORY_SYNC, _) => PACED_SYNCS_LEVEL,
+        (IMPORT_SOURCE, _) => IMPORT_LEVEL,
         // The other settings of compaction have no effect without it, and every release stores them.
         (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
         _ => FIRST_LEVEL,
@@ -291,6 +305,14 @@ pub static KEYS: &[TopicKey] = &[
         |config, ms| config.compaction.delete_retention_ms = ms,
         "With compaction, how long a tombstone is kept after every replica has cleaned it. A consumer that reads \
          a whole partition within this time receives every tombstone that it needs.",
+    ),
+    acts_where_set(
+        IMPORT_SOURCE,
+        "",
+        Accepts::Identifier(IMPORT_SOURCE_BYTES_MAX),
+        |config, length| config.importing = length > 0,
+        "The source of a migration or restore that is in progress. While it is set, the topic is read-only for clients \
+         and retention does not apply. It is set when the topic is created, and cannot be set again once it is removed.",
     ),
     only(
         "unclean.leader.election.enable",

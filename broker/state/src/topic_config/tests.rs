@@ -77,7 +77,7 @@ fn what_the_first_release_does_not_know_of_a_key_is_of_a_later_level() {
                 words.iter().map(ToString::to_string).collect()
             }
             Accepts::Boolean => vec!["false".into(), "true".into()],
-            Accepts::Ratio | Accepts::Replicas => vec![key.default.into()],
+            Accepts::Ratio | Accepts::Replicas | Accepts::Identifier(_) => vec![key.default.into()],
         };
         let is_later = ends.iter().any(|value| level(key.name, value) > FIRST_LEVEL);
         assert!(

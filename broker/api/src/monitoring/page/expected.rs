@@ -9,17 +9,18 @@ type Reasons = RangeInclusive<usize>;
 const COMMON: [Reasons; 3] = [1..=5, 40..=44, 60..=65];
 
 /// Further reasons of single services.
-const OWN: [(&str, Reasons); 6] = [
+const OWN: [(&str, Reasons); 7] = [
     ("ClusterService", 70..=75),
     ("FetchService", 50..=51),
     ("GroupService", 80..=93),
     ("ProduceService", 30..=31),
-    ("TopicService", 6..=13),
+    ("TopicService", 6..=14),
     ("TransactionService", 110..=116),
+    ("TransferService", 15..=15),
 ];
 
 /// Reasons for which a producer's batch may be refused.
-const BATCH: [Reasons; 6] = [3..=5, 12..=12, 20..=28, 30..=33, 40..=44, 60..=65];
+const BATCH: [Reasons; 7] = [3..=5, 12..=12, 14..=14, 20..=28, 30..=33, 40..=44, 60..=65];
 
 /// Whether a request to a service can be expected to have this outcome.
 pub(super) fn of_request(service: &str, outcome: usize) -> bool {

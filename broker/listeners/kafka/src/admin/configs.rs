@@ -8,7 +8,7 @@ use bytestring::ByteString;
 use caudal_broker_api::access::{self, Right};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
 use caudal_broker_api::topics::{
-    Accepts, ConfigSource, ConfigValue, TOPIC_KEYS, Topic, TopicKey, TopicValues, topic_ref,
+    Accepts, ConfigSource, ConfigValue, IMPORT_SOURCE, TOPIC_KEYS, Topic, TopicKey, TopicValues, topic_ref,
 };
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
@@ -108,7 +108,7 @@ fn number(source: ConfigSource) -> i8 {
 fn type_of(accepts: &Accepts) -> i8 {
     match accepts {
         Accepts::Boolean => 1,
-        Accepts::OneOf(_) => 2,
+        Accepts::OneOf(_) | Accepts::Identifier(_) => 2,
         Accepts::Integer(_, max) if *max <= i64::from(i32::MAX) => 3,
         Accepts::Integer(..) => 5,
         Accepts::Ratio => 6,
@@ -164,8 +164,10 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
     Response { results, ..Response::default() }
 }
 
+/// Without `import.source`: Kafka's tools copy the settings that they see to other topics, or remove those that they do not know.
 fn of_topic(values: &TopicValues) -> Vec<Entry> {
-    TOPIC_KEYS.iter().map(|key| Entry::of_key(key, values.get(key.name).cloned())).collect()
+    let shown = TOPIC_KEYS.iter().filter(|key| key.name != IMPORT_SOURCE);
+    shown.map(|key| Entry::of_key(key, values.get(key.name).cloned())).collect()
 }
 
 /// A topic's settings as `CreateTopics` returns them.
@@ -318,7 +320,7 @@ pub(crate) async fn alter(
         }
         let set_before = topic.values.iter().filter(|(_, value)| value.source == ConfigSource::Topic);
         let left_out = set_before.map(|(key, _)| key).filter(|key| !alteration.set.contains_key(*key));
-        alteration.unset = left_out.cloned().collect();
+        alteration.unset = left_out.filter(|key| *key != IMPORT_SOURCE).cloned().collect();
         Ok(Some(alteration))
     };
     let told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;

@@ -55,7 +55,13 @@ fn a_group_without_members_is_committed_to_by_anybody() {
     let metadata: Arc<str> = "mine".into();
     let new = NewOffset { metadata: Arc::clone(&metadata), leader_epoch: 4, ..new_offset(part(1, 0), 5) };
     assert_eq!(refused(all.commit(None, vec![new])), []);
-    let known = CommittedOffset { offset: Offset(5), leader_epoch: 4, metadata, committed_ms: 1_000 };
+    let known = CommittedOffset {
+        offset: Offset(5),
+        leader_epoch: 4,
+        metadata,
+        committed_ms: 1_000,
+        imported: false,
+    };
     let told = all.ask(GroupRequest::Offsets { group: name("g"), partitions: Vec::new() });
     assert_eq!(told, Ok(GroupReply::Offsets(vec![(part(1, 0), known)])));
     assert_eq!(all.groups.list()[0].kind, GroupKind::Offsets);
