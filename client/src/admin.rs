@@ -190,13 +190,21 @@ impl Admin {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn add_partitions(&self, name: &str, count: i32, validate_only: bool) -> Result<i32, Error> {
-        let request = wire::AddPartitionsRequest {
-            name: name.to_owned(),
-            count,
-            validate_only,
-            ..wire::AddPartitionsRequest::default()
-        };
-        let call = self.client.call(repeat_if(validate_only), |channel| {
+        let name = name.to_owned();
+        self.grow(wire::AddPartitionsRequest { name, count, validate_only, ..Default::default() }).await
+    }
+
+    /// As [`Admin::add_partitions`], but only if the topic has `from` partitions, so that two callers cannot both add them.
+    ///
+    /// # Errors
+    /// Those of [`Admin::add_partitions`]; the request is rejected if the topic has another number of partitions.
+    pub async fn add_partitions_from(&self, name: &str, from: i32, count: i32) -> Result<i32, Error> {
+        let name = name.to_owned();
+        self.grow(wire::AddPartitionsRequest { name, count, from: Some(from), ..Default::default() }).await
+    }
+
+    async fn grow(&self, request: wire::AddPartitionsRequest) -> Result<i32, Error> {
+        let call = self.client.call(repeat_if(request.validate_only), |channel| {
             let request = request.clone();
             async move { topics(channel).add_partitions(request).await }
         });

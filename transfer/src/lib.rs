@@ -1,1 +1,3 @@
 //! Copies topics with their offsets: from Kafka, into a backup, and out of one.
+
+pub mod import;

@@ -1,0 +1,13 @@
+//! Writes batches into topics in import mode, at the offsets that they carry. Migration and restore share it.
+//!
+//! A partition's end is the only checkpoint: the broker appends only if the importer knows that end, so a retry or a second
+//! importer cannot duplicate a record.
+
+mod error;
+mod importer;
+mod prepare;
+mod target;
+
+pub use error::Error;
+pub use importer::Importer;
+pub use target::{Target, TargetSpec, TargetState, finish, state};

@@ -1,0 +1,154 @@
+//! Topics in import mode: creating them, resuming, and making them writable.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use caudal_client::{Client, ErrorKind, IMPORT_SOURCE, NewTopic, TopicImport};
+use tokio::task::JoinSet;
+
+use super::{Error, Importer};
+
+/// How many partitions are asked for their ends at once.
+const CONCURRENT_REQUESTS_MAX: usize = 64;
+
+const STALE_METADATA_WAIT: Duration = Duration::from_millis(100);
+
+/// The topic that an import needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TargetSpec {
+    /// The topic's name.
+    pub name: String,
+    /// The value of `import.source`, which identifies the source's topic.
+    pub source: String,
+    /// The least number of partitions.
+    pub partitions: i32,
+    /// The replication factor; `None` for the cluster's default.
+    pub replicas: Option<i32>,
+    /// The topic's settings.
+    pub config: BTreeMap<String, String>,
+}
+
+/// What the target cluster has under a topic's name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TargetState {
+    /// No topic.
+    Missing,
+    /// A topic in import mode.
+    Importing {
+        /// Its `import.source`.
+        source: String,
+        /// Its number of partitions.
+        partitions: i32,
+    },
+    /// An ordinary topic.
+    Writable,
+}
+
+/// What the target cluster has under this name.
+///
+/// # Errors
+/// [`Error::Client`].
+pub async fn state(client: &Client, topic: &str) -> Result<TargetState, Error> {
+    let described = match client.admin().describe_topics(&[topic]).await?.pop() {
+        Some((_, Ok(described))) => described,
+        Some((_, Err(error))) if error.kind() != ErrorKind::NotFound => return Err(error.into()),
+        _ => return Ok(TargetState::Missing),
+    };
+    let partitions = described.partitions.len() as i32;
+    let source =
+        described.configs.into_iter().find(|entry| entry.key == IMPORT_SOURCE && !entry.value.is_empty());
+    Ok(source
+        .map_or(TargetState::Writable, |entry| TargetState::Importing { source: entry.value, partitions }))
+}
+
+/// Makes topics writable, and returns when every live broker knows it. Repeating it has no effect.
+///
+/// # Errors
+/// [`Error::Client`].
+pub async fn finish(client: &Client, topics: &[&str]) -> Result<(), Error> {
+    Ok(client.admin().finish_import(topics).await?)
+}
+
+/// A topic in import mode.
+#[derive(Debug, Clone)]
+pub struct Target {
+    name: String,
+    import: TopicImport,
+}
+
+impl Target {
+    /// Creates the topic, or resumes its import and adds missing partitions. An existing topic keeps its settings.
+    ///
+    /// # Errors
+    /// [`Error::Occupied`], [`Error::OtherSource`], [`Error::Client`].
+    pub async fn open(client: &Client, spec: &TargetSpec) -> Result<Target, Error> {
+        let topic = || spec.name.clone();
+        // Another importer may create or grow the topic at the same time, so each step is followed by another look.
+        loop {
+            let before = state(client, &spec.name).await?;
+            match before {
+                TargetState::Missing => create(client, spec).await?,
+                TargetState::Writable => return Err(Error::Occupied { topic: topic() }),
+                TargetState::Importing { source, .. } if source != spec.source => {
+                    return Err(Error::OtherSource { topic: topic(), source_id: source });
+                }
+                TargetState::Importing { partitions, .. } if partitions < spec.partitions => {
+                    let missing = spec.partitions - partitions;
+                    let added = client.admin().add_partitions_from(&spec.name, partitions, missing).await;
+                    if added.is_err() && state(client, &spec.name).await? == before {
+                        added?;
+                    }
+                }
+                TargetState::Importing { .. } => {
+                    return Target::attach(client, &spec.name, &spec.source).await;
+                }
+            }
+        }
+    }
+
+    /// Resumes the import into an existing topic. Its importers fail unless its `import.source` is `source`.
+    ///
+    /// # Errors
+    /// [`Error::Client`].
+    pub async fn attach(client: &Client, topic: &str, source: &str) -> Result<Target, Error> {
+        Ok(Target { name: topic.to_owned(), import: client.admin().import_into(topic, source).await? })
+    }
+
+    /// An importer for each of these partitions, in their order.
+    ///
+    /// # Errors
+    /// [`Error::Client`].
+    pub async fn importers(&self, mut partitions: Range<i32>) -> Result<Vec<Importer>, Error> {
+        let (mut importers, mut opening) = (Vec::with_capacity(partitions.len()), JoinSet::new());
+        loop {
+            for partition in partitions.by_ref().take(CONCURRENT_REQUESTS_MAX - opening.len()) {
+                opening.spawn(Importer::open(self.import.clone(), self.name.clone(), partition));
+            }
+            match opening.join_next().await {
+                Some(Ok(importer)) => importers.push(importer?),
+                Some(Err(panicked)) => std::panic::resume_unwind(panicked.into_panic()),
+                None => break,
+            }
+        }
+        importers.sort_unstable_by_key(Importer::partition);
+        Ok(importers)
+    }
+}
+
+async fn create(client: &Client, spec: &TargetSpec) -> Result<(), Error> {
+    let configs = spec.config.clone();
+    let topic = NewTopic {
+        name: spec.name.clone(),
+        partitions: Some(spec.partitions),
+        replicas: spec.replicas,
+        configs,
+    };
+    match client.admin().create_topic(topic.config(IMPORT_SOURCE, &spec.source)).await {
+        Ok(_) => {}
+        // The broker that described the topic had not heard of it yet.
+        Err(error) if error.kind() == ErrorKind::Exists => tokio::time::sleep(STALE_METADATA_WAIT).await,
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
