@@ -18,8 +18,8 @@ use caudal_proto::v1 as wire;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 
 pub use cluster::{
-    ClusterState, NodeScrub, NodeState, PartitionState, Problem, Recovery, RecoveryDetails, RecoveryPlan,
-    ReplicaRemains, ReplicaState,
+    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, Recovery, RecoveryDetails,
+    RecoveryPlan, ReplicaRemains, ReplicaState,
 };
 pub use credentials::Credential;
 pub use group_state::{

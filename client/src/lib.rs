@@ -59,10 +59,10 @@ mod unreached;
 pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,
-    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, Problem, Quota, Recovery, RecoveryDetails,
-    RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition, ToleratedClient,
-    TopicBuilder, TopicPartitions, TransactionDescription, TransactionList, TransactionState, User,
-    UserBuilder,
+    GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, Quota, Recovery,
+    RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition,
+    ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
+    TransactionState, User, UserBuilder,
 };
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use caudal_proto::batch::Codec;

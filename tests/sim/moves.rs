@@ -37,7 +37,8 @@ impl World {
                 to.push(next);
             }
         }
-        let request = Request::MovePartition { topic: "t".into(), partition, to, validate_only: false };
+        let request =
+            Request::MovePartition { topic: "t".into(), partition, to, rate: None, validate_only: false };
         self.ask_control(Waiting::Other, request);
     }
 

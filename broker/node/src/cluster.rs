@@ -123,7 +123,15 @@ impl Node {
         }
         nodes.insert(identity.control, identity.node);
         let born = if founded { voters.clone() } else { Vec::new() };
-        ReplicaPlacement { here: identity.control, nodes, voters, learners, born, successor: None }
+        ReplicaPlacement {
+            here: identity.control,
+            nodes,
+            voters,
+            learners,
+            born,
+            successor: None,
+            move_rate: None,
+        }
     }
 
     /// The current voters stay unless their brokers are removed; the lowest numbers join them.
@@ -183,7 +191,7 @@ impl Node {
         if let Some((partition, to)) =
             control.catalog.wanted_moves(MOVES_AT_ONCE.saturating_sub(moving).min(1)).pop()
         {
-            return self.propose_own(now, &Command::StartMove { partition, to }, disk);
+            return self.propose_own(now, &Command::StartMove { partition, to, rate: None }, disk);
         }
         if let Some(node) = control.catalog.to_forget().filter(|node| !self.votes_in_control(*node)) {
             self.propose_own(now, &Command::Forget { node }, disk);
@@ -301,7 +309,7 @@ mod tests {
     #[test]
     fn a_move_ends_by_the_word_of_a_leader_that_acts_on_it() {
         let id = PartitionId { topic: TOPIC, partition: 0 };
-        let begin = || Command::StartMove { partition: id, to: [1, 2, 4].map(NodeId).to_vec() };
+        let begin = || Command::StartMove { partition: id, to: [1, 2, 4].map(NodeId).to_vec(), rate: None };
         let cancel = || Command::CancelMove { partition: id };
         let (before, moving) = (catalog([]), catalog([begin()]));
         let cancelled = catalog([begin(), cancel()]);

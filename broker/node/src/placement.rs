@@ -19,6 +19,8 @@ pub struct ReplicaPlacement {
     pub born: Vec<ReplicaId>,
     /// Set if the replica here took over the log of another one.
     pub successor: Option<SuccessorReplica>,
+    /// The rate limit of the current move, in bytes per second.
+    pub move_rate: Option<u64>,
 }
 
 impl ReplicaPlacement {

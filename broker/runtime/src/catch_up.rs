@@ -3,11 +3,14 @@
 //! * Memory: entries count until they have been sent to the other broker.
 //! * Bytes a second, for replicas that do not vote yet: their reads run one at a time. A voter has no such limit: if more is
 //!   written than it allows, the voter would lag for ever, and the next broker that fails would stop the partition.
+//!   A move can have a limit of its own as well.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_log::Entry;
 use caudal_broker_node::{Input, LogEvent};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
@@ -25,6 +28,7 @@ pub struct CatchUpReader {
     /// `cluster.move_bytes_per_second`.
     bytes_per_second: u64,
     rate: Mutex<RateLimit>,
+    moves: Mutex<MoveLimits>,
     room: Arc<Semaphore>,
 }
 
@@ -32,7 +36,7 @@ impl CatchUpReader {
     /// Nothing is read yet.
     pub fn new(readers: Readers, clock: Clock, bytes_per_second: u64) -> CatchUpReader {
         let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(CATCH_UP_READS_AT_ONCE)));
-        CatchUpReader { readers, clock, bytes_per_second, rate, room }
+        CatchUpReader { readers, clock, bytes_per_second, rate, moves: Mutex::default(), room }
     }
 
     /// Works on a log's files. Reads for other replicas first wait for memory, and perhaps for their turn.
@@ -46,11 +50,20 @@ impl CatchUpReader {
         if !can_wait {
             return Ok(self.read(read).await?.0);
         }
+        let limited = read.move_rate.map(|rate| (read.partition, rate));
+        if let Some(limited) = limited {
+            let wait = self.moves.lock().await.wait_ms(limited, self.clock.now().mono_ms);
+            sleep(Duration::from_millis(wait)).await;
+        }
+        let began_ms = self.clock.now().mono_ms;
         let mut rate = self.rate.lock().await;
         let wait = rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second);
         sleep(Duration::from_millis(wait)).await;
         let (input, bytes) = self.read(read).await?;
         rate.bytes += bytes;
+        if let Some(limited) = limited {
+            self.moves.lock().await.charge(limited, began_ms, bytes);
+        }
         Ok(input)
     }
 
@@ -84,6 +97,25 @@ impl RateLimit {
         self.bytes = self.bytes.saturating_sub(paid);
         self.at_ms = now_ms;
         self.bytes.saturating_mul(1000).div_ceil(bytes_per_second)
+    }
+}
+
+/// A partition and the rate limit of its move, in bytes per second.
+type LimitedMove = (PartitionId, u64);
+
+/// When each move with a rate limit may read again. A move that may read now has no entry.
+#[derive(Debug, Default)]
+struct MoveLimits(BTreeMap<LimitedMove, u64>);
+
+impl MoveLimits {
+    fn wait_ms(&self, limited: LimitedMove, now_ms: u64) -> u64 {
+        self.0.get(&limited).map_or(0, |next_ms| next_ms.saturating_sub(now_ms))
+    }
+
+    /// Counts a read that began at `began_ms`.
+    fn charge(&mut self, limited: LimitedMove, began_ms: u64, bytes: u64) {
+        self.0.retain(|_, next_ms| *next_ms > began_ms);
+        *self.0.entry(limited).or_insert(began_ms) += (bytes * 1000).div_ceil(limited.1);
     }
 }
 
@@ -140,6 +172,18 @@ mod tests {
         assert_eq!(rate.wait_ms(now, LIMIT), 0);
         rate.bytes += LIMIT;
         assert_eq!(rate.wait_ms(now, LIMIT), 1000);
+    }
+
+    #[test]
+    fn each_move_waits_only_for_its_own_bytes() {
+        let limited = |partition| (PartitionId { partition, ..PartitionId::CONTROL }, 5000);
+        let mut limits = MoveLimits::default();
+        limits.charge(limited(1), 100, 10_000);
+        limits.charge(limited(1), 100, 5_000);
+        assert_eq!((limits.wait_ms(limited(1), 600), limits.wait_ms(limited(2), 600)), (2500, 0));
+        // Unused time is not saved up, and a move that has ended is forgotten.
+        limits.charge(limited(2), 9000, 5_000);
+        assert_eq!((limits.wait_ms(limited(2), 9000), limits.0.len()), (1000, 1));
     }
 
     #[test]

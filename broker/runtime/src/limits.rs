@@ -62,6 +62,9 @@ pub const CATCH_UP_BYTES: usize = 2 * 1024 * 1024;
 /// Messages of [`CATCH_UP_BYTES`] that may be in memory at a time, over all shards.
 pub const CATCH_UP_READS_AT_ONCE: usize = 16;
 
+/// A move with a rate limit spreads each second's bytes over this many reads, so that it causes no bursts.
+pub const MOVE_READS_PER_SECOND: u64 = 20;
+
 /// The lowest value of `cluster.move_bytes_per_second`.
 pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 

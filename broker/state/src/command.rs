@@ -6,7 +6,9 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::access::AccessChange;
-use super::level::{ACCESS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL};
+use super::level::{
+    ACCESS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
+};
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
 use super::topic_config::{self, ConfigValue, Values};
@@ -44,6 +46,8 @@ pub enum Command {
         partition: PartitionId,
         /// The brokers, the preferred leader first.
         to: Vec<NodeId>,
+        /// The rate limit of the move, in bytes per second.
+        rate: Option<u64>,
     },
     /// Ends a move: the partition's voters are the target replicas. Has no effect if the target has changed.
     FinishMove { partition: PartitionId, replicas: Vec<ReplicaId> },
@@ -154,6 +158,7 @@ impl Command {
             }
             // An older release would ignore the condition.
             Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
+            Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,
             Command::Access(_) => ACCESS_LEVEL,
             Command::DeleteTopics { .. }
             | Command::AddPartitions(_)

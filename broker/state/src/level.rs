@@ -33,6 +33,9 @@ pub const TRANSACTIONS_LEVEL: u32 = 3;
 /// From this level on, topics can be in import mode, and groups can have imported offsets.
 pub(super) const IMPORT_LEVEL: u32 = 3;
 
+/// From this level on, a move can have its own rate limit.
+pub const MOVE_RATE_LEVEL: u32 = 3;
+
 /// The newest level that this release supports, for commands, rounds and snapshots. Each is written with the lowest level that
 /// supports all of it. A higher level than this stops the partition.
 pub const LEVEL: u32 = 3;

@@ -56,8 +56,8 @@ pub use groups::{
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
 pub use level::{
-    ACCESS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, PLACEMENT_CHOSEN_LEVEL,
-    TRANSACTIONS_LEVEL,
+    ACCESS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
+    PLACEMENT_CHOSEN_LEVEL, TRANSACTIONS_LEVEL,
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

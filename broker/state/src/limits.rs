@@ -11,6 +11,9 @@ pub const PARTITIONS_PER_TOPIC_MAX: i32 = 10_000;
 /// Replicas for each broker of the cluster, over all topics: each costs memory, files and a Raft group.
 pub const REPLICAS_PER_BROKER_MAX: u64 = 20_000;
 
+/// The lowest rate limit of a move, in bytes per second. At this rate, a batch of the default maximum size takes four minutes.
+pub const MOVE_RATE_MIN: u64 = 4096;
+
 /// The smallest segment a topic may have: Kafka's.
 pub const SEGMENT_BYTES_MIN: u64 = 1024 * 1024;
 

@@ -64,6 +64,8 @@ pub enum Request {
         partition: i32,
         /// The brokers, the preferred leader first.
         to: Vec<NodeId>,
+        /// The rate limit of the move, in bytes per second.
+        rate: Option<u64>,
         /// Checks the request without changing anything.
         validate_only: bool,
     },

@@ -31,6 +31,8 @@ pub struct PartitionPlacement {
     pub replicas: Vec<(NodeId, ReplicaId)>,
     /// The target of a move, while the partition moves.
     pub moving: Option<Vec<(NodeId, ReplicaId)>>,
+    /// The rate limit of the move, in bytes per second.
+    pub move_rate: Option<u64>,
     /// The target of a cancelled move: these replicas may vote, and are needed until the cancellation is complete.
     pub cancelled: Vec<(NodeId, ReplicaId)>,
     /// Whether its replicas have changed since it was created: then it has a log, and a new replica gets it from the others.
@@ -42,7 +44,14 @@ pub struct PartitionPlacement {
 impl PartitionPlacement {
     /// The placement of a new partition.
     pub fn new(replicas: Vec<(NodeId, ReplicaId)>) -> PartitionPlacement {
-        PartitionPlacement { replicas, moving: None, cancelled: Vec::new(), moved: false, successor: None }
+        PartitionPlacement {
+            replicas,
+            moving: None,
+            move_rate: None,
+            cancelled: Vec::new(),
+            moved: false,
+            successor: None,
+        }
     }
 
     /// The replicas that should vote: during a move, its target.

@@ -20,7 +20,7 @@ fn refused<T: std::fmt::Debug>(answer: Result<Response<T>, Status>) -> (Code, St
 }
 
 fn moved(topic: &str, partition: i32, to: &[i32]) -> v1::MovePartitionRequest {
-    v1::MovePartitionRequest { topic: topic.to_owned(), partition, to: to.to_vec(), validate_only: false }
+    v1::MovePartitionRequest { topic: topic.to_owned(), partition, to: to.to_vec(), ..Default::default() }
 }
 
 #[tokio::test]

@@ -137,6 +137,7 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
         high_watermark: state.high_watermark,
         moving_to: state.moving_to.clone(),
         closed: state.closed.clone(),
+        ..Default::default()
     });
     let mut problems = health::of_brokers(cluster.control_leader, &nodes.collect::<Vec<_>>());
     problems.extend(partitions.flat_map(|state| health::of_partition(&state)));

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use caudal_proto::v1 as wire;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
+use tonic::{Response, Status};
 
 use crate::admin::Admin;
 use crate::client::Repeat;
 use crate::config::GRPC_MESSAGE_BYTES_MAX;
 use crate::connection::Channel;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 
 /// A cluster, as one of its brokers sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +67,18 @@ pub struct PartitionState {
     pub moving_to: Vec<i32>,
     /// Why it accepts no writes on the broker that responded; empty if it does.
     pub closed: String,
+}
+
+/// A partition, with its size on one broker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionUsage {
+    /// The partition and its replicas.
+    pub state: PartitionState,
+    /// The size of the replica on the broker that responded; 0 if it has none.
+    pub bytes: u64,
+    /// The rate limit of its move, if it is moving and has one.
+    pub move_bytes_per_second: Option<u64>,
 }
 
 /// A replica of a partition.
@@ -205,6 +218,20 @@ impl Admin {
         })
     }
 
+    /// Makes a call that is safe to repeat: to the broker at `address`, or else to any broker.
+    pub(super) async fn call_broker<T, F, Fut>(&self, address: Option<&str>, call: F) -> Result<T, Error>
+    where
+        F: Fn(Channel) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let client = self.client();
+        let Some(address) = address else { return client.call(Repeat::Safe, call).await };
+        let limit = client.config().request_timeout;
+        let request = async { client.request(address, client.connection(address).await?, call).await };
+        let late = |_| Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:?}"));
+        Ok(tokio::time::timeout(limit, request).await.map_err(late)??.into_inner())
+    }
+
     /// The problems that all reachable brokers have found on themselves.
     ///
     /// # Errors
@@ -260,6 +287,25 @@ impl Admin {
         Ok(call.await?.partitions.into_iter().map(state).collect())
     }
 
+    /// The partitions of all topics except internal ones, with their sizes on the broker at `address`, or else on any broker.
+    ///
+    /// # Errors
+    /// `Unsupported` before release 0.3.0; or the call failed.
+    pub async fn partition_usage(&self, address: Option<&str>) -> Result<Vec<PartitionUsage>, Error> {
+        let call = |channel| async move {
+            cluster(channel).list_partitions(wire::ListPartitionsRequest::default()).await
+        };
+        let usage = |partition: wire::PartitionState| {
+            let old = "the broker's release does not report the sizes of partitions: upgrade all brokers";
+            Ok(PartitionUsage {
+                bytes: partition.bytes.ok_or_else(|| Error::new(ErrorKind::Unsupported, old))?,
+                move_bytes_per_second: partition.move_bytes_per_second,
+                state: state(partition),
+            })
+        };
+        self.call_broker(address, call).await?.partitions.into_iter().map(usage).collect()
+    }
+
     /// Starts to move a partition's replicas to these brokers; the first is the preferred leader. With `validate_only`, only
     /// checks whether that is possible.
     ///
@@ -272,9 +318,42 @@ impl Admin {
         to: &[i32],
         validate_only: bool,
     ) -> Result<(), Error> {
-        let request =
-            wire::MovePartitionRequest { topic: topic.to_owned(), partition, to: to.to_vec(), validate_only };
-        let repeat = if validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
+        let (topic, to) = (topic.to_owned(), to.to_vec());
+        self.start_move(wire::MovePartitionRequest {
+            topic,
+            partition,
+            to,
+            validate_only,
+            bytes_per_second: None,
+        })
+        .await
+    }
+
+    /// As [`Admin::move_partition`], but the new replicas are sent at most `bytes_per_second` (4,096 or more). The move cannot
+    /// finish while the partition is written faster than that. A broker before release 0.3.0 ignores the limit.
+    ///
+    /// # Errors
+    /// As [`Admin::move_partition`]; `Unsupported` during an upgrade from such a release.
+    pub async fn move_partition_at_rate(
+        &self,
+        topic: &str,
+        partition: i32,
+        to: &[i32],
+        bytes_per_second: u64,
+    ) -> Result<(), Error> {
+        let (topic, to, bytes_per_second) = (topic.to_owned(), to.to_vec(), Some(bytes_per_second));
+        self.start_move(wire::MovePartitionRequest {
+            topic,
+            partition,
+            to,
+            validate_only: false,
+            bytes_per_second,
+        })
+        .await
+    }
+
+    async fn start_move(&self, request: wire::MovePartitionRequest) -> Result<(), Error> {
+        let repeat = if request.validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
         let call = self.client().call(repeat, |channel| {
             let request = request.clone();
             async move { cluster(channel).move_partition(request).await }

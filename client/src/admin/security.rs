@@ -6,10 +6,9 @@ use caudal_proto::v1 as wire;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 
 use super::{Admin, Rule};
-use crate::client::Repeat;
 use crate::config::GRPC_MESSAGE_BYTES_MAX;
 use crate::connection::Channel;
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 
 /// How one broker is secured.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,21 +58,10 @@ impl Admin {
     /// # Errors
     /// `Unsupported` from a broker whose release has no security; `Denied`, or the call failed.
     pub async fn describe_security(&self, address: Option<&str>) -> Result<BrokerSecurity, Error> {
-        let client = self.client();
         let call = |channel| async move {
             access(channel).describe_security(wire::DescribeSecurityRequest {}).await
         };
-        let answer = match address {
-            None => client.call(Repeat::Safe, call).await?,
-            Some(address) => {
-                let limit = client.config().request_timeout;
-                let ask = async { client.request(address, client.connection(address).await?, call).await };
-                let late = |_| {
-                    Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:?}"))
-                };
-                tokio::time::timeout(limit, ask).await.map_err(late)??.into_inner()
-            }
-        };
+        let answer = self.call_broker(address, call).await?;
         Ok(BrokerSecurity {
             node_id: answer.node_id,
             authorities: answer.authorities,

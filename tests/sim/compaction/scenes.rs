@@ -177,7 +177,8 @@ impl Cluster {
 
     fn move_to(&mut self, hosts: &[usize]) {
         let to = hosts.iter().map(|host| node(*host)).collect();
-        let request = Request::MovePartition { topic: "t".into(), partition: 0, to, validate_only: false };
+        let request =
+            Request::MovePartition { topic: "t".into(), partition: 0, to, rate: None, validate_only: false };
         self.world.ask_control(Waiting::Other, request);
     }
 

@@ -49,7 +49,7 @@ impl World {
         let (topic, partition) = ("t".to_owned(), partition.partition);
         self.ask_control(
             Waiting::Scene,
-            Request::MovePartition { topic, partition, to, validate_only: false },
+            Request::MovePartition { topic, partition, to, rate: None, validate_only: false },
         );
     }
 }
@@ -116,7 +116,8 @@ fn a_partition_that_is_moved_before_it_has_a_log_begins_and_moves() {
     let lacks_log = |id: &&PartitionId| world.leader(**id).is_none();
     let waiting = *partitions.iter().find(lacks_log).expect("one that has no room for its log");
     let (topic, partition) = ("alone".to_owned(), waiting.partition);
-    let request = Request::MovePartition { topic, partition, to: vec![node(to)], validate_only: false };
+    let request =
+        Request::MovePartition { topic, partition, to: vec![node(to)], rate: None, validate_only: false };
     world.ask_control(Waiting::Scene, request);
     // Until its catalog is written as a whole: it starts from there, and hears nothing of the creation.
     for _ in 0..4 {

@@ -168,6 +168,7 @@ fn partition(
         (None, Some(told)) => told.high_watermark,
         (None, None) => 0,
     };
+    let bytes = view.as_ref().and_then(|view| view.reader()).map_or(0, |reader| reader.bytes());
     let closed = view.and_then(|view| view.state().closed.clone());
     let replicas = placement.all().map(|(node, replica)| {
         let (voter, in_step) = voter_and_in_step(told.as_ref(), replica, leader.is_some());
@@ -182,6 +183,8 @@ fn partition(
         high_watermark,
         moving_to: placement.moving.iter().flatten().map(|(node, _)| node.0).collect(),
         closed: closed.map_or(String::new(), |why| why.to_string()),
+        bytes: Some(bytes),
+        move_bytes_per_second: placement.move_rate,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::{Reply, Request as ControlRequest};
+use caudal_broker_state::{MOVE_RATE_LEVEL, Reply, Request as ControlRequest};
 use caudal_proto::v1;
 
 use super::control;
@@ -29,14 +29,18 @@ impl RequestContext {
     /// # Errors
     /// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
     pub async fn move_partition(&self, request: v1::MovePartitionRequest) -> Result<(), Failed> {
+        if request.bytes_per_second.is_some() {
+            self.views.catalog().check_level(MOVE_RATE_LEVEL)?;
+        }
         if let Some(leader) = self.decider_elsewhere()? {
             return answered(forward::cluster(leader).move_partition(self.forward(request)))
                 .await
                 .map(|_| ());
         }
-        let v1::MovePartitionRequest { topic, partition, to, validate_only } = request;
+        let v1::MovePartitionRequest { topic, partition, to, validate_only, bytes_per_second: rate } =
+            request;
         let to = to.into_iter().map(NodeId).collect();
-        Ok(decide(self, ControlRequest::MovePartition { topic, partition, to, validate_only }).await?)
+        Ok(decide(self, ControlRequest::MovePartition { topic, partition, to, rate, validate_only }).await?)
     }
 
     /// Cancels the move of a partition's replicas: they return to where they were.

@@ -11,7 +11,7 @@ use caudal_proto::peer;
 use super::clean_fetches::{Store, read_range};
 use super::repairs::RepairStep;
 use super::{CleanStep, ShardInput};
-use crate::limits::{CATCH_UP_BYTES, PEER_MESSAGE_BYTES_MAX};
+use crate::limits::{CATCH_UP_BYTES, MOVE_READS_PER_SECOND, PEER_MESSAGE_BYTES_MAX};
 
 /// Work on the files of one log. [`LogRead::run`] does it, and the shard gets the result.
 pub struct LogRead {
@@ -22,6 +22,8 @@ pub struct LogRead {
     pub to: Index,
     pub(super) reader: Reader,
     pub(super) work: Work,
+    /// The rate limit of the partition's current move, in bytes per second. It applies only to reads that can wait.
+    pub move_rate: Option<u64>,
 }
 
 /// The kind of work.
@@ -57,11 +59,13 @@ impl LogRead {
 
     /// Does the work. Returns as many entries as fit into a message, or none if the files cannot be read.
     pub fn run(self) -> ShardInput {
-        let LogRead { partition, from, to, reader, work } = self;
+        let LogRead { partition, from, to, reader, work, move_rate } = self;
         match work {
-            Work::CatchUp { incarnation, .. } => {
-                let (prev, entries) =
-                    attempt(|| reader.chained_entries(from, to, CATCH_UP_BYTES)).unwrap_or_default();
+            Work::CatchUp { incarnation, can_wait } => {
+                let share =
+                    move_rate.filter(|_| can_wait).map_or(u64::MAX, |rate| rate / MOVE_READS_PER_SECOND);
+                let bytes = share.min(CATCH_UP_BYTES as u64) as usize;
+                let (prev, entries) = attempt(|| reader.chained_entries(from, to, bytes)).unwrap_or_default();
                 ShardInput::Machine(Input::Log(
                     partition,
                     LogEvent::EntriesRead { incarnation, from, prev, entries },

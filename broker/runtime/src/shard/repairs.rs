@@ -155,7 +155,15 @@ impl Shard {
     pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
             let (from, to, reader) = (Index(0), Index(0), open.log.reader());
-            self.effects.push_back(ShardEffect::Read(LogRead { partition, from, to, reader, work }));
+            let move_rate = self.node.move_rate(partition);
+            self.effects.push_back(ShardEffect::Read(LogRead {
+                partition,
+                from,
+                to,
+                reader,
+                work,
+                move_rate,
+            }));
         }
     }
 

@@ -42,7 +42,9 @@ impl Catalog {
                 Ok(()) => Reply::RegisterNode(self.register(member, &mut deltas)),
                 Err(refusal) => Reply::Done(Err(refusal)),
             },
-            Command::StartMove { partition, to } => Reply::Done(self.start_move(partition, &to, &mut deltas)),
+            Command::StartMove { partition, to, rate } => {
+                Reply::Done(self.start_move(partition, &to, rate, &mut deltas))
+            }
             Command::FinishMove { partition, replicas } => {
                 self.finish_move(partition, &replicas, &mut deltas);
                 Reply::Done(Ok(()))

@@ -90,6 +90,7 @@ impl Catalog {
         &mut self,
         id: PartitionId,
         to: &[NodeId],
+        move_rate: Option<u64>,
         deltas: &mut Vec<Delta>,
     ) -> Result<(), Refusal> {
         let placement = self.placement(id)?;
@@ -102,7 +103,7 @@ impl Catalog {
             let stays = placement.replicas.iter().find(|(home, _)| home == node).copied();
             target.push(stays.unwrap_or_else(|| (*node, self.new_replica())));
         }
-        self.place(id, PartitionPlacement { moving: Some(target), ..placement }, deltas);
+        self.place(id, PartitionPlacement { moving: Some(target), move_rate, ..placement }, deltas);
         Ok(())
     }
 
@@ -126,7 +127,9 @@ impl Catalog {
         };
         if target != placement.replicas {
             let before = Some(placement.replicas.clone());
-            self.place(id, PartitionPlacement { moving: before, cancelled: target, ..placement }, deltas);
+            let undone =
+                PartitionPlacement { moving: before, move_rate: None, cancelled: target, ..placement };
+            self.place(id, undone, deltas);
         }
         Ok(())
     }

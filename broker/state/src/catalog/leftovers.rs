@@ -68,7 +68,10 @@ mod tests {
         history.push(apply(&mut catalog, create()));
         let mut replicas = Vec::new();
         for to in [NODES[1], NODES[0]] {
-            history.push(apply(&mut catalog, Command::StartMove { partition: PARTITION, to: vec![to] }));
+            history.push(apply(
+                &mut catalog,
+                Command::StartMove { partition: PARTITION, to: vec![to], rate: None },
+            ));
             let replica = catalog.topic_by_id(TOPIC).unwrap().partitions[0].wanted()[0].1;
             history.push(apply(
                 &mut catalog,

@@ -11,6 +11,7 @@ use super::apply::{altered, changes, existing};
 use super::bounds::{Room, Takers, check_growth, check_partitions, check_replicas};
 use super::items::{Item, Items, cut, gather, too_many, twice};
 use crate::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
+use crate::limits::MOVE_RATE_MIN;
 use crate::member::NewMember;
 use crate::request::{
     Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,
@@ -50,8 +51,8 @@ impl Catalog {
             },
             Request::RegisterNode(member) => self.plan_registration(member),
             Request::ReplaceControl { said, lost } => self.plan_control_replacement(said, lost),
-            Request::MovePartition { topic, partition, to, validate_only } => {
-                self.plan_move(&topic, partition, to, validate_only).unwrap_or_else(refuse)
+            Request::MovePartition { topic, partition, to, rate, validate_only } => {
+                self.plan_move(&topic, partition, to, rate, validate_only).unwrap_or_else(refuse)
             }
             Request::CancelMove { topic, partition } => {
                 self.plan_cancel(&topic, partition).unwrap_or_else(refuse)
@@ -267,8 +268,13 @@ impl Catalog {
         topic: &str,
         partition: i32,
         to: Vec<NodeId>,
+        rate: Option<u64>,
         validate_only: bool,
     ) -> Result<Plan, Refusal> {
+        if let Some(rate) = rate.filter(|rate| *rate < MOVE_RATE_MIN) {
+            let why = format!("the rate limit of a move must be at least {MOVE_RATE_MIN}, but it is {rate}");
+            return Err(Refusal::InvalidArgument { field: "bytes_per_second".into(), why });
+        }
         let id = PartitionId { topic: self.movable(topic)?.id, partition };
         let placement = self.placement(id)?;
         let named = format!("{topic}:{partition}");
@@ -280,7 +286,7 @@ impl Catalog {
             let why = format!("the replicas of {named} are already on these brokers, in this order");
             return Err(Refusal::InvalidArgument { field: "to".into(), why });
         }
-        Ok(if validate_only { done() } else { propose(Command::StartMove { partition: id, to }) })
+        Ok(if validate_only { done() } else { propose(Command::StartMove { partition: id, to, rate }) })
     }
 
     fn plan_cancel(&self, topic: &str, partition: i32) -> Result<Plan, Refusal> {

@@ -35,6 +35,7 @@ impl Catalog {
         let replaced = PartitionPlacement {
             replicas: renew(&placement.replicas),
             moving: Some(renew(placement.wanted())),
+            move_rate: placement.move_rate,
             cancelled: renew(&placement.cancelled),
             moved: true,
             successor: placement.successor,

@@ -116,6 +116,8 @@ struct WirePartition {
     cancelled_replicas: Vec<u64>,
     #[prost(message, optional, tag = "8")]
     successor: Option<WireSuccessor>,
+    #[prost(uint64, optional, tag = "9")]
+    move_rate: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -218,6 +220,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         replicas: replicas(&partition.replicas),
         new_nodes: nodes(partition.moving.as_deref().unwrap_or_default()),
         new_replicas: replicas(partition.moving.as_deref().unwrap_or_default()),
+        move_rate: partition.move_rate,
         moved: partition.moved,
         cancelled_nodes: nodes(&partition.cancelled),
         cancelled_replicas: replicas(&partition.cancelled),
@@ -247,6 +250,7 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
         Some(PartitionPlacement {
             replicas: pairs(partition.nodes, partition.replicas).filter(|replicas| !replicas.is_empty())?,
             moving: Some(pairs(partition.new_nodes, partition.new_replicas)?).filter(|new| !new.is_empty()),
+            move_rate: partition.move_rate,
             cancelled: pairs(partition.cancelled_nodes, partition.cancelled_replicas)?,
             moved: partition.moved,
             successor: partition.successor.map(|successor| SuccessorReplica {

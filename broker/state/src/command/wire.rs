@@ -130,6 +130,8 @@ struct WireMove {
     nodes: Vec<i32>,
     #[prost(uint64, repeated, tag = "4")]
     replicas: Vec<u64>,
+    #[prost(uint64, optional, tag = "5")]
+    rate: Option<u64>,
 }
 
 /// The partition, its replicas before and its nodes after, and the start values of the successor.
@@ -193,7 +195,8 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Found { members } => {
             WireKind::Found(WireFound { members: members.iter().map(write_member).collect(), level: 0 })
         }
-        Command::StartMove { partition, to } => WireKind::StartMove(WireMove {
+        Command::StartMove { partition, to, rate } => WireKind::StartMove(WireMove {
+            rate: *rate,
             nodes: to.iter().map(|node| node.0).collect(),
             ..WireMove::of(*partition)
         }),
@@ -245,6 +248,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
         }
         WireKind::StartMove(wire) => Command::StartMove {
             partition: wire.partition()?,
+            rate: wire.rate,
             to: wire.nodes.into_iter().map(NodeId).collect(),
         },
         WireKind::FinishMove(wire) => Command::FinishMove {

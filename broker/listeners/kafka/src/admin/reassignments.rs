@@ -43,7 +43,7 @@ async fn moved(context: &RequestContext, topic: &ByteString, partition: Partitio
         Some(to) if is_there(context, topic, number, &to) => Ok(()),
         Some(to) => {
             let request =
-                v1::MovePartitionRequest { topic: name, partition: number, to, validate_only: false };
+                v1::MovePartitionRequest { topic: name, partition: number, to, ..Default::default() };
             context.move_partition(request).await
         }
         None => {

@@ -20,7 +20,13 @@ fn with_topic(brokers: u128) -> (Control, PartitionId) {
 }
 
 fn move_to(to: &[i32]) -> Request {
-    Request::MovePartition { topic: "t".into(), partition: 0, to: nodes(to), validate_only: false }
+    Request::MovePartition {
+        topic: "t".into(),
+        partition: 0,
+        to: nodes(to),
+        rate: None,
+        validate_only: false,
+    }
 }
 
 fn refused(reply: Reply) -> Refusal {
@@ -63,6 +69,30 @@ fn a_move_keeps_the_replicas_that_stay_and_gives_new_ones_new_ids() {
     assert_eq!(control.catalog.apply(finish(&[5, 6, 8])).1.len(), 1);
     let after = control.catalog.placement(id).unwrap();
     assert_eq!((after.replicas, after.moving, after.moved), (target, None, true));
+}
+
+#[test]
+fn the_rate_limit_of_a_move_survives_a_snapshot_and_ends_with_the_move() {
+    let (mut control, id) = with_topic(4);
+    let (topic, to) = ("t".to_owned(), nodes(&[1, 3, 2]));
+    let slow = Request::MovePartition {
+        topic,
+        partition: 0,
+        to: to.clone(),
+        rate: Some(4095),
+        validate_only: false,
+    };
+    assert!(matches!(refused(control.ask_in_vain(slow)), Refusal::InvalidArgument { .. }));
+    let start = Command::StartMove { partition: id, to, rate: Some(5000) };
+    assert_eq!(start.level(), crate::MOVE_RATE_LEVEL);
+    control.catalog.apply(start);
+    let finish = Command::FinishMove { partition: id, replicas: [5, 6, 8].map(ReplicaId).to_vec() };
+    for end in [finish, Command::CancelMove { partition: id }] {
+        let mut catalog = Catalog::restore(&control.catalog.snapshot()).unwrap();
+        assert_eq!(catalog.placement(id).unwrap().move_rate, Some(5000));
+        catalog.apply(end);
+        assert_eq!(catalog.placement(id).unwrap().move_rate, None);
+    }
 }
 
 #[test]
@@ -112,7 +142,7 @@ fn a_broker_that_is_removed_is_emptied_and_then_forgotten() {
     let wanted = control.catalog.wanted_moves(8);
     assert_eq!(wanted, [(id, nodes(&[1, 3, 4]))]);
     let [(partition, to)] = <[_; 1]>::try_from(wanted).unwrap();
-    control.catalog.apply(Command::StartMove { partition, to });
+    control.catalog.apply(Command::StartMove { partition, to, rate: None });
     assert_eq!(control.catalog.wanted_moves(8), [], "it moves already");
     let replicas = control.catalog.placement(id).unwrap().wanted().iter().map(|(_, r)| *r).collect();
     control.catalog.apply(Command::FinishMove { partition, replicas });
@@ -175,7 +205,7 @@ fn a_broker_is_emptied_also_while_another_one_drains() {
     control.ask(Request::RegisterNode(said(5, "host5:7171")));
     control.ask(Request::RemoveNode { node: NodeId(4), validate_only: false });
     let (partition, to) = control.catalog.wanted_moves(8).pop().unwrap();
-    let (reply, deltas) = control.catalog.apply(Command::StartMove { partition, to });
+    let (reply, deltas) = control.catalog.apply(Command::StartMove { partition, to, rate: None });
     assert_eq!((reply, deltas.len()), (Reply::Done(Ok(())), 1));
 }
 
@@ -185,8 +215,13 @@ fn the_partition_with_the_most_replicas_decides_whether_a_broker_can_go() {
     let wide = |topic: &mut NewTopic| (topic.replicas, topic.partitions) = (Some(3), Some(2));
     let id = control.create_with("t", wide).0.unwrap().id;
     for partition in [0, 1] {
-        let request =
-            Request::MovePartition { topic: "t".into(), partition, to: nodes(&[1]), validate_only: false };
+        let request = Request::MovePartition {
+            topic: "t".into(),
+            partition,
+            to: nodes(&[1]),
+            rate: None,
+            validate_only: false,
+        };
         control.ask(request);
     }
     let remove = || Request::RemoveNode { node: NodeId(2), validate_only: false };

@@ -10,7 +10,7 @@ fn lead(catalog: &mut Catalog) {
         if let Some(command) = catalog.missing_groups(16) {
             catalog.apply(command);
         } else if let Some((partition, to)) = catalog.wanted_moves(1).pop() {
-            let (reply, _) = catalog.apply(Command::StartMove { partition, to });
+            let (reply, _) = catalog.apply(Command::StartMove { partition, to, rate: None });
             assert_eq!(reply, Reply::Done(Ok(())), "it would be asked for again without end");
             let placement = catalog.placement(partition).unwrap();
             let replicas = placement.wanted().iter().map(|(_, replica)| *replica).collect();
@@ -110,6 +110,7 @@ fn clients_may_move_it_and_nothing_else() {
         topic: topic.into(),
         partition: 3,
         to: [4, 2, 1].map(NodeId).to_vec(),
+        rate: None,
         validate_only: false,
     };
     assert!(matches!(control.ask_in_vain(at("__control")), Reply::Done(Err(refusal)) if internal(&refusal)));

@@ -87,7 +87,13 @@ fn a_broker_that_lost_its_replica_of_the_control_partition_gets_another_one_once
 fn a_replica_that_a_move_brought_is_replaced_in_the_move() {
     let (mut control, id) = with_topic();
     let to = [1, 3, 4].map(NodeId).to_vec();
-    control.ask(Request::MovePartition { topic: "t".into(), partition: 0, to, validate_only: false });
+    control.ask(Request::MovePartition {
+        topic: "t".into(),
+        partition: 0,
+        to,
+        rate: None,
+        validate_only: false,
+    });
     control.catalog.apply(Command::Replace { partition: id, replica: ReplicaId(8) });
     let placement = control.catalog.placement(id).unwrap();
     assert_eq!(placement.wanted(), seats(&[(1, 9), (3, 6), (4, 7)]));
@@ -104,7 +110,13 @@ fn on_a_broker_that_is_removed_a_lost_replica_is_replaced_only_where_a_move_wait
     assert!(!still.catalog.is_to_be_replaced(id, ReplicaId(6)), "it goes");
     let (mut moves, id) = with_topic();
     let to = [1, 3, 4].map(NodeId).to_vec();
-    moves.ask(Request::MovePartition { topic: "t".into(), partition: 0, to, validate_only: false });
+    moves.ask(Request::MovePartition {
+        topic: "t".into(),
+        partition: 0,
+        to,
+        rate: None,
+        validate_only: false,
+    });
     moves.ask(remove());
     assert!(moves.catalog.is_to_be_replaced(id, ReplicaId(6)), "the move ends with it, and then it goes");
 }
