@@ -106,6 +106,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Completions(args) => completions::run(&args),
         Command::Log(args) => log::run(&context, args),
         Command::Topic(args) => block_on(interruptible(topic::run(&context, args))),
+        Command::Cluster(args) if args.handles_signals() => block_on(cluster::run(&context, args)),
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
         Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),

@@ -6,6 +6,7 @@ mod info;
 mod lost_offsets;
 mod nodes;
 mod partitions;
+mod rebalance;
 mod recover;
 mod scrub;
 mod topic_partition;
@@ -29,6 +30,13 @@ pub(crate) struct Args {
     verb: Verb,
 }
 
+impl Args {
+    /// Whether the command cleans up after a signal by itself.
+    pub(crate) fn handles_signals(&self) -> bool {
+        matches!(self.verb, Verb::Rebalance(_))
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum Verb {
     Info(info::Args),
@@ -40,6 +48,7 @@ enum Verb {
     MoveCancel(change::CancelArgs),
     TransferLeader(change::TransferArgs),
     Balance(change::BalanceArgs),
+    Rebalance(rebalance::Args),
     Drain(change::DrainArgs),
     Undrain(change::UndrainArgs),
     Remove(change::RemoveArgs),
@@ -59,6 +68,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::MoveCancel(args) => change::run_cancel(context, args).await,
         Verb::TransferLeader(args) => change::run_transfer(context, args).await,
         Verb::Balance(args) => change::run_balance(context, args).await,
+        Verb::Rebalance(args) => rebalance::run(context, args).await,
         Verb::Drain(args) => change::run_drain(context, args.node, true).await,
         Verb::Undrain(args) => change::run_drain(context, args.node, false).await,
         Verb::Remove(args) => change::run_remove(context, args).await,

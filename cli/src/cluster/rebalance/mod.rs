@@ -1,0 +1,199 @@
+//! `caudal cluster rebalance`. No plan is stored: each run plans from the cluster's current state.
+
+mod execute;
+mod plan;
+mod report;
+mod slots;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use caudal_client::{Admin, ErrorKind, NodeState, PartitionState, PartitionUsage, Reason};
+use serde::Serialize;
+
+use self::plan::{Broker, Partition};
+use self::report::Report;
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::counted::counted;
+use crate::failure::Failure;
+use crate::tally::Tally;
+use crate::values::{parse_size, show_size};
+
+/// Each slot must have the lowest rate that brokers accept for a move.
+const RATE_MIN: u64 = slots::SLOTS * 4096;
+
+const EXAMPLES: &str = "Examples:
+  caudal cluster rebalance --dry-run
+  caudal cluster rebalance --rate 200MiB --yes
+  caudal cluster rebalance --cancel";
+
+/// Spread replicas and leaders evenly over the brokers by size, and wait until they have moved
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// Maximum bytes per second that are copied to each broker
+    #[arg(long, value_name = "SIZE", default_value = "50MiB", value_parser = parse_rate)]
+    rate: u64,
+    /// Show the plan without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Cancel the moves that a rebalance has left in progress
+    #[arg(long, conflicts_with_all = ["rate", "dry_run"])]
+    cancel: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+fn parse_rate(text: &str) -> Result<u64, String> {
+    match parse_size(text.strip_suffix("/s").unwrap_or(text))? {
+        rate if rate < RATE_MIN => {
+            Err(format!("the rate must be at least {}KiB per second", RATE_MIN / 1024))
+        }
+        rate => Ok(rate),
+    }
+}
+
+/// A change of one partition's replicas. The first of each list is the preferred leader.
+#[derive(Debug, Clone, Serialize)]
+struct Move {
+    topic: String,
+    partition: i32,
+    from: Vec<i32>,
+    to: Vec<i32>,
+    /// The size of one replica.
+    bytes: u64,
+    /// An earlier run has started it.
+    in_progress: bool,
+}
+
+impl Move {
+    /// The brokers that get a new replica.
+    fn receivers(&self) -> impl Iterator<Item = i32> {
+        self.to.iter().copied().filter(|node| !self.from.contains(node))
+    }
+
+    /// False if only the preferred leader changes.
+    fn is_copy(&self) -> bool {
+        self.receivers().next().is_some()
+    }
+
+    fn copied_bytes(&self) -> u64 {
+        self.receivers().count() as u64 * self.bytes
+    }
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let admin = context.connect().await?.admin();
+    if args.cancel {
+        return run_cancel(context, &admin).await;
+    }
+    let nodes = admin.cluster_state().await?.nodes;
+    if let Some(node) = nodes.iter().find(|node| node.removing) {
+        let line = format!("node {} is being removed: rebalance when that has finished", node.node_id);
+        return Err(Failure::refused(line));
+    }
+    let usage = usage(&admin, &nodes).await?;
+    let broker = |node: NodeState| Broker { id: node.node_id, rack: node.rack, is_draining: node.draining };
+    let brokers: Vec<Broker> = nodes.into_iter().map(broker).collect();
+    let partitions: Vec<Partition> = usage.iter().map(partition).collect();
+    let targets = plan::plan(&brokers, &partitions);
+    let nodes = report::nodes(&brokers, &partitions, &targets);
+    let mut moves: Vec<Move> =
+        usage.into_iter().zip(targets).filter_map(|(it, to)| planned(it, to)).collect();
+    moves.sort_by_key(|planned| Reverse(planned.copied_bytes()));
+    Report { dry_run: args.dry_run, bytes_per_second: args.rate, nodes, moves: &moves }.print(context)?;
+    if moves.is_empty() {
+        context.note("no move would improve the balance");
+        return Ok(());
+    }
+    let summary = format!(
+        "move {} and copy {}, at up to {}/s to each broker",
+        counted(moves.len() as u64, "partition"),
+        show_size(moves.iter().map(Move::copied_bytes).sum()),
+        show_size(args.rate),
+    );
+    if args.dry_run {
+        context.note(&format!("a rebalance would {summary}"));
+        return Ok(());
+    }
+    confirm(&summary, args.yes)?;
+    execute::execute(context, &admin, moves, args.rate).await
+}
+
+/// Every partition, with the size of its largest replica. Each broker knows only the sizes of its own replicas.
+async fn usage(admin: &Admin, nodes: &[NodeState]) -> Result<Vec<PartitionUsage>, Failure> {
+    let mut sizes = BTreeMap::<(String, i32), u64>::new();
+    for node in nodes {
+        let replicas = admin.partition_usage(Some(&node.address)).await.map_err(|error| {
+            let need = if error.kind() == ErrorKind::Unreachable { "all brokers must be up: " } else { "" };
+            Failure::from(error).about(format_args!("{need}cannot get the sizes on node {}", node.node_id))
+        })?;
+        for PartitionUsage { state, bytes, .. } in replicas {
+            let largest = sizes.entry((state.topic, state.partition)).or_default();
+            *largest = bytes.max(*largest);
+        }
+    }
+    // From the broker that will be polled, so that no later state is older than this one.
+    let mut usage = admin.partition_usage(None).await?;
+    for partition in &mut usage {
+        let key = (partition.state.topic.clone(), partition.state.partition);
+        partition.bytes = sizes.get(&key).copied().unwrap_or(partition.bytes);
+    }
+    Ok(usage)
+}
+
+fn nodes_of(state: &PartitionState) -> Vec<i32> {
+    state.replicas.iter().map(|replica| replica.node_id).collect()
+}
+
+/// A partition that is moving counts where it will be.
+fn partition(usage: &PartitionUsage) -> Partition {
+    let is_fixed = !usage.state.moving_to.is_empty();
+    let replicas = if is_fixed { usage.state.moving_to.clone() } else { nodes_of(&usage.state) };
+    Partition { replicas, bytes: usage.bytes, is_fixed }
+}
+
+/// The move of a partition to its target, if it needs one. A move with a rate limit is taken over from an earlier run; any
+/// other move in progress belongs to an operator, or repairs the partition.
+fn planned(usage: PartitionUsage, to: Vec<i32>) -> Option<Move> {
+    let PartitionUsage { state, bytes, move_bytes_per_second, .. } = usage;
+    let (mut from, in_progress) = (nodes_of(&state), move_bytes_per_second.is_some());
+    if in_progress {
+        // New replicas are listed last.
+        from.truncate(to.len());
+    }
+    let is_needed = in_progress || (state.moving_to.is_empty() && from != to);
+    is_needed.then_some(Move { topic: state.topic, partition: state.partition, from, to, bytes, in_progress })
+}
+
+#[derive(Serialize)]
+struct Cancelled {
+    cancelled: u64,
+}
+
+async fn run_cancel(context: &Context, admin: &Admin) -> Result<(), Failure> {
+    let usage = admin.partition_usage(None).await?;
+    let limited = usage.iter().filter(|partition| partition.move_bytes_per_second.is_some());
+    let cancelled =
+        cancel(context, admin, limited.map(|it| (it.state.topic.as_str(), it.state.partition))).await?;
+    if context.json { context.print_json(&Cancelled { cancelled }) } else { Ok(()) }
+}
+
+/// Cancels the moves of these partitions, and returns how many had not finished yet.
+async fn cancel<'a>(
+    context: &Context,
+    admin: &Admin,
+    partitions: impl Iterator<Item = (&'a str, i32)>,
+) -> Result<u64, Failure> {
+    let (mut tally, mut cancelled) = (Tally::default(), 0);
+    for (topic, partition) in partitions {
+        match admin.cancel_move(topic, partition).await {
+            Err(error) if matches!(error.reason(), Some(Reason::NoMove | Reason::UnknownTopic)) => {}
+            response => cancelled += u64::from(tally.take(response).is_ok()),
+        }
+    }
+    context.note(&format!("cancelled {}; finished moves are kept", counted(cancelled, "move")));
+    tally.finish("moves", "cancelled").map(|()| cancelled)
+}
