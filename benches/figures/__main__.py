@@ -5,7 +5,7 @@ import signal
 import sys
 from typing import Protocol
 
-from measurements import blocks, catchup, commits, one_record, partitions, producers, removals, scrub, tables, tls
+from measurements import blocks, catchup, commits, one_record, partitions, producers, rebalance, removals, scrub, tables, tls
 from measurements.brokers import Failed
 
 
@@ -26,6 +26,7 @@ MEASUREMENTS: dict[str, Measurement] = {
     "one-record": one_record,
     "partitions": partitions,
     "producers": producers,
+    "rebalance": rebalance,
     "removals": removals,
     "scrub": scrub,
     "tls": tls,
