@@ -142,7 +142,11 @@ impl TopicImport {
     }
 }
 
-async fn look_up(client: &Client, known: &Mutex<Metadata>, topic: &str) -> Result<Arc<Topic>, Error> {
+pub(super) async fn look_up(
+    client: &Client,
+    known: &Mutex<Metadata>,
+    topic: &str,
+) -> Result<Arc<Topic>, Error> {
     let response = client.get_metadata(vec![by_name(topic)]).await?;
     let mut topics = known.lock().unwrap_or_else(PoisonError::into_inner).update(clock::now(), response);
     topics.pop().map_or_else(|| Err(malformed("no metadata for a requested topic")), |(_, topic)| topic)
