@@ -34,6 +34,7 @@ mod leftovers;
 mod load;
 mod page_runner;
 mod produce;
+mod readiness;
 mod rebalance;
 mod recover;
 mod rot;

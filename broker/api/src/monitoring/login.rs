@@ -10,7 +10,7 @@ use caudal_broker_runtime::tls::{Mode, Proof, Stream};
 use caudal_proto::secret::Secret;
 use tonic::codegen::http::HeaderValue;
 
-use super::monitor::Monitor;
+use super::monitor::{Monitor, Probe};
 use super::page::{self, Detail};
 use crate::RequestContext;
 use crate::access::Needs;
@@ -42,8 +42,8 @@ impl Monitor {
     }
 
     /// Why the broker should get no requests, as far as this client may know; `None` if it is ready.
-    pub async fn not_ready(&self, client: &Credentials) -> Option<String> {
-        let why = self.readiness().err()?;
+    pub async fn not_ready(&self, probe: Probe, client: &Credentials) -> Option<String> {
+        let why = self.probe(probe).err()?;
         Some(match client.may_read_reasons(self).await {
             true => why,
             false => "not ready: authenticate to see the reason, or check the broker's log".to_owned(),

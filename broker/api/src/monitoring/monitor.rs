@@ -1,6 +1,7 @@
 //! What the HTTP pages read of the broker: little before it has found its cluster, everything once its threads run.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use caudal_broker_runtime::clock::Clock;
@@ -14,7 +15,17 @@ use caudal_broker_runtime::readers::Readers;
 use caudal_broker_runtime::tls::{Acceptor, Port, Tls};
 use caudal_broker_runtime::views::Views;
 
+use super::in_sync;
 use crate::RequestContext;
+
+/// What a readiness probe requires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Probe {
+    /// The broker accepts requests.
+    Serving,
+    /// In addition, its replicas have been in sync at some probe since it started.
+    InSync,
+}
 
 /// A broker, as the HTTP pages see it.
 pub struct Monitor {
@@ -25,6 +36,8 @@ pub struct Monitor {
     pub(super) clock: Clock,
     pub(super) tls: Arc<Tls>,
     running: OnceLock<RunningBroker>,
+    /// Never cleared: the failure of another broker must not make this one unready too.
+    was_in_sync: AtomicBool,
 }
 
 /// The parts of a broker whose threads run.
@@ -56,7 +69,7 @@ impl std::fmt::Debug for Monitor {
 impl Monitor {
     /// A broker that has just started.
     pub fn new(life: Arc<Lifecycle>, meters: Arc<Meters>, clock: Clock, tls: Arc<Tls>) -> Monitor {
-        Monitor { life, meters, clock, tls, running: OnceLock::new() }
+        Monitor { life, meters, clock, tls, running: OnceLock::new(), was_in_sync: AtomicBool::new(false) }
     }
 
     /// Does the TLS handshakes of the HTTP listener.
@@ -96,6 +109,20 @@ impl Monitor {
                 local.or_else(|| self.running()?.views.isolation.problem()).map_or(Ok(()), Err)
             }
         }
+    }
+
+    /// Whether the broker passes a probe.
+    ///
+    /// # Errors
+    /// Why it does not, as text.
+    pub(super) fn probe(&self, probe: Probe) -> Result<(), String> {
+        self.readiness()?;
+        if probe == Probe::InSync && !self.was_in_sync.load(Ordering::Relaxed) {
+            let running = self.running().ok_or_else(|| self.life.waits_for())?;
+            in_sync::problem(&running.views).map_or(Ok(()), Err)?;
+            self.was_in_sync.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     fn full(&self) -> Option<String> {

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use caudal_broker_api::errors::{AccessRefusal, Refusal};
-use caudal_broker_api::monitoring::{Credentials, Detail, Metrics, Monitor};
+use caudal_broker_api::monitoring::{Credentials, Detail, Metrics, Monitor, Probe};
 use http_body::{Body, Frame, SizeHint};
 use hyper::Response;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
@@ -51,14 +51,26 @@ impl Routes {
 
         match path {
             "/healthz" => text(StatusCode::OK, "alive\n"),
-            "/readyz" => match self.state.not_ready(client).await {
-                None => text(StatusCode::OK, "ready\n"),
-                Some(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", one_line(&why))),
-            },
+            "/readyz" => self.readiness(uri.query(), client).await,
             _ => match self.state.metrics(client).await {
                 Ok(metrics) => self.metrics(metrics, uri.query()).await,
                 Err(refusal) => refused(&refusal),
             },
+        }
+    }
+
+    async fn readiness(&self, query: Option<&str>, client: &Credentials) -> Response<Whole> {
+        // Other parameters are ignored: some probes add their own.
+        let probe = match query.unwrap_or_default().split('&').find_map(|one| one.strip_prefix("replicas=")) {
+            None => Probe::Serving,
+            Some("in-sync") => Probe::InSync,
+            Some(_) => {
+                return text(StatusCode::BAD_REQUEST, "unknown query: only replicas=in-sync is supported\n");
+            }
+        };
+        match self.state.not_ready(probe, client).await {
+            None => text(StatusCode::OK, "ready\n"),
+            Some(why) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", one_line(&why))),
         }
     }
 
@@ -185,6 +197,9 @@ mod tests {
             (Method::GET, "/metrics", 200),
             (Method::GET, "/metrics?partitions=no", 200),
             (Method::GET, "/metrics?partitions=maybe", 400),
+            (Method::GET, "/readyz?a=b", 503),
+            (Method::GET, "/readyz?replicas=in-sync", 503),
+            (Method::GET, "/readyz?a=b&replicas=all", 400),
             (Method::POST, "/metrics", 405),
             (Method::HEAD, "/healthz", 405),
             (Method::DELETE, "/readyz", 405),
