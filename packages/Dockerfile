@@ -5,10 +5,7 @@
 FROM rust:1-slim AS build
 WORKDIR /caudal
 COPY . .
-RUN cargo rustc --locked --release -p caudal --bin caudal -- -C target-feature=+crt-static \
-    && cargo rustc --locked --release --manifest-path lake/Cargo.toml --target-dir target -p caudal-lake --bin caudal-lake \
-        -- -C target-feature=+crt-static \
-    && packages/image.sh target/release/caudal /image
+RUN packages/static.sh && packages/image.sh target/release/caudal /image
 
 FROM scratch
 COPY --from=build /image/usr /usr

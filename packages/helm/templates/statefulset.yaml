@@ -1,0 +1,125 @@
+{{- if eq (int .Values.replicaCount) 2 }}
+{{- fail "replicaCount must be 1 or at least 3: two brokers cannot tolerate a failure" }}
+{{- end }}
+{{- $domain := include "caudal.domain" . -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "caudal.metadata" . | nindent 2 }}
+spec:
+  serviceName: {{ include "caudal.name" . }}
+  replicas: {{ int .Values.replicaCount }}
+  # No broker is ready until all seeds have started. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      {{- include "caudal.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "caudal.selector" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        # Otherwise every start would make all data files accessible to the group.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: caudal
+          image: {{ printf "%s:%s" (required "set image.repository to the repository to which you pushed the image" .Values.image.repository) (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            # The volume's root belongs to root and may contain lost+found.
+            - --data-dir=/var/lib/caudal/data
+            - --seeds={{ include "caudal.seeds" . }}
+            - --set=security.require=true
+            - --set=peer.listen=0.0.0.0:7172
+            # Puts the Service's name into the certificate, for clients that bootstrap with it.
+            - --set=node.host={{ $domain }}
+            - --set=grpc.advertise=$(POD_NAME).{{ $domain }}:7171
+            - --set=peer.advertise=$(POD_NAME).{{ $domain }}:7172
+            - --set=kafka.advertise=$(POD_NAME).{{ $domain }}:9092
+            {{- with include "caudal.settings" (list "" .Values.settings) }}
+            {{- trim . | nindent 12 }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CAUDAL_CLUSTER_KEY
+              valueFrom:
+                secretKeyRef:
+                  name: {{ required "set clusterKeySecret to a Secret with the cluster key: run `caudal security init` and `kubectl create secret generic caudal-key --from-file=cluster.key`" .Values.clusterKeySecret | quote }}
+                  key: cluster.key
+          ports:
+            - {name: grpc, containerPort: 7171}
+            - {name: peer, containerPort: 7172}
+            - {name: http, containerPort: 7173}
+            - {name: kafka, containerPort: 9092}
+          # This also succeeds while a broker recovers its logs or waits for a quorum, where a restart would not help.
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: "/readyz?replicas=in-sync", port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/caudal}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector:
+                  matchLabels:
+                    {{- include "caudal.selector" $ | nindent 20 }}
+            {{- end }}
+        {{- end }}
+      {{- range $field, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "volumes" .Values.extraVolumes }}
+      {{- with $value }}
+      {{ $field }}:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.size | quote }}

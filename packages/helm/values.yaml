@@ -1,0 +1,46 @@
+# See docs/guides/containers.md.
+
+image:
+  # Required: the repository to which you pushed the image. Caudal publishes none.
+  repository: ""
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # For example: [{name: registry-login}]
+  pullSecrets: []
+
+# Required: an existing Secret whose entry cluster.key holds the output of `caudal security init`. The chart does not generate the
+# key, because it would change whenever the templates are rendered again.
+clusterKeySecret: ""
+
+# The number of brokers: 1, or at least 3. Before you lower it, remove the last brokers with `caudal cluster remove`.
+replicaCount: 3
+
+# Broker settings, nested or with dots, as in config/broker.toml. For example:
+#   log.format: json
+#   topic: {retention.ms: 3d}
+settings: {}
+
+# The volume of each broker. Kubernetes does not allow changing these values after the installation.
+persistence:
+  size: 100Gi
+  # Defaults to the cluster's default class. It must provide block storage or local disks, not NFS.
+  storageClass: ""
+
+# A broker runs one shard per core of its node, or of its CPU limit. The setting `shards` overrides that.
+resources:
+  requests:
+    cpu: "1"
+    memory: 2Gi
+
+clusterDomain: cluster.local
+
+# By default, brokers prefer different nodes and zones. A value here replaces that.
+affinity: {}
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+# For files that settings refer to, such as tls.certificate.
+extraVolumes: []
+extraVolumeMounts: []

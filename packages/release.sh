@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# Builds the release archive for this machine's architecture, and writes SHA256SUMS for all archives in the output directory.
+# Without --binary, it compiles static binaries, which run on any Linux distribution.
+# usage: release.sh [--binary CAUDAL] [DIRECTORY]
+#   --binary CAUDAL    package this binary, and caudal-lake if that is in the same directory
+#   DIRECTORY          where the files are written (default: the current directory)
+set -Eeuo pipefail
+repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+
+fail() {
+    echo "release.sh: $1" >&2
+    exit "${2:-1}"
+}
+
+binary=
+if [ "${1:-}" = --binary ] && [ -n "${2:-}" ]; then
+    binary=$(realpath -ms -- "$2")
+    shift 2
+fi
+if [ $# -gt 1 ] || [[ ${1:-} == -* ]]; then fail "usage: release.sh [--binary CAUDAL] [DIRECTORY]" 2; fi
+output=$(realpath -m -- "${1:-.}")
+
+if [ -z "$binary" ]; then
+    target=$(realpath -m "${CARGO_TARGET_DIR:-$repository/target}")
+    binary=$target/release/caudal
+    # In the repository, so that .cargo/config.toml applies.
+    (cd "$repository" && CARGO_TARGET_DIR=$target packages/static.sh)
+fi
+read -r program version _ < <("$binary" --version) || fail "cannot run $binary --version"
+[ "$program" = caudal ] || fail "$binary is not the caudal binary: it calls itself $program"
+expected=$(sed -n 's/^version = "\(.*\)"/\1/p' "$repository/Cargo.toml")
+[ "$version" = "$expected" ] || fail "$binary is version $version, but the documentation and the chart here are for $expected"
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+name=caudal-$version-linux-$(uname -m)
+root=$scratch/$name
+install -D -m 755 "$binary" "$root/bin/caudal"
+lake=$(dirname "$binary")/caudal-lake
+if [ -e "$lake" ]; then
+    install -m 755 "$lake" "$root/bin/"
+else
+    echo "release.sh: $lake does not exist, so the archive has no caudal-lake" >&2
+fi
+if [[ $(ldd "$binary" 2>&1) == *libc.so* ]]; then
+    echo "release.sh: $binary is not static, so it needs this machine's C library or a newer one" >&2
+fi
+(cd "$repository" && cp -r --parents README.md CHANGELOG.md LICENSE config docs packages/{compose.yaml,container.toml,helm} "$root")
+
+# A broker looks for its key next to its configuration, so a working tree may have one in config/. The other options make the
+# archive depend only on the contents of its files.
+tar --create --directory "$scratch" --exclude cluster.key --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX \
+    --mtime="@${SOURCE_DATE_EPOCH:-$(git -C "$repository" log -1 --format=%ct 2>/dev/null || date +%s)}" "$name" |
+    gzip --no-name >"$scratch/$name.tar.gz"
+mkdir -p "$output"
+mv "$scratch/$name.tar.gz" "$output/"
+(cd "$output" && sha256sum caudal-*-linux-*.tar.gz >SHA256SUMS)
+echo "$output/$name.tar.gz"

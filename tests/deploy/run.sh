@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Checks the Helm chart, the Compose file and the release archive. No container engine is used: the rendered commands run in
+# namespaces. Needs root, kcat, and helm and docker-compose in PATH or micromamba to install them.
+# usage: CAUDAL_BIN=BINARY run.sh [PYTEST_ARGUMENT…]
+set -Eeuo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+CAUDAL_BIN=$(realpath "${CAUDAL_BIN:?set it to a caudal binary}")
+export CAUDAL_BIN PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../faults
+
+why=$(python3 -c 'import network; print(network.unusable() or "")')
+if [ -n "$why" ]; then
+    echo "!!! SKIPPED: the deployment checks: $why"
+    exit
+fi
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+if ! command -v helm >/dev/null || ! command -v docker-compose >/dev/null; then
+    command -v micromamba >/dev/null || { echo "install helm and docker-compose, or micromamba" >&2; exit 1; }
+    micromamba create --quiet --yes --prefix "$scratch/tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1
+    PATH=$PATH:$scratch/tools/bin
+fi
+python3 -m venv "$scratch/venv"
+"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check pytest==9.2.0 kubernetes-validate==1.37.0 PyYAML==6.0.3
+
+# All mounts and processes end with these namespaces.
+unshare --mount --net --pid --fork --kill-child --mount-proc \
+    "$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" "$here" "$@"

@@ -1,0 +1,72 @@
+"""The Helm chart renders valid objects, and rejects values that cannot work."""
+
+import json
+import re
+
+import kubernetes_validate
+import pytest
+from containers import BINARY, PACKAGES, run
+from statefulset import CHART, REQUIRED, arguments, render
+
+EVERY_VALUE = {
+    "image": {"repository": "images.example.org/caudal", "tag": "1", "pullPolicy": "Always", "pullSecrets": [{"name": "login"}]},
+    "replicaCount": 5,
+    "settings": {"shards": 4},
+    "persistence": {"size": "1Ti", "storageClass": "fast"},
+    "resources": {"limits": {"cpu": "4"}},
+    "clusterDomain": "example.org",
+    "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
+    "nodeSelector": {"disk": "nvme"},
+    "tolerations": [{"key": "brokers", "operator": "Exists"}],
+    "podAnnotations": {"team": "data"},
+    "extraVolumes": [{"name": "tls", "secret": {"secretName": "tls"}}],
+    "extraVolumeMounts": [{"name": "tls", "mountPath": "/tls"}],
+}
+
+
+@pytest.mark.parametrize("values", [{}, EVERY_VALUE])
+def test_objects_match_the_schemas_of_kubernetes_and_select_the_pods(values):
+    run("helm", "lint", "--strict", CHART, "--values=-", input=json.dumps(REQUIRED | values))
+    objects = render("events", **values)
+    for one in objects.values():
+        kubernetes_validate.validate(one, "1.37", strict=True)
+    labels = objects["StatefulSet"]["spec"]["template"]["metadata"]["labels"]
+    assert objects["Service"]["spec"]["selector"] == objects["StatefulSet"]["spec"]["selector"]["matchLabels"] == labels
+    assert objects["PodDisruptionBudget"]["spec"] == {"maxUnavailable": 1, "selector": {"matchLabels": labels}}
+
+
+def test_the_chart_has_the_version_of_the_broker():
+    version = re.search(r'^version = "(.*)"', (PACKAGES.parent / "Cargo.toml").read_text(), re.M)[1]
+    assert re.findall(r"^(?:appV|v)ersion: (.*)", run("helm", "show", "chart", CHART), re.M) == [version, version]
+
+
+def test_adding_brokers_does_not_restart_the_others():
+    three, seven = (render(replicaCount=count)["StatefulSet"]["spec"] for count in (3, 7))
+    assert three["template"] == seven["template"]
+
+
+def test_settings_reach_the_broker_unchanged(tmp_path):
+    rack = 'a "b": $(POD_NAME) $$ #c'
+    settings = {"node": {"rack": rack}, "topic.segment.bytes": 1 << 30, "kafka.auto_create_topics": False, "http.hosts": ["a.org", "b.org"]}
+    [container] = render(settings=settings)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    run(BINARY, "security", "init", cwd=tmp_path)
+    words = arguments(container, {"POD_NAME": "caudal-0"})
+    effective = run(BINARY, "serve", "--check", "-c", PACKAGES / "container.toml", *words, cwd=tmp_path)
+    for key, value in [("node.rack", rack), ("topic.segment.bytes", "1073741824"), ("kafka.auto_create_topics", "false"), ("http.hosts", "a.org,b.org")]:
+        assert re.search(f"^{key} +{re.escape(value)} ", effective, re.M), effective
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"clusterKeySecret": ""}, "caudal security init"),
+        ({"image": {}}, "set image.repository"),
+        ({"replicaCount": 2}, "must be 1 or at least 3"),
+        ({"replicaCount": 0}, "minimum"),
+        ({"replicas": 5}, "'replicas' not allowed"),
+        ({"release": "a.b"}, "choose another release name"),
+    ],
+)
+def test_bad_values_are_rejected_with_the_cause(values, message):
+    with pytest.raises(AssertionError, match=f"exit code 1: (?s:.*){message}"):
+        render(**values)

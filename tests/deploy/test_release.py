@@ -1,0 +1,44 @@
+"""The release archive has a working binary and a valid checksum, and never a cluster key."""
+
+import os
+import shutil
+
+import pytest
+from containers import BINARY, PACKAGES, run
+
+SCRIPT = PACKAGES / "release.sh"
+
+
+def test_the_archive_is_reproducible_and_its_broker_works(tmp_path):
+    # A copy of the repository, with a key where a user may have left one.
+    source = tmp_path / "a working tree"
+    for name in ("config", "docs", "packages"):
+        shutil.copytree(PACKAGES.parent / name, source / name)
+    for name in ("Cargo.toml", "CHANGELOG.md", "LICENSE", "README.md"):
+        shutil.copy(PACKAGES.parent / name, source)
+    run(BINARY, "security", "init", cwd=source / "config")
+    outputs = [tmp_path / "first", tmp_path / "second"]
+    for output in outputs:
+        run(source / "packages/release.sh", "--binary", BINARY, output, env=os.environ | {"SOURCE_DATE_EPOCH": "1700000000"})
+    assert (outputs[0] / "SHA256SUMS").read_text() == (outputs[1] / "SHA256SUMS").read_text()
+    run("sha256sum", "--check", "SHA256SUMS", cwd=outputs[0])
+
+    [archive] = outputs[0].glob("*.tar.gz")
+    run("tar", "-xzf", archive, "-C", tmp_path)
+    root = tmp_path / archive.name.removesuffix(".tar.gz")
+    assert not list(root.rglob("cluster.key"))
+    for name in ("LICENSE", "config/caudal.service", "docs/guides/deployment.md", "packages/helm/Chart.yaml"):
+        assert (root / name).is_file()
+    run("ip", "link", "set", "lo", "up")
+    run(PACKAGES.parent / ".ci/round-trip", env=os.environ | {"CAUDAL_BIN": str(root / "bin/caudal")})
+
+
+@pytest.mark.parametrize(("output", "message"), [("caudal 0.1.0", "is version 0.1.0"), ("other 1", "not the caudal binary"), (None, "cannot run")])
+def test_a_wrong_binary_is_rejected(tmp_path, output, message):
+    binary = tmp_path / "caudal"
+    if output:
+        binary.write_text(f"#!/bin/sh\necho {output}\n")
+        binary.chmod(0o755)
+    with pytest.raises(AssertionError, match=f"exit code 1: (?s:.*){message}"):
+        run(SCRIPT, "--binary", binary, tmp_path / "output")
+    assert not (tmp_path / "output").exists()
