@@ -14,6 +14,7 @@ mod key_url;
 mod listeners;
 mod oidc_keys;
 mod peers;
+pub mod rebuild;
 mod recovery;
 mod secured;
 mod shards;
@@ -109,6 +110,9 @@ pub enum ServeError {
          owner, and restart the broker"
     )]
     Unread { why: String },
+    /// `caudal cluster rebuild apply` did not finish.
+    #[error(transparent)]
+    Rebuild(#[from] rebuild::RebuildError),
     /// The process may not open as many files as its logs need.
     #[error(
         "the open file limit of {files} is too low for a broker with {logs} logs: raise ulimit -n \

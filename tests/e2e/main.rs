@@ -36,6 +36,7 @@ mod page_runner;
 mod produce;
 mod readiness;
 mod rebalance;
+mod rebuild;
 mod recover;
 mod rot;
 mod secured;

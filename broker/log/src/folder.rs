@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_base::ids::NodeId;
 use uuid::Uuid;
 
 use super::{Fatal, paths};
@@ -149,7 +149,7 @@ impl Folder {
         &self.identity
     }
 
-    /// Records durably to which cluster the node belongs. That cannot change later.
+    /// Records durably to which cluster the node belongs. Only a rebuild changes that later.
     ///
     /// # Errors
     /// `OtherNode` if it already belongs elsewhere; or an error of the disk.
@@ -169,13 +169,12 @@ impl Folder {
         }
     }
 
-    /// Records durably that this node has a new replica of the control partition.
+    /// Records durably that this node has a new replica of the control partition, in its own cluster or in a rebuilt one.
     ///
     /// # Errors
     /// From the disk.
-    pub fn replace_control(&mut self, control: ReplicaId) -> Result<(), FolderError> {
-        let home = self.identity.home.clone().map(|home| Home { control, ..home });
-        let identity = Identity { home, ..self.identity.clone() };
+    pub fn replace_home(&mut self, home: Home) -> Result<(), FolderError> {
+        let identity = Identity { home: Some(home), ..self.identity.clone() };
         identity.write(&self.root)?;
         self.identity = identity;
         Ok(())

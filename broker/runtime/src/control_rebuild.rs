@@ -92,32 +92,11 @@ impl Alone<'_> {
         let last_ms = opened.map(|log| log.append_time).fold(record.append_time, i64::max);
         let now_ms = self.now_ms.max(last_ms + 1);
         catalog.rebuild(self.identity.node, meta.partitions(), now_ms);
-        let jumped = self.new_start(&record, now_ms);
-        let (start, (index, term)) = (jumped.start, jumped.snapshot);
-        let generation = start.generation;
-        let jobs = vec![
-            Job::Create { partition: ID, start, producers: Vec::new() },
-            Job::Snapshot { partition: ID, index, term, data: catalog.snapshot() },
-        ];
+        let (index, term) = self.new_position(&record);
+        let voters = Voters { voters: vec![control.0], ..Voters::default() };
         self.tell().map_err(|e| Fatal::file("write", &paths::rebuilt_path(self.root), e))?;
-        let mut disk = Disk::new(Arc::clone(self.fs), self.root.to_owned(), meta);
-        let done = disk.run(vec![Round { jobs, ..Round::default() }])?;
-        if done.iter().flat_map(|round| &round.jobs).any(|job| matches!(job, JobDone::NoSpace)) {
-            return Err(Fatal::new(
-                "rebuild",
-                "the control partition's log",
-                io::ErrorKind::StorageFull.into(),
-            ));
-        }
-        // A log without a record, or with a lost one, gets a new one.
-        let voters = jumped.voters.clone();
-        let created = MetaField::Created { replica: control, start, voters, term };
-        let created = Some(created).filter(|_| record.replica_id != control.0);
-        let changes = created.into_iter().chain([MetaField::Jumped(Box::new(jumped))]);
-        let meta = changes.map(|what| MetaChange { partition: ID, what }).collect();
-        disk.run(vec![Round { meta, ..Round::default() }])?;
-        self.set_rest_aside(generation, index).map_err(|e| Fatal::file("rename", &self.home(), e))?;
-        Ok(disk.into_meta())
+        Generation { replica: control, index, term, append_time: now_ms, voters, catalog: catalog.snapshot() }
+            .write(self.fs, self.root, meta)
     }
 
     /// Writes a note for operators, and syncs it.
@@ -144,42 +123,79 @@ impl Alone<'_> {
     }
 
     /// The start of the new generation: after every index and term that the old one may have used.
-    fn new_start(&self, record: &PartitionMeta, now_ms: i64) -> Jumped {
+    fn new_position(&self, record: &PartitionMeta) -> (Index, Term) {
         let log = self.logs.iter().find_map(|logs| logs.get(&ID)).and_then(|(_, log)| log.as_ref().ok());
         let (last, last_term) = log.map(|log| (log.last_index, log.last_term)).unwrap_or_default();
         let known = last.0.max(record.snapshot_index).max(record.first_index);
         let index = Index(known + CONTROL_ENTRIES_LEFT_OUT);
         let term = Term(last_term.0.max(record.term).max(record.snapshot_term).max(record.prev_term) + 1);
+        (index, term)
+    }
+}
+
+/// A new generation of the control log, which begins with a snapshot.
+pub struct Generation {
+    pub replica: ReplicaId,
+    /// The position of the snapshot.
+    pub index: Index,
+    pub term: Term,
+    pub append_time: i64,
+    pub voters: Voters,
+    /// The snapshot.
+    pub catalog: Bytes,
+}
+
+impl Generation {
+    /// Writes its files, then the record that refers to them, and sets the old files aside.
+    ///
+    /// # Errors
+    /// A write failed, or the disk is full.
+    pub fn write(self, fs: &Arc<dyn Fs>, root: &Path, meta: MetaLog) -> Result<MetaLog, Fatal> {
+        let Generation { replica, index, term, append_time, voters, catalog } = self;
+        let record = meta.partitions().get(&ID).cloned().unwrap_or_default();
         let genesis = LogStart::genesis(ID, index.next(), term);
         let start = LogStart {
             generation: record.generation + 1,
             // This chain value marks a log that begins with its first command.
             chain: !genesis.chain,
-            append_time: now_ms,
+            append_time,
             ..genesis
         };
-        let voters = Voters { voters: vec![self.identity.control.0], ..Voters::default() };
-        Jumped { start, voters, applied: index, term, vote: 0, snapshot: (index, term) }
-    }
-
-    fn home(&self) -> PathBuf {
-        paths::partition_home(self.root, ID)
-    }
-
-    /// The old files are kept: operators may still find a topic's name in them.
-    fn set_rest_aside(&self, generation: u64, snapshot: Index) -> io::Result<()> {
-        for name in self.fs.list(&self.home())? {
-            let new = name.parse() == Ok(generation) || paths::snapshot_index(&name) == Some(snapshot);
-            if !new && !is_aside(&name) {
-                set_aside(
-                    &**self.fs,
-                    &self.home().join(name),
-                    "the control partition is being rebuilt without it",
-                )?;
-            }
+        let jobs = vec![
+            Job::Create { partition: ID, start, producers: Vec::new() },
+            Job::Snapshot { partition: ID, index, term, data: catalog },
+        ];
+        let mut disk = Disk::new(Arc::clone(fs), root.to_owned(), meta);
+        let done = disk.run(vec![Round { jobs, ..Round::default() }])?;
+        if done.iter().flat_map(|round| &round.jobs).any(|job| matches!(job, JobDone::NoSpace)) {
+            return Err(Fatal::new(
+                "rebuild",
+                "the control partition's log",
+                io::ErrorKind::StorageFull.into(),
+            ));
         }
-        Ok(())
+        // A log without a record, with a lost one, or with that of another replica gets a new one.
+        let created = MetaField::Created { replica, start, voters: voters.clone(), term };
+        let created = Some(created).filter(|_| record.replica_id != replica.0);
+        let jumped = Jumped { start, voters, applied: index, term, vote: 0, snapshot: (index, term) };
+        let changes = created.into_iter().chain([MetaField::Jumped(Box::new(jumped))]);
+        let meta = changes.map(|what| MetaChange { partition: ID, what }).collect();
+        disk.run(vec![Round { meta, ..Round::default() }])?;
+        let home = paths::partition_home(root, ID);
+        set_rest_aside(&**fs, &home, start.generation, index).map_err(|e| Fatal::file("rename", &home, e))?;
+        Ok(disk.into_meta())
     }
+}
+
+/// The old files are kept: operators may still find a topic's name in them.
+fn set_rest_aside(fs: &dyn Fs, home: &Path, generation: u64, snapshot: Index) -> io::Result<()> {
+    for name in fs.list(home)? {
+        let new = name.parse() == Ok(generation) || paths::snapshot_index(&name) == Some(snapshot);
+        if !new && !is_aside(&name) {
+            set_aside(fs, &home.join(name), "the control partition is being rebuilt without it")?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether the last segment of the control partition's log is shorter than a new one.

@@ -16,6 +16,7 @@ mod log_restarts;
 mod outputs;
 mod paced;
 mod reading;
+mod recovered_groups;
 mod repairs;
 mod replica_start;
 mod room;

@@ -14,7 +14,7 @@ use super::ServeError;
 use super::formation::{self, Seeker, Unformed};
 use super::listeners::Ports;
 use super::peers::{self, ClusterQuestions};
-use super::recovery;
+use super::{rebuild, recovery};
 use crate::config::Config;
 use crate::ids::{PartitionId, ReplicaId};
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_RESERVED};
@@ -72,6 +72,7 @@ impl Begin<'_> {
         self.life.wait_for("recovering logs".to_owned());
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
         let meta = self.open_meta(folder, &mut home, &fs).await?;
+        rebuild::check_complete(folder.root(), &home, &meta)?;
         prepare_files(&meta)?;
         let logs = recovery::open_logs(&fs, folder.root(), &meta, shards).map_err(ServeError::Thread)?;
         if let Some(why) = recovery::unread_control(&logs) {
@@ -155,9 +156,8 @@ impl Begin<'_> {
             life: Arc::clone(self.life),
         };
         let control: ReplicaId = self.answering(seeker.replace_control(home)).await?;
-        folder.replace_control(control)?;
         home.control = control;
-        Ok(())
+        Ok(folder.replace_home(home.clone())?)
     }
 
     fn introduction(&self) -> Join {

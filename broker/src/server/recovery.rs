@@ -72,7 +72,7 @@ pub(super) fn unread_control(logs: &[Logs]) -> Option<String> {
 }
 
 /// The configuration until the topic's own is known: the shard sets that before it writes anything.
-fn config() -> LogConfig {
+pub(super) fn config() -> LogConfig {
     let built_in = TopicConfig::default();
     LogConfig { segment_bytes: built_in.segment_bytes, segment_ms: built_in.segment_ms }
 }

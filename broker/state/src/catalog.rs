@@ -10,6 +10,7 @@
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
 //! * `levels.rs`: the command level that the cluster uses;
 //! * `rebuild.rs`: restores the catalog of a single broker after commands were lost;
+//! * `survivors.rs`: plans a new cluster after the control partition has lost its quorum;
 //! * `recover.rs`: partitions whose replicas lost synced entries;
 //! * `snapshot.rs`: the catalog as bytes.
 
@@ -35,6 +36,7 @@ mod plan;
 mod rebuild;
 mod recover;
 mod snapshot;
+mod survivors;
 #[cfg(test)]
 mod tests;
 

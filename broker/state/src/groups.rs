@@ -38,6 +38,7 @@ pub(crate) mod fields;
 mod group;
 mod group_scan;
 mod identity;
+mod loss;
 mod membership;
 mod offsets;
 mod pending;

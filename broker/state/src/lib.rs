@@ -34,6 +34,7 @@ pub mod limits;
 mod member;
 mod placement;
 mod producers;
+mod rebuild;
 mod recovery;
 mod request;
 mod topic;
@@ -61,6 +62,9 @@ pub use level::{
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};
+pub use rebuild::{
+    BrokerReport, LogReport, PartitionWithoutQuorum, PlanError, RebuildPlan, RebuildSummary, RedirectedMove,
+};
 pub use recovery::{Condition, Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
 pub use request::{
     Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,

@@ -144,29 +144,27 @@ impl Evidence {
     /// The replica with the most entries, by the rule that voters use to choose a leader. But one that lacks fewer compacted
     /// records ranks first: these are older than any entry, and may be the only record of their keys.
     pub(super) fn best(&self) -> Option<&ReplicaReport> {
-        let readable = self.reports.iter().filter(|report| report.condition.is_readable());
+        // A replica that never received a snapshot has no log to take over, and does not know the voters.
+        let has_log =
+            |report: &&ReplicaReport| report.condition.is_readable() && report.last_index > Index(0);
+        let readable = self.reports.iter().filter(has_log);
         readable.max_by_key(|report| {
             let is_whole = report.condition == Condition::Whole;
-            // A replica that never received a snapshot lacks everything.
-            let has_log = report.last_index > Index(0);
-            (
-                has_log,
-                Reverse(report.missing_offsets),
-                report.last_term,
-                report.last_index,
-                is_whole,
-                report.replica,
-            )
+            (Reverse(report.missing_offsets), report.last_term, report.last_index, is_whole, report.replica)
         })
     }
 
-    /// Whether the whole replicas are a majority of `voters`; in a joint configuration, of both halves.
+    /// Whether the whole replicas are a majority of `voters`.
     pub(super) fn has_majority(&self, voters: &Voters) -> bool {
-        let whole = |id: &u64| {
+        is_majority(voters, |id| {
             let mut reports = self.reports.iter();
-            reports.any(|report| report.replica.0 == *id && report.condition == Condition::Whole)
-        };
-        let most = |half: &[u64]| half.iter().filter(|id| whole(id)).count() * 2 > half.len();
-        most(&voters.voters) && (voters.voters_outgoing.is_empty() || most(&voters.voters_outgoing))
+            reports.any(|report| report.replica.0 == id && report.condition == Condition::Whole)
+        })
     }
+}
+
+/// Whether the replicas that count are a majority of `voters`; in a joint configuration, of both halves.
+pub(crate) fn is_majority(voters: &Voters, counts: impl Fn(u64) -> bool) -> bool {
+    let most = |half: &[u64]| half.iter().filter(|id| counts(**id)).count() * 2 > half.len();
+    most(&voters.voters) && (voters.voters_outgoing.is_empty() || most(&voters.voters_outgoing))
 }

@@ -21,8 +21,14 @@ struct Document<'a> {
 }
 
 /// `intact` is the reason why an ordinary recovery was rejected. The command fails with it if no offsets are lost.
-pub(super) async fn run(context: &Context, admin: &Admin, args: &Args, intact: Error) -> Result<(), Failure> {
-    let TopicPartition { topic, partition } = &args.place;
+pub(super) async fn run(
+    context: &Context,
+    admin: &Admin,
+    place: &TopicPartition,
+    args: &Args,
+    intact: Error,
+) -> Result<(), Failure> {
+    let TopicPartition { topic, partition } = place;
     let mut lost = match admin.skip_lost_offsets(topic, *partition, true).await {
         Ok(lost) if !lost.is_empty() => lost,
         // A broker that may have the records is down.

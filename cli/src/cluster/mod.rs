@@ -7,7 +7,9 @@ mod lost_offsets;
 mod nodes;
 mod partitions;
 mod rebalance;
+mod rebuild;
 mod recover;
+mod recover_all;
 mod scrub;
 mod topic_partition;
 
@@ -53,6 +55,7 @@ enum Verb {
     Undrain(change::UndrainArgs),
     Remove(change::RemoveArgs),
     Recover(recover::Args),
+    Rebuild(rebuild::Args),
     Scrub(scrub::Args),
 }
 
@@ -73,6 +76,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Undrain(args) => change::run_drain(context, args.node, false).await,
         Verb::Remove(args) => change::run_remove(context, args).await,
         Verb::Recover(args) => recover::run(context, args).await,
+        Verb::Rebuild(args) => rebuild::run(context, args),
         Verb::Scrub(args) => scrub::run(context, args).await,
     }
 }

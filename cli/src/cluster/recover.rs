@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Reason, Recovery, ReplicaRemains};
+use caudal_client::{Reason, Recovery, RecoveryDetails, ReplicaRemains};
 use serde::Serialize;
 
-use super::lost_offsets;
 use super::topic_partition::{TopicPartition, numbers};
+use super::{lost_offsets, recover_all};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -15,15 +15,25 @@ use crate::table::Table;
 
 const EXAMPLES: &str = "Examples:
   caudal cluster recover flights:3 --accept-loss --dry-run
-  caudal cluster recover flights:3 --accept-loss --yes";
+  caudal cluster recover flights:3 --accept-loss --yes
+  caudal cluster recover --all --lost 2,3 --accept-loss --dry-run";
+
+/// The internal topic that stores consumer groups and transactions.
+pub(super) const GROUPS_TOPIC: &str = "__groups";
 
 /// Force a partition back online after it has lost a majority of its replicas, or every copy of compacted records; this can lose data
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The partition
-    #[arg(value_name = "TOPIC:P")]
-    pub(super) place: TopicPartition,
+    #[arg(value_name = "TOPIC:P", required_unless_present = "all")]
+    place: Option<TopicPartition>,
+    /// Recover every partition that has lost its quorum, including those of consumer groups
+    #[arg(long, conflicts_with = "place")]
+    all: bool,
+    /// With --all: the brokers that will not return, unless they are already being removed
+    #[arg(long, value_name = "NODE,...", value_delimiter = ',', conflicts_with = "place")]
+    pub(super) lost: Vec<i32>,
     /// Confirm that acknowledged records may be lost (required)
     #[arg(long, required = true)]
     accept_loss: bool,
@@ -36,7 +46,7 @@ pub(crate) struct Args {
 }
 
 #[derive(Serialize)]
-struct Document {
+pub(super) struct Document {
     topic: String,
     partition: i32,
     dry_run: bool,
@@ -81,6 +91,23 @@ type Missing = BTreeMap<u64, u64>;
 type Damaged = Option<Vec<(i64, i64)>>;
 
 /// What is kept and what is lost, one line each.
+pub(super) fn facts_of(place: &TopicPartition, details: &RecoveryDetails) -> Vec<(&'static str, String)> {
+    let recovery = &details.plan.recovery;
+    if place.topic != GROUPS_TOPIC {
+        return facts(recovery, &details.plan.damaged);
+    }
+    let (kept, lost) = match recovery.replica_id {
+        Some(_) => (
+            format!("the committed offsets that node {} has", recovery.node_id),
+            "any later commits, and unfinished transactions",
+        ),
+        None => ("nothing; no replica has a log".to_owned(), "all its groups and transactions"),
+    };
+    let resumes = format!("with replicas on nodes {}", numbers(&recovery.to));
+    vec![("kept", kept), ("lost", lost.to_owned()), ("resumes", resumes)]
+}
+
+/// The facts of a partition that holds records.
 fn facts(recovery: &Recovery, damaged: &Damaged) -> Vec<(&'static str, String)> {
     let Recovery { node_id, log_start, lost_from, known_end, resume_at, to, .. } = recovery;
     let stays = match recovery.replica_id {
@@ -145,35 +172,31 @@ fn remains(remains: &ReplicaRemains, missing: &Missing) -> String {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let TopicPartition { topic, partition } = &args.place;
-    let details = match admin.recovery_details(topic, *partition).await {
+    let Some(place) = args.place.as_ref().filter(|_| !args.all) else {
+        return recover_all::run(context, &admin, &args).await;
+    };
+    let TopicPartition { topic, partition } = place;
+    let mut details = match admin.recovery_details(topic, *partition).await {
         Err(error) if error.reason() == Some(Reason::MajorityIntact) => {
-            return lost_offsets::run(context, &admin, &args, error).await;
+            return lost_offsets::run(context, &admin, place, &args, error).await;
         }
         details => details?,
     };
-    let (mut recovery, damaged, missing) =
-        (details.plan.recovery, details.plan.damaged, details.missing_offsets);
     if !args.dry_run {
         if !args.yes {
-            show(context, &recovery, &damaged, &missing);
+            lines(place, &details).for_each(|[name, text]| context.note(&format!("{name}: {text}")));
         }
         confirm(
             &format!("recover {topic}:{partition} and accept the data loss"),
             args.yes && args.accept_loss,
         )?;
-        recovery = admin.recover_partition(topic, *partition, false).await?;
+        details.plan.recovery = admin.recover_partition(topic, *partition, false).await?;
     }
     if context.json {
-        return context.print_json(&document(args, recovery, damaged, &missing));
+        return context.print_json(&document(place.clone(), args.dry_run, details));
     }
     let mut table = Table::facts();
-    for replica in &recovery.replicas {
-        table.row([format!("node {}", replica.node_id), remains(replica, &missing)]);
-    }
-    for (name, text) in facts(&recovery, &damaged) {
-        table.row([name.to_owned(), text]);
-    }
+    lines(place, &details).for_each(|line| table.row(line));
     context.print_table(&table)?;
     if !args.dry_run {
         context.note("recovered; see caudal cluster move-status for the progress of the new replicas");
@@ -181,17 +204,19 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints on stderr what the user must know to answer the question.
-fn show(context: &Context, recovery: &Recovery, damaged: &Damaged, missing: &Missing) {
-    for replica in &recovery.replicas {
-        context.note(&format!("node {}: {}", replica.node_id, remains(replica, missing)));
-    }
-    for (name, text) in facts(recovery, damaged) {
-        context.note(&format!("{name}: {text}"));
-    }
+/// The state of each replica, and then the facts.
+fn lines(place: &TopicPartition, details: &RecoveryDetails) -> impl Iterator<Item = [String; 2]> {
+    let state = |replica: &ReplicaRemains| match replica.condition.as_str() {
+        "whole" if place.topic == GROUPS_TOPIC => "intact".to_owned(),
+        _ => remains(replica, &details.missing_offsets),
+    };
+    let replicas = details.plan.recovery.replicas.iter();
+    let replicas = replicas.map(move |replica| [format!("node {}", replica.node_id), state(replica)]);
+    replicas.chain(facts_of(place, details).into_iter().map(|(name, text)| [name.to_owned(), text]))
 }
 
-fn document(args: Args, recovery: Recovery, damaged: Damaged, missing: &Missing) -> Document {
+pub(super) fn document(place: TopicPartition, dry_run: bool, details: RecoveryDetails) -> Document {
+    let (recovery, damaged, missing) = (details.plan.recovery, details.plan.damaged, details.missing_offsets);
     let replica = |replica: ReplicaRemains| ReplicaDocument {
         node_id: replica.node_id,
         replica_id: replica.replica_id,
@@ -201,9 +226,9 @@ fn document(args: Args, recovery: Recovery, damaged: Damaged, missing: &Missing)
         missing_offsets: missing.get(&replica.replica_id).copied().unwrap_or(0),
     };
     Document {
-        topic: args.place.topic,
-        partition: args.place.partition,
-        dry_run: args.dry_run,
+        topic: place.topic,
+        partition: place.partition,
+        dry_run,
         node_id: recovery.node_id,
         replica_id: recovery.replica_id,
         log_start: recovery.log_start,

@@ -4,6 +4,7 @@ mod commands;
 mod grpc;
 mod processor;
 mod producer;
+mod recovery;
 
 use std::time::Duration;
 

@@ -65,7 +65,7 @@ async fn damaged(
     partition: i32,
     recovery: &Recovery,
 ) -> Option<v1::DamagedOffsets> {
-    if recovery.replica.is_none() {
+    if recovery.replica.is_none() || recovery.lost_from <= recovery.log_start {
         return Some(v1::DamagedOffsets::default());
     }
     let names = vec![topic];

@@ -24,7 +24,7 @@ const BYTES_MAX: u64 = 64 * 1024;
 pub struct Identity {
     /// The id of the node that owns the folder. A new folder is a new node.
     pub node_uuid: Uuid,
-    /// The node's place in its cluster; `None` while it looks for one. Only the replica of the control partition may change.
+    /// The node's place in its cluster; `None` while it looks for one.
     pub home: Option<Home>,
     /// The format of the directory. It never falls.
     pub format: u32,

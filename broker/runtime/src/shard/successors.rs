@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
+use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_log::{Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
 use caudal_broker_node::{LogEvent, Now};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
 
-use super::Shard;
 use super::outputs::log_config_of;
+use super::{Shard, recovered_groups};
 
 /// A log that is being taken over.
 pub(super) struct TakeOver {
@@ -87,26 +87,34 @@ impl Shard {
         let waiting = self.taking_over.iter().filter(|(_, taking_over)| taking_over.recorded.is_none());
         let waiting: Vec<PartitionId> = waiting.map(|(partition, _)| *partition).collect();
         for partition in waiting {
-            if let Err(why) = self.record_successor(partition) {
+            if let Err(why) = self.record_successor(now, partition) {
                 self.taking_over.remove(&partition);
                 self.log_event(now, partition, LogEvent::OpenFailed(why));
             }
         }
     }
 
-    fn record_successor(&mut self, partition: PartitionId) -> Result<(), String> {
+    fn record_successor(&mut self, now: Now, partition: PartitionId) -> Result<(), String> {
         let Some(taking_over) = self.taking_over.get_mut(&partition) else { return Ok(()) };
         let config = log_config_of(partition, &taking_over.config);
         let recovered = Log::open(Arc::clone(&self.fs), &self.root, partition, &taking_over.meta, config)
             .map_err(|error| error.to_string())?;
         recovered.end_here(&*self.fs).map_err(|error| error.to_string())?;
-        let what =
-            MetaField::Inherited(Box::new(inherited(&taking_over.successor, &taking_over.meta, &recovered)));
-        let change = MetaChange { partition, what };
-        taking_over.meta = PartitionMeta::after(Some(taking_over.meta.clone()), &change)
-            .map_err(|error| error.to_string())?;
+        let inherited = inherited(&taking_over.successor, &taking_over.meta, &recovered);
+        let mut changes = vec![MetaField::Inherited(Box::new(inherited))];
+        if partition.topic == TopicId::GROUPS && taking_over.successor.of.is_some() {
+            let log = (partition, &taking_over.meta, &recovered);
+            let written =
+                recovered_groups::write_snapshot((&*self.fs, &self.root), log, &inherited, now.wall_ms);
+            changes.push(written.map_err(|error| error.to_string())?);
+        }
+        // The changes of one round become one record.
+        for change in changes.into_iter().map(|what| MetaChange { partition, what }) {
+            taking_over.meta = PartitionMeta::after(Some(taking_over.meta.clone()), &change)
+                .map_err(|error| error.to_string())?;
+            self.gathering.meta.push(change);
+        }
         taking_over.recorded = Some(self.rounds + 1);
-        self.gathering.meta.push(change);
         Ok(())
     }
 

@@ -30,9 +30,7 @@ impl Catalog {
     /// contains its id.
     pub fn rebuild(&mut self, node: NodeId, logs: &BTreeMap<PartitionId, PartitionMeta>, now_ms: i64) {
         let given = logs.values().map(|log| log.replica_id + 1).max().unwrap_or_default();
-        self.next_replica = ReplicaId(unused(self.next_replica.0.max(given), now_ms));
-        self.next_producer = unused(self.next_producer.unsigned_abs(), now_ms) as i64;
-        self.revision = unused(self.revision, now_ms);
+        self.skip_ids(given, now_ms);
         // A lost command may have deleted a user or denied a right. The operator has the key, and makes them anew.
         self.access = Arc::default();
         let topics: BTreeSet<TopicId> =
@@ -40,6 +38,13 @@ impl Catalog {
         for topic in topics.into_iter().filter(|topic| *topic != TopicId::CONTROL) {
             self.rebuild_topic(topic, node, logs);
         }
+    }
+
+    /// Advances the counters past everything that lost commands may have used. Replica ids below `given` are in use.
+    pub(super) fn skip_ids(&mut self, given: u64, now_ms: i64) {
+        self.next_replica = ReplicaId(unused(self.next_replica.0.max(given), now_ms));
+        self.next_producer = unused(self.next_producer.unsigned_abs(), now_ms) as i64;
+        self.revision = unused(self.revision, now_ms);
     }
 
     fn rebuild_topic(&mut self, id: TopicId, node: NodeId, logs: &BTreeMap<PartitionId, PartitionMeta>) {
@@ -67,7 +72,7 @@ impl Catalog {
     }
 
     /// A topic of which only logs are left.
-    fn nameless(&self, id: TopicId) -> Topic {
+    pub(super) fn nameless(&self, id: TopicId) -> Topic {
         let internal = id == TopicId::GROUPS;
         let mut name = if internal { GROUPS.to_owned() } else { format!("recovered-{id}") };
         while self.topic(&name).is_some() {
@@ -92,7 +97,7 @@ fn unused(known: u64, now_ms: i64) -> u64 {
 }
 
 /// The last retention and compaction settings are not known: nothing is deleted until they are set again.
-fn keep_records(topic: &mut Topic) {
+pub(super) fn keep_records(topic: &mut Topic) {
     let never = ConfigValue { value: "-1".to_owned(), source: ConfigSource::Topic };
     topic.values.extend(["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), never.clone())));
     topic.values.remove(CLEANUP_POLICY);

@@ -20,6 +20,7 @@ mod configuration;
 mod groups;
 mod levels;
 mod recover;
+mod survivors;
 mod topics;
 
 /// The entry of a broker.

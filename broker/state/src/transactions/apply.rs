@@ -83,6 +83,21 @@ impl Transactions {
         result
     }
 
+    /// Retires every producer id, because lost commands may have used later epochs and transaction numbers: a new transaction
+    /// with such a number would commit the records of a lost one. Unfinished transactions still get their markers.
+    pub(crate) fn after_loss(&mut self, home: i32, time_ms: i64) {
+        for id in self.ids.keys().cloned().collect::<Vec<_>>() {
+            let Some(mut known) = self.take(&id).filter(|known| !known.participants.is_empty()) else {
+                continue;
+            };
+            if known.is_open() {
+                self.decide(&mut known, Outcome::Expired, true, time_ms);
+            }
+            (known.producer, known.previous) = (Producer { id: self.issue(home, time_ms), epoch: 0 }, None);
+            self.put(id, known);
+        }
+    }
+
     fn init(
         &mut self,
         id: &Arc<str>,

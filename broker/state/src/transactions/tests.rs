@@ -348,3 +348,33 @@ fn a_group_with_pending_offsets_is_not_forgotten() {
     coordinator.round(forget).unwrap();
     assert_eq!(coordinator.offset(), (None, false));
 }
+
+#[test]
+fn after_a_loss_no_producer_id_is_used_again_and_unfinished_transactions_end() {
+    // The lost commands may have opened transaction 1 of an idle producer, or transaction 2 of the others.
+    for (opens, commits, marker) in
+        [(false, false, None), (true, false, Some(false)), (true, true, Some(true))]
+    {
+        let (mut coordinator, old) = Coordinator::start();
+        if opens {
+            coordinator.add(old, 0).unwrap();
+        }
+        if commits {
+            coordinator.end(old, true, false).unwrap();
+        }
+        coordinator.pend(77, 1, 10).unwrap();
+        coordinator.groups.after_loss(5, 1_700_000_000_000);
+        let ending = coordinator.groups.transactions().marker("id");
+        assert_eq!(ending.map(|it| (it.producer_id, it.commit)), marker.map(|commit| (old.id, commit)));
+        assert!(matches!(coordinator.add(old, 1), Err(ProducerMismatch { .. })));
+        coordinator.now_ms = 1_700_000_000_001;
+        assert!(initialized(coordinator.init(None)).id > old.id);
+        let stable = TransactionRequest::StableOffsets { group: commit_of(0).group, partitions: Vec::new() };
+        let context = GroupsContext { topics: &Catalog::default(), now_ms: 0 };
+        let reply = TransactionReply::StableOffsets { offsets: Vec::new(), pending: Vec::new() };
+        assert_eq!(
+            coordinator.groups.plan(GroupRequest::Transaction(stable), &context),
+            GroupPlan::Answer(Ok(GroupReply::Transaction(reply)))
+        );
+    }
+}

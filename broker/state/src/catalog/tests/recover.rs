@@ -187,3 +187,10 @@ fn a_recovery_without_any_log_begins_empty_behind_everything_known() {
     let few = evidence(vec![report(6, Condition::Whole, (6, 20), 10)], &[1, 2, 4]);
     assert_eq!(plan(&control, &few).unwrap().0.to, [NodeId(3)], "never an even number");
 }
+
+#[test]
+fn a_replica_that_never_received_a_log_is_not_taken_over() {
+    let (control, _) = with_topic();
+    let empty = ReplicaReport { voters: Voters::default(), ..report(5, Condition::Whole, (0, 0), 0) };
+    assert_eq!(plan(&control, &evidence(vec![empty], &[3, 4])).unwrap().1.of, None);
+}

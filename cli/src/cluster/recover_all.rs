@@ -1,0 +1,119 @@
+//! `caudal cluster recover --all`.
+
+use caudal_client::{Admin, Error, Reason, Recovery, RecoveryDetails};
+use serde::Serialize;
+
+use super::recover::{Args, Document, document, facts_of};
+use super::topic_partition::TopicPartition;
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::counted::counted;
+use crate::failure::{Code, Failure};
+use crate::table::Table;
+
+const CONTROL_TOPIC: &str = "__control";
+
+/// The controller moves replicas off removed brokers meanwhile, which invalidates a recovery that it has just planned.
+const ATTEMPTS: usize = 3;
+
+#[derive(Serialize)]
+struct AllDocument {
+    dry_run: bool,
+    partitions: Vec<Document>,
+}
+
+type Planned = Vec<(TopicPartition, RecoveryDetails)>;
+
+pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result<(), Failure> {
+    let planned = plan(admin, &args.lost).await?;
+    if planned.is_empty() {
+        context.note("no partition needs recovery");
+    }
+    if args.dry_run || planned.is_empty() {
+        return show(context, planned, args.dry_run);
+    }
+    if !args.yes {
+        table(&planned).render().lines().for_each(|line| context.note(line));
+    }
+    let count = counted(planned.len() as u64, "partition");
+    confirm(&format!("recover {count} and accept the data loss"), args.yes)?;
+    let mut recovered = Vec::new();
+    for (place, mut details) in planned {
+        match recover(admin, &place).await {
+            Ok(recovery) => {
+                details.plan.recovery = recovery;
+                recovered.push((place, details));
+            }
+            Err(error) if error.reason() == Some(Reason::MajorityIntact) => {}
+            Err(error) if recovered.is_empty() => return Err(error.into()),
+            Err(error) => {
+                show(context, recovered, false)?;
+                let message = format!("{error}; run the command again to recover the remaining partitions");
+                return Err(Failure::new(Code::Partly, message));
+            }
+        }
+    }
+    show(context, recovered, false)?;
+    context.note("recovered; see caudal cluster health for the progress of the new replicas");
+    Ok(())
+}
+
+/// Recovery deletes the replicas of an unreachable broker when it returns, so each one must have been declared lost.
+async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
+    let nodes = admin.cluster_state().await?.nodes;
+    let is_lost =
+        |id: i32| lost.contains(&id) || nodes.iter().all(|node| node.node_id != id || node.removing);
+    let mut planned = Vec::new();
+    for state in admin.partition_states(None, true).await? {
+        if state.leader_node.is_some() || state.topic == CONTROL_TOPIC {
+            continue;
+        }
+        let details = match admin.recovery_details(&state.topic, state.partition).await {
+            Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
+            details => details?,
+        };
+        let replicas = details.plan.recovery.replicas.iter();
+        let mut silent =
+            replicas.filter(|replica| replica.condition == "silent").map(|replica| replica.node_id);
+        if let Some(node) = silent.find(|node| !is_lost(*node)) {
+            return Err(Failure::refused(format!(
+                "node {node} is down and has a replica of {}:{}: start it, or list it in --lost if it will not return",
+                state.topic, state.partition
+            )));
+        }
+        planned.push((TopicPartition { topic: state.topic, partition: state.partition }, details));
+    }
+    Ok(planned)
+}
+
+async fn recover(
+    admin: &Admin,
+    TopicPartition { topic, partition }: &TopicPartition,
+) -> Result<Recovery, Error> {
+    for _ in 1..ATTEMPTS {
+        match admin.recover_partition(topic, *partition, false).await {
+            Err(error) if error.reason() == Some(Reason::InvalidArgument) => {}
+            result => return result,
+        }
+    }
+    admin.recover_partition(topic, *partition, false).await
+}
+
+fn show(context: &Context, planned: Planned, dry_run: bool) -> Result<(), Failure> {
+    if context.json {
+        let partitions =
+            planned.into_iter().map(|(place, details)| document(place, dry_run, details)).collect();
+        return context.print_json(&AllDocument { dry_run, partitions });
+    }
+    context.print_table(&table(&planned))
+}
+
+fn table(planned: &Planned) -> Table {
+    let mut table = Table::facts();
+    for (place, details) in planned {
+        for (name, text) in facts_of(place, details) {
+            table.row([format!("{}:{}", place.topic, place.partition), name.to_owned(), text]);
+        }
+    }
+    table
+}
