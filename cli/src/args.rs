@@ -7,8 +7,8 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
 use crate::{
-    access, bench, cluster, completions, consume, group, log, produce, security, serve, topic, transaction,
-    user,
+    access, bench, cluster, completions, consume, group, log, migrate, produce, security, serve, topic,
+    transaction, user,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -102,6 +102,7 @@ pub(crate) enum Command {
     Group(group::Args),
     #[command(alias = "transactions")]
     Transaction(transaction::Args),
+    Migrate(migrate::Args),
     Security(security::Args),
     #[command(alias = "users")]
     User(user::Args),

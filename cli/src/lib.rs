@@ -19,6 +19,7 @@ mod glob;
 mod group;
 mod habits;
 mod log;
+mod migrate;
 mod private_file;
 mod produce;
 mod security;
@@ -110,6 +111,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
         Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),
+        Command::Migrate(args) => block_on(interruptible(migrate::run(&context, args))),
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),
         Command::User(args) => block_on(interruptible(user::run(&context, args))),
         Command::Access(args) => block_on(interruptible(access::run(&context, args))),

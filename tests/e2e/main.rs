@@ -32,6 +32,7 @@ mod kafka;
 mod kill;
 mod leftovers;
 mod load;
+mod migrate;
 mod page_runner;
 mod produce;
 mod readiness;

@@ -1,0 +1,160 @@
+//! `caudal migrate`: copies topics and group offsets from Kafka.
+
+mod dry_run;
+mod finish;
+mod progress;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use caudal_display::size::show_size;
+use caudal_transfer::migrate::{Error, Migration, Options, Selection, Summary};
+use clap::Subcommand;
+use serde::Serialize;
+
+use self::progress::Reporter;
+use crate::context::{Context, print, tell};
+use crate::counted::counted;
+use crate::failure::{Code, Failure};
+use crate::{clock, glob};
+
+const EXAMPLES: &str = "Examples:
+  caudal migrate --from kafka-1:9092 --dry-run
+  caudal migrate --from kafka-1:9093 --source-config client.properties --topic 'orders*'
+  caudal migrate finish --from kafka-1:9092";
+
+/// Copy topics and consumer groups from Kafka with the same offsets, and keep following it
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES, subcommand_negates_reqs = true)]
+#[command(mut_arg("from", |from| from.required(true)))]
+pub(crate) struct Args {
+    #[command(flatten)]
+    source: Source,
+    /// Replication factor of new topics [default: the source's, rounded to 1, 3 or 5]
+    #[arg(long, value_name = "N")]
+    replicas: Option<i32>,
+    /// List what would be copied and what cannot be, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Exit after copying what the source contains now
+    #[arg(long, conflicts_with = "dry_run")]
+    once: bool,
+    #[command(subcommand)]
+    subcommand: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Finish(finish::Args),
+}
+
+/// The flags that name the source and its topics.
+#[derive(Debug, Default, PartialEq, Eq, clap::Args)]
+struct Source {
+    /// Bootstrap brokers of the source: Kafka 2.1 or later, or a Kafka-compatible broker
+    #[arg(long, value_name = "HOST:PORT[,…]", value_delimiter = ',')]
+    from: Vec<String>,
+    /// Kafka properties file with the source's TLS and SASL settings
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Only topics that match this pattern; can be repeated [default: all]
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    topic: Vec<String>,
+    /// Omit topics that match this pattern; can be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    exclude: Vec<String>,
+    /// Continue a compacted topic even if the source may have removed tombstones before they were copied
+    #[arg(long)]
+    allow_stale_keys: bool,
+}
+
+impl Source {
+    fn selection(&self) -> Selection {
+        let (included, excluded) = (self.topic.clone(), self.exclude.clone());
+        Box::new(move |name| {
+            let matches = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, name));
+            (included.is_empty() || matches(&included)) && !matches(&excluded)
+        })
+    }
+
+    async fn connect(self, context: &Context, replicas: Option<i32>) -> Result<Arc<Migration>, Failure> {
+        let reporter = Reporter::new(context);
+        let options = Options {
+            selection: self.selection(),
+            source: self.from,
+            properties: self.source_config,
+            replicas,
+            allow_stale_keys: self.allow_stale_keys,
+            clock: clock::wall_ms,
+            report: Box::new(move |event| reporter.report(event)),
+        };
+        Ok(Migration::connect(context.connect().await?, options).await?)
+    }
+}
+
+#[derive(Serialize)]
+struct Document {
+    topics: usize,
+    partitions: usize,
+    records: u64,
+    bytes: u64,
+    groups: usize,
+    errors: Vec<String>,
+}
+
+/// Runs `migrate` or `migrate finish`.
+pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    if let Some(Command::Finish(finish)) = args.subcommand {
+        // Ignoring `--topic` or `--dry-run` here would finish more than the user intends.
+        if args.source != Source::default() || args.replicas.is_some() || args.dry_run || args.once {
+            return Err(Failure::usage("the options of `caudal migrate finish` must follow the word finish"));
+        }
+        return finish::run(context, finish).await;
+    }
+    let migration = args.source.connect(context, args.replicas).await?;
+    if args.dry_run {
+        return dry_run::show(context, migration.dry_run().await?);
+    }
+    let summary = if args.once { migration.copy_once().await } else { migration.follow().await };
+    drop(migration);
+    let Summary { progress, groups, errors } = summary?;
+    if context.json {
+        context.print_json(&Document {
+            topics: progress.topics,
+            partitions: progress.partitions,
+            records: progress.records,
+            bytes: progress.bytes,
+            groups,
+            errors: errors.iter().map(Error::to_string).collect(),
+        })?;
+    } else if progress.topics > 0 {
+        let line = format!(
+            "copied {} ({}) of {}, and the offsets of {}\n",
+            counted(progress.records, "record"),
+            show_size(progress.bytes),
+            counted(progress.topics as u64, "topic"),
+            counted(groups as u64, "group"),
+        );
+        print(line.as_bytes())?;
+    }
+    fail_with(errors, progress.partitions > progress.waiting)
+}
+
+/// Prints all errors, and fails if there are any.
+fn fail_with(mut errors: Vec<Error>, has_successes: bool) -> Result<(), Failure> {
+    let Some(last) = errors.pop() else { return Ok(()) };
+    for error in errors {
+        tell(&format!("error: {error}"));
+    }
+    Err(if has_successes { Failure::new(Code::Partly, last.to_string()) } else { last.into() })
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Target(error) => Failure::from(error).about("target"),
+            error if error.is_transient() => Failure::new(Code::Unreachable, error.to_string()),
+            error => Failure::refused(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Finds out what a migration would copy, without changing either cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use caudal_client::{CreateOptions, IMPORT_SOURCE, NewTopic};
+
+use super::copies::{SourceOffsets, concurrently};
+use super::groups::capped;
+use super::limits::{COMPARISONS, FETCH_WAIT};
+use super::plan::{Status, TopicPlan, target_topics};
+use super::settings::Settings;
+use super::{Error, Migration};
+
+/// What would be copied.
+#[derive(Debug)]
+pub struct DryRun {
+    /// The selected topics of the source.
+    pub topics: Vec<TopicReport>,
+    /// The groups with offsets in topics that can be copied.
+    pub groups: Vec<GroupReport>,
+}
+
+/// What would happen to a topic.
+#[derive(Debug)]
+pub struct TopicReport {
+    /// Its name.
+    pub name: String,
+    /// Its number of partitions.
+    pub partitions: i32,
+    /// The replication factor of the copy.
+    pub replicas: i32,
+    /// The offsets between the source's log starts and ends. Compacted and transactional topics have fewer records.
+    pub offsets: i64,
+    /// Whether an earlier copy would be continued.
+    pub resumes: bool,
+    /// The settings of the copy.
+    pub settings: Settings,
+    /// Why the topic cannot be copied.
+    pub error: Option<Error>,
+}
+
+/// What would happen to a group.
+#[derive(Debug)]
+pub struct GroupReport {
+    /// Its name.
+    pub name: String,
+    /// The number of its committed offsets that would be copied.
+    pub offsets: usize,
+    /// Whether it has members on the source.
+    pub is_active: bool,
+    /// Why its offsets cannot be copied.
+    pub error: Option<Error>,
+}
+
+impl Migration {
+    /// Lists what would be copied and what cannot be. It reads the first batch of each partition.
+    ///
+    /// # Errors
+    /// A cluster is unavailable, or no topic is selected.
+    pub async fn dry_run(self: &Arc<Self>) -> Result<DryRun, Error> {
+        let plans = self.plan(&target_topics(&self.target, &self.options.selection).await?).await?;
+        if plans.is_empty() {
+            return Err(Error::NoTopics);
+        }
+        let mut topics = BTreeMap::new();
+        for plan in plans {
+            let offsets = self.source_offsets(std::slice::from_ref(&plan)).await;
+            let spans =
+                offsets.iter().flatten().map(|(_, offsets)| offsets.high_watermark - offsets.log_start);
+            let span = spans.sum();
+            let error = match offsets {
+                Ok(offsets) => self.validate(&plan, offsets).await.err(),
+                Err(error) => Some(plan.error(format!("cannot be read: {error}"))),
+            };
+            let TopicPlan { name, partitions, replicas, settings, status, .. } = plan;
+            let resumes = status == Status::Importing;
+            topics.insert(
+                name.clone(),
+                TopicReport { name, partitions, replicas, offsets: span, resumes, settings, error },
+            );
+        }
+        let unlimited =
+            |topic: &str, _| topics.get(topic).filter(|topic| topic.error.is_none()).map(|_| i64::MAX);
+        let groups = self.source_groups().await?.into_iter().map(|group| {
+            let commits = capped(&group, unlimited);
+            let offsets = commits.as_ref().map_or(0, BTreeMap::len);
+            GroupReport { name: group.id, offsets, is_active: group.is_active, error: commits.err() }
+        });
+        let groups = groups.filter(|group| group.offsets > 0 || group.error.is_some()).collect();
+        Ok(DryRun { topics: topics.into_values().collect(), groups })
+    }
+
+    /// Checks that the target accepts the topic, and that the source's oldest batches can be read.
+    async fn validate(&self, plan: &TopicPlan, offsets: SourceOffsets) -> Result<(), Error> {
+        plan.check()?;
+        if plan.status == Status::Missing {
+            let topic = NewTopic { configs: plan.settings.values.clone(), ..NewTopic::new(&plan.name) };
+            let topic = topic.partitions(plan.partitions).replicas(plan.replicas);
+            let topics = vec![topic.config(IMPORT_SOURCE, plan.origin.to_string())];
+            let options = CreateOptions { validate_only: true, if_not_exists: false };
+            for (_, result) in self.target.admin().create_topics(topics, options).await? {
+                result.map_err(|error| plan.error(format!("cannot be created: {error}")))?;
+            }
+        }
+        let not_empty = offsets.into_iter().filter(|(_, offsets)| offsets.log_start < offsets.last_stable);
+        let samples = not_empty.map(|(partition, offsets)| {
+            let (source, position) = (self.source.clone(), [(partition, offsets.log_start)]);
+            async move { source.fetch(&position, 1, FETCH_WAIT).await.pop()?.err() }
+        });
+        // Retention may have deleted the first batch meanwhile, or a leader may have changed.
+        let mut errors = concurrently(COMPARISONS, samples).await.into_iter().flatten().map(Error::from);
+        match errors.find(|error| !error.is_transient() && !error.is_out_of_range()) {
+            Some(error) => Err(plan.error(format!("cannot be read: {error}"))),
+            None => Ok(()),
+        }
+    }
+}

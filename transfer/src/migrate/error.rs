@@ -1,0 +1,110 @@
+//! Why a migration, or the copy of one partition, cannot continue.
+
+use caudal_client::ErrorKind;
+use caudal_transfer_kafka::{self as kafka, Partition};
+
+use crate::import;
+
+const RECOPY: &str = "to copy the topic again, delete it in Caudal";
+
+/// An error of a migration.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the cases")]
+pub enum Error {
+    #[error(transparent)]
+    Properties(#[from] kafka::PropertiesError),
+    #[error("source: {0}")]
+    Source(#[from] kafka::Error),
+    #[error("target: {0}")]
+    Target(#[from] caudal_client::Error),
+    #[error(transparent)]
+    Import(import::Error),
+    #[error(
+        "the source and the target are the same cluster: --from names the source, and --brokers the target"
+    )]
+    SameCluster,
+    #[error("no topic of the source is selected: check --topic, --exclude and the source user's permissions")]
+    NoTopics,
+    #[error("no selected topic is being migrated: check --brokers, --topic and --exclude")]
+    NoCopies,
+    #[error("topic {topic} {problem}")]
+    Topic { topic: String, problem: String },
+    #[error(
+        "{partition} ends at offset {source_end} on the source, but at {target_end} in Caudal: the source was \
+         truncated or recreated, or a failover was interrupted; {RECOPY}"
+    )]
+    Truncated { partition: Partition, source_end: i64, target_end: i64 },
+    #[error(
+        "{partition} differs from its copy at offset {offset}: the source was truncated or recreated; {RECOPY}"
+    )]
+    Diverged { partition: Partition, offset: i64 },
+    #[error(
+        "{partition} was compacted after offset {offset} while the copy lagged for longer than delete.retention.ms, \
+         so deleted keys could reappear; raise that setting on the source and delete the topic in Caudal, or pass \
+         --allow-stale-keys"
+    )]
+    ExpiredTombstones { partition: Partition, offset: i64 },
+    #[error("the source returns no records for {partition} at offset {offset}, although its log ends later")]
+    Stalled { partition: Partition, offset: i64 },
+    #[error(
+        "{0}; the topics stay in import mode, so run finish again when the source's clients have stopped"
+    )]
+    InUse(#[from] Activity),
+    #[error("group {group}: {cause}")]
+    Group { group: String, cause: Box<Error> },
+    #[error("{partition} has offsets {copy:?} in Caudal, but {original:?} on the source; {RECOPY}")]
+    OffsetsDiffer { partition: Partition, original: std::ops::Range<i64>, copy: std::ops::Range<i64> },
+    #[error(
+        "group {group} is not at the source's offset {offset} of {topic}/{partition}, because it has committed in \
+         Caudal: stop its consumers there, remove the offsets with `caudal group delete-offsets`, then run finish again"
+    )]
+    GroupDiffers { group: String, topic: String, partition: i32, offset: i64 },
+}
+
+/// A sign that clients still use the source.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the cases")]
+pub enum Activity {
+    #[error("group {group} still has members on the source")]
+    ActiveGroup { group: String },
+    #[error("group {group} is still committing offsets on the source")]
+    CommittingGroup { group: String },
+    #[error("{partition} has an open transaction at offset {offset} on the source")]
+    OpenTransaction { partition: Partition, offset: i64 },
+    #[error("{partition} is still receiving records on the source")]
+    StillWritten { partition: Partition },
+}
+
+impl From<import::Error> for Error {
+    fn from(error: import::Error) -> Error {
+        match error {
+            import::Error::Client(error) => Error::Target(error),
+            error => Error::Import(error),
+        }
+    }
+}
+
+impl Error {
+    /// Whether the same step can succeed later without any change by the user.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Error::Source(error) => error.is_retriable(),
+            Error::Target(error) => matches!(
+                error.kind(),
+                ErrorKind::Busy | ErrorKind::Unreachable | ErrorKind::TimedOut | ErrorKind::UnknownOutcome
+            ),
+            Error::Group { cause, .. } => cause.is_transient(),
+            Error::Stalled { .. } | Error::Import(import::Error::Rewound { .. }) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether an offset was deleted or truncated while it was being read.
+    pub(super) fn is_out_of_range(&self) -> bool {
+        match self {
+            Error::Source(error) => matches!(error, kafka::Error::OffsetOutOfRange { .. }),
+            Error::Target(error) => error.kind() == ErrorKind::OutOfRange,
+            _ => false,
+        }
+    }
+}

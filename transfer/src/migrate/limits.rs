@@ -1,0 +1,54 @@
+//! The bounds and intervals of a migration.
+
+use std::time::Duration;
+
+/// The size of one fetch from the source. Each source broker may add one larger batch.
+pub(super) const FETCH_BYTES: usize = 8 << 20;
+
+/// How many fetches are being received or imported at once. With [`FETCH_BYTES`], this bounds the memory for records.
+pub(super) const FETCHES: usize = 4;
+
+/// The partitions in one fetch, so that the cost of a request does not grow with the size of the cluster.
+pub(super) const FETCH_PARTITIONS: usize = 500;
+
+/// How long the source may take to find records that are known to exist, for example in tiered storage.
+pub(super) const FETCH_WAIT: Duration = Duration::from_millis(500);
+
+/// How often partitions without new records are polled. A long poll would occupy one of the [`FETCHES`].
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Empty polls before the target's end is advanced past markers and aborted records, which costs a log entry.
+pub(super) const IDLE_POLLS: u32 = 20;
+
+/// Consecutive empty responses for records that should exist, before this counts as an error.
+pub(super) const EMPTY_FETCHES: u32 = 20;
+
+/// The pause before a partition is tried again after an error.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Consecutive errors after which a copy with a fixed end gives up on a partition. A follower never gives up.
+pub(super) const ATTEMPTS: u32 = 15;
+
+/// The offsets at the end of a copy that are compared with the source before the copy continues.
+pub(super) const COMPARED_OFFSETS: i64 = 16;
+
+/// How many partitions are compared or sampled at once. Each holds one batch in memory.
+pub(super) const COMPARISONS: usize = 4;
+
+/// How many requests about groups or offsets are sent to the target at once.
+pub(super) const REQUESTS: usize = 32;
+
+/// The offsets in one request to the target. With 4 KiB of metadata each, they still fit a request.
+pub(super) const OFFSETS_PER_COMMIT: usize = 500;
+
+/// The pause between two updates of topics, partitions, settings and group offsets.
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How often unchanged group offsets are committed again, so that they do not expire after seven days.
+pub(super) const RECOMMIT_INTERVAL_MS: i64 = 24 * 60 * 60 * 1000;
+
+/// How long the source must stay unchanged before a cutover.
+pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(1);
+
+/// The offsets that a failover skips, because the source may have assigned them to records that were not copied.
+pub const FAILOVER_SKIP: i64 = 1_000_000;

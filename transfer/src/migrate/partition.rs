@@ -1,0 +1,214 @@
+//! Copies one partition. The end of the copy is the only checkpoint, so the task can be cancelled at any point.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use caudal_client::Reason;
+use caudal_proto::batch::Header;
+use caudal_transfer_kafka::{Fetched, Partition};
+
+use super::fetcher::Delivery;
+use super::limits::{ATTEMPTS, COMPARED_OFFSETS, IDLE_POLLS, RETRY_INTERVAL};
+use super::tail::Tail;
+use super::{Error, Event, Migration};
+use crate::import::{Importer, Target};
+
+/// How far a partition is copied.
+#[derive(Debug)]
+pub(super) struct Position {
+    /// Negative unless the copy is known to match the source.
+    end: AtomicI64,
+    lag: AtomicI64,
+}
+
+impl Position {
+    pub(super) fn new() -> Position {
+        Position { end: AtomicI64::new(-1), lag: AtomicI64::new(0) }
+    }
+
+    /// The end of the copy, if it is known to match the source.
+    pub(super) fn end(&self) -> Option<i64> {
+        Some(self.end.load(Relaxed)).filter(|end| *end >= 0)
+    }
+
+    /// The source's committed offsets that are not copied yet.
+    pub(super) fn lag(&self) -> i64 {
+        self.lag.load(Relaxed)
+    }
+}
+
+/// The task of one partition.
+pub(super) struct PartitionCopy {
+    pub(super) migration: Arc<Migration>,
+    pub(super) target: Target,
+    pub(super) partition: Partition,
+    pub(super) position: Arc<Position>,
+    /// Where to stop; `None` follows the source.
+    pub(super) until: Option<i64>,
+    /// `delete.retention.ms`, if the topic is compacted.
+    pub(super) tombstone_lifetime_ms: Option<i64>,
+    /// No tombstone that the copy still needs began to expire before this time: the latest of when the copy began, when it
+    /// last reached the source's end, and the timestamp of its last record.
+    pub(super) current_at_ms: i64,
+}
+
+/// How an attempt ended without an error.
+enum Outcome {
+    Complete,
+    /// The source's log may have changed, and must be compared with the copy again.
+    LeaderChanged,
+}
+
+impl PartitionCopy {
+    pub(super) async fn run(mut self) -> Result<(), Error> {
+        let (mut failures, mut end_at_failure) = (0, -1);
+        loop {
+            let error = match self.attempt().await {
+                Ok(Outcome::Complete) => return Ok(()),
+                Ok(Outcome::LeaderChanged) => continue,
+                // The topic has been finished or replaced. The follower's next update finds out which.
+                Err(Error::Target(error))
+                    if error.reason() == Some(Reason::NotImporting) && self.until.is_none() =>
+                {
+                    return Ok(());
+                }
+                Err(error) => error,
+            };
+            let end = self.position.end.swap(-1, Relaxed);
+            failures = if end > end_at_failure { 1 } else { failures + 1 };
+            end_at_failure = end_at_failure.max(end);
+            // The next attempt finds out whether retention or a truncation is the cause.
+            let is_out_of_range = error.is_out_of_range();
+            if !(is_out_of_range || error.is_transient()) || (self.until.is_some() && failures >= ATTEMPTS) {
+                return Err(error);
+            }
+            if !is_out_of_range {
+                self.migration.retrying(&error);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn attempt(&mut self) -> Result<Outcome, Error> {
+        let mut importer = self.resume().await?;
+        let (mut offset, mut pending, mut leader_epoch, mut idle_polls) = (importer.end(), None, None, 0);
+        while self.until.is_none_or(|until| offset < until) {
+            let requested_ms = self.migration.now_ms();
+            let (stored, delivery) = tokio::join!(
+                self.store(&mut importer, pending.take()),
+                self.migration.fetcher.fetch(&self.partition, offset)
+            );
+            let delivery = stored.and(delivery)?;
+            let fetched = &delivery.fetched;
+            if *leader_epoch.get_or_insert(fetched.leader_epoch) != fetched.leader_epoch {
+                return Ok(Outcome::LeaderChanged);
+            }
+            self.check_tombstones(&importer, offset, fetched, requested_ms)?;
+            if fetched.next_offset > offset {
+                (offset, idle_polls) = (fetched.next_offset, 0);
+                pending = Some(delivery);
+            } else {
+                self.store(&mut importer, Some(delivery)).await?;
+                idle_polls = IDLE_POLLS.min(idle_polls + 1);
+                if idle_polls == IDLE_POLLS {
+                    if self.until.is_some() {
+                        return Err(Error::Stalled { partition: self.partition.clone(), offset });
+                    }
+                    importer.advance_to(offset).await?;
+                }
+                self.migration.fetcher.next_poll().await;
+            }
+            // Another process may be importing the same partition.
+            offset = offset.max(importer.end());
+        }
+        self.store(&mut importer, pending).await?;
+        importer.advance_to(offset).await?;
+        self.position.end.store(importer.end(), Relaxed);
+        Ok(Outcome::Complete)
+    }
+
+    /// Finds the end of the copy, checks that the source still continues it, and moves its start to the source's.
+    async fn resume(&mut self) -> Result<Importer, Error> {
+        let (migration, partition) = (Arc::clone(&self.migration), self.partition.clone());
+        let turn = migration.comparisons.acquire().await;
+        let importers = self.target.importers(partition.index..partition.index + 1).await?;
+        let mut importer = importers.into_iter().next().expect("invariant: one importer for each partition");
+        let mut offsets = migration.source.offsets(std::slice::from_ref(&partition)).await;
+        let source = offsets.pop().expect("invariant: one result for each partition")?;
+        let end = importer.end();
+        if end > source.high_watermark {
+            return Err(Error::Truncated { partition, source_end: source.high_watermark, target_end: end });
+        }
+        let compared = (end - COMPARED_OFFSETS).max(importer.start()).max(source.log_start)..end;
+        if compared.is_empty() {
+            drop(turn);
+        } else {
+            let copy = Tail::of_target(&migration.target, &partition, compared.clone()).await?;
+            drop(turn);
+            let original = Tail::of_source(&migration.fetcher, &partition, compared).await?;
+            if let Some(offset) = original.first_difference(&copy, self.tombstone_lifetime_ms.is_some()) {
+                return Err(Error::Diverged { partition, offset });
+            }
+            self.reached(copy.last_timestamp_ms());
+        }
+        importer.trim_to(source.log_start).await?;
+        if 0 < end && end < source.log_start {
+            let last = source.log_start - 1;
+            migration.report(Event::Warning(format!(
+                "the source deleted offsets {end} to {last} of {partition} before they were copied"
+            )));
+        }
+        self.position.end.store(importer.end(), Relaxed);
+        self.position.lag.store((source.last_stable - importer.end()).max(0), Relaxed);
+        Ok(importer)
+    }
+
+    /// Imports a delivery, and follows the source's log start.
+    async fn store(&self, importer: &mut Importer, delivery: Option<Delivery>) -> Result<(), Error> {
+        let Some(mut delivery) = delivery else { return Ok(()) };
+        let Fetched { next_offset, offsets, .. } = delivery.fetched;
+        let batches = std::mem::take(&mut delivery.fetched.batches);
+        if !batches.is_empty() {
+            let bytes: usize = batches.iter().map(|batch| batch.len()).sum();
+            self.migration.records.fetch_add(importer.append(batches).await?, Relaxed);
+            self.migration.bytes.fetch_add(bytes as u64, Relaxed);
+        }
+        drop(delivery);
+        importer.trim_to(offsets.log_start.min(next_offset)).await?;
+        self.position.end.store(importer.end(), Relaxed);
+        self.position.lag.store((offsets.last_stable - next_offset).max(0), Relaxed);
+        Ok(())
+    }
+
+    /// Fails if the source may have removed a tombstone for a key that the copy contains.
+    fn check_tombstones(
+        &mut self,
+        importer: &Importer,
+        offset: i64,
+        fetched: &Fetched,
+        requested_ms: i64,
+    ) -> Result<(), Error> {
+        let Some(lifetime_ms) = self.tombstone_lifetime_ms else { return Ok(()) };
+        if importer.start() == importer.end() {
+            self.reached(Some(requested_ms));
+        } else if fetched.holes
+            && self.migration.now_ms().saturating_sub(self.current_at_ms) > lifetime_ms
+            && !self.migration.options.allow_stale_keys
+        {
+            return Err(Error::ExpiredTombstones { partition: self.partition.clone(), offset });
+        }
+        if fetched.next_offset >= fetched.offsets.high_watermark {
+            self.reached(Some(requested_ms));
+        }
+        let last = fetched.batches.last().and_then(|batch| Header::parse(batch).ok());
+        self.reached(last.map(|header| header.max_timestamp));
+        Ok(())
+    }
+
+    /// Records that the copy has everything that was written before a time. Timestamps in the future prove nothing.
+    fn reached(&mut self, time_ms: Option<i64>) {
+        if let Some(time_ms) = time_ms.filter(|time_ms| *time_ms <= self.migration.now_ms()) {
+            self.current_at_ms = self.current_at_ms.max(time_ms);
+        }
+    }
+}

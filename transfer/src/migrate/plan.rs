@@ -1,0 +1,211 @@
+//! Compares the topics of the source with those of the target, and creates or updates the copies.
+
+use std::collections::BTreeMap;
+
+use caudal_client::{Client, ConfigSource, ErrorKind, IMPORT_SOURCE, TopicAlteration, TopicDescription};
+use caudal_transfer_kafka::{self as kafka, Partition, Uuid};
+
+use super::origin::Origin;
+use super::settings::{COPIED_IF_SET, Settings, replication_factor};
+use super::{Error, Migration, Selection};
+use crate::import::{Target, TargetSpec};
+
+/// Every secured Caudal cluster has its own audit log, which Kafka clients see as an ordinary topic.
+const AUDIT_TOPIC: &str = "__audit";
+
+/// The selected topics of the target, by name.
+pub(super) type TargetTopics = BTreeMap<String, TopicDescription>;
+
+/// The state of a source topic's copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Status {
+    Missing,
+    Importing,
+    /// The target has an ordinary topic with this name.
+    Writable,
+    /// The text completes a sentence that begins with the topic's name.
+    Blocked(String),
+}
+
+/// How one topic is copied.
+#[derive(Debug, Clone)]
+pub(super) struct TopicPlan {
+    pub(super) name: String,
+    pub(super) id: Uuid,
+    pub(super) partitions: i32,
+    pub(super) replicas: i32,
+    pub(super) settings: Settings,
+    pub(super) origin: Origin,
+    pub(super) status: Status,
+    /// What the settings of an existing copy lack.
+    alteration: Option<TopicAlteration>,
+}
+
+/// Describes the selected topics of the target.
+pub(super) async fn target_topics(target: &Client, selection: &Selection) -> Result<TargetTopics, Error> {
+    let admin = target.admin();
+    let listed = admin.list_topics(false).await?;
+    let names: Vec<&str> =
+        listed.iter().map(|topic| topic.name.as_str()).filter(|name| selection(name)).collect();
+    let mut topics = TargetTopics::new();
+    if names.is_empty() {
+        return Ok(topics);
+    }
+    for (name, description) in admin.describe_topics(&names).await? {
+        match description {
+            Ok(description) => drop(topics.insert(name, description)),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(topics)
+}
+
+/// The value of `import.source`, if the topic is in import mode.
+pub(super) fn import_source(topic: &TopicDescription) -> Option<&str> {
+    let entry = topic.configs.iter().find(|entry| entry.key == IMPORT_SOURCE)?;
+    Some(entry.value.as_str()).filter(|value| !value.is_empty())
+}
+
+/// The same, if a migration has set it.
+pub(super) fn migration_source(topic: &TopicDescription) -> Option<&str> {
+    import_source(topic).filter(|value| Origin::parse(value).is_some())
+}
+
+impl Migration {
+    /// Plans every selected topic of the source, in the order of their names.
+    pub(super) async fn plan(&self, targets: &TargetTopics) -> Result<Vec<TopicPlan>, Error> {
+        let mut source = self.source.cluster().await?;
+        let target = self.target.admin().describe_cluster().await?;
+        if source.id == target.cluster_id {
+            return Err(Error::SameCluster);
+        }
+        source.topics.retain(|topic| topic.name != AUDIT_TOPIC && (self.options.selection)(&topic.name));
+        let names: Vec<String> = source.topics.iter().map(|topic| topic.name.clone()).collect();
+        let configs = if names.is_empty() { Vec::new() } else { self.source.configs(&names).await? };
+        if let Some(error) =
+            configs.iter().filter_map(|configs| configs.as_ref().err()).find(|error| error.is_retriable())
+        {
+            return Err(error.clone().into());
+        }
+        let plans = source.topics.into_iter().zip(configs).map(|(topic, configs)| {
+            let copy = targets.get(&topic.name);
+            let replicas = copy.map(|copy| copy.replicas).or(self.options.replicas);
+            let replicas = replicas
+                .unwrap_or_else(|| replication_factor(topic.replication_factor, target.brokers.len()));
+            let origin = Origin { cluster: source.id.clone(), topic: topic.id, started_ms: self.now_ms() };
+            let mut plan = TopicPlan::new(topic, configs, replicas, origin);
+            if let Some(copy) = copy {
+                plan.compare(copy);
+            }
+            plan
+        });
+        Ok(plans.collect())
+    }
+
+    /// Creates the copy of a topic, or updates its partitions and settings.
+    pub(super) async fn open(&self, plan: &TopicPlan) -> Result<Target, Error> {
+        let spec = TargetSpec {
+            name: plan.name.clone(),
+            source: plan.origin.to_string(),
+            partitions: plan.partitions,
+            replicas: Some(plan.replicas),
+            config: plan.settings.values.clone(),
+        };
+        let target = Target::open(&self.target, &spec).await?;
+        if let Some(alteration) = &plan.alteration {
+            for (_, result) in self.target.admin().alter_topics(vec![alteration.clone()], false).await? {
+                result?;
+            }
+        }
+        Ok(target)
+    }
+}
+
+impl TopicPlan {
+    fn new(
+        topic: kafka::Topic,
+        configs: Result<Vec<kafka::Config>, kafka::Error>,
+        replicas: i32,
+        origin: Origin,
+    ) -> TopicPlan {
+        let (mut settings, status) = match configs {
+            Ok(configs) => (Settings::translate(&configs), Status::Missing),
+            Err(error) => (Settings::default(), Status::Blocked(format!("has unreadable settings: {error}"))),
+        };
+        if usize::try_from(replicas) != Ok(topic.replication_factor) {
+            settings
+                .changes
+                .push(format!("replication factor {} becomes {replicas}", topic.replication_factor));
+        }
+        let kafka::Topic { name, id, partitions, .. } = topic;
+        TopicPlan { name, id, partitions, replicas, settings, origin, status, alteration: None }
+    }
+
+    /// Takes the target's topic of the same name into account.
+    fn compare(&mut self, copy: &TopicDescription) {
+        let blocked =
+            |problem: &str| Status::Blocked(format!("{problem}: delete it in Caudal, or pass --exclude"));
+        let Some(value) = import_source(copy) else {
+            self.status = Status::Writable;
+            return;
+        };
+        match Origin::parse(value).filter(|origin| origin.cluster == self.origin.cluster) {
+            None => self.status = blocked(&format!("is being imported from another source ({value})")),
+            Some(origin)
+                if !origin.has_topic(self.id) || copy.partitions.len() > self.partitions as usize =>
+            {
+                self.status = blocked("was recreated on the source after it was copied");
+            }
+            Some(origin) if self.status == Status::Missing => {
+                (self.origin, self.status) = (origin, Status::Importing);
+                self.alteration = self.alteration_of(copy);
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn alteration_of(&self, copy: &TopicDescription) -> Option<TopicAlteration> {
+        let mut alteration = TopicAlteration::new(&self.name);
+        alteration.set = self.settings.values.clone();
+        for entry in &copy.configs {
+            match self.settings.values.get(&entry.key) {
+                Some(value) if *value == entry.value => drop(alteration.set.remove(&entry.key)),
+                None if entry.source == ConfigSource::Topic
+                    && COPIED_IF_SET.contains(&entry.key.as_str()) =>
+                {
+                    alteration.unset.push(entry.key.clone());
+                }
+                _ => {}
+            }
+        }
+        (!alteration.set.is_empty() || !alteration.unset.is_empty()).then_some(alteration)
+    }
+
+    /// Whether the settings of the existing copy differ from the source's.
+    pub(super) fn has_stale_settings(&self) -> bool {
+        self.alteration.is_some()
+    }
+
+    /// Fails if the topic cannot be copied.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        let problem = match &self.status {
+            Status::Missing | Status::Importing => return Ok(()),
+            Status::Writable => {
+                "already exists in Caudal and is not in import mode, so it is left unchanged: pass --exclude, or \
+                 delete it in Caudal if its records are not needed"
+            }
+            Status::Blocked(problem) => problem,
+        };
+        Err(self.error(problem))
+    }
+
+    pub(super) fn error(&self, problem: impl Into<String>) -> Error {
+        Error::Topic { topic: self.name.clone(), problem: problem.into() }
+    }
+
+    /// The partitions on the source.
+    pub(super) fn source_partitions(&self) -> impl Iterator<Item = Partition> {
+        (0..self.partitions).map(|index| Partition { topic: self.name.clone(), topic_id: self.id, index })
+    }
+}
