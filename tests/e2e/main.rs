@@ -28,6 +28,7 @@ mod hostile;
 mod http;
 mod http2;
 mod idempotence;
+mod import;
 mod kafka;
 mod kill;
 mod leftovers;

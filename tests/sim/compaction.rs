@@ -3,7 +3,7 @@
 mod chaos;
 mod cluster;
 mod healing;
-mod model;
+pub(crate) mod model;
 mod scenes;
 
 use self::cluster::Counts;

@@ -14,6 +14,7 @@ mod coordinators;
 mod coverage;
 mod frames;
 mod hosts;
+mod import;
 mod losses;
 mod members;
 mod moves;

@@ -5,6 +5,7 @@ mod clocks;
 mod damage;
 mod ends;
 mod full_disk;
+mod import;
 mod large_topic;
 mod levels;
 mod majority;

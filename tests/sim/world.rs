@@ -60,6 +60,8 @@ pub(crate) struct World {
     pub(crate) heavy: bool,
     /// Acknowledged is what a majority has written.
     pub(crate) memory: bool,
+    /// Further settings with which the topic is created.
+    pub(crate) settings: Vec<(&'static str, &'static str)>,
     /// Machines lose power and syncs fail. Without this, only the processes of a memory topic die, and no record may be lost.
     pub(crate) power_cuts: bool,
     /// How many partitions a pass of a shard serves: in some lives each is served by a pass of its own.
@@ -131,6 +133,7 @@ impl World {
             founders: hosts,
             heavy,
             memory,
+            settings: Vec::new(),
             power_cuts,
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
             rests: seed % 3 == 2,
@@ -179,11 +182,12 @@ impl World {
     }
 
     fn create_topic(&mut self) {
-        let configs = BTreeMap::from([
+        let mut configs = BTreeMap::from([
             ("segment.bytes".to_owned(), (1024 * 1024).to_string()),
             ("max.message.bytes".to_owned(), (64 * 1024).to_string()),
             ("durability".to_owned(), if self.memory { "memory" } else { "synced" }.to_owned()),
         ]);
+        configs.extend(self.settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         let new = NewTopic {
             id: topic(),
             name: "t".into(),

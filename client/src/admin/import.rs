@@ -219,7 +219,8 @@ impl Admin {
             let request = wire::ListImportsRequest { topics: owned(topics) };
             let mut attempts = Attempts::new(self.client());
             while let Err(error) = self.check_finished(&request, &attempts).await {
-                if !is_transient(&error) {
+                // A broker may not know a new topic yet.
+                if !is_transient(&error) && error.reason() != Some(Reason::UnknownTopic) {
                     return Err(error);
                 }
                 attempts.pause(error).await?;
@@ -234,10 +235,12 @@ impl Admin {
         attempts: &Attempts,
     ) -> Result<(), Error> {
         let call = |channel| async move { transfer(channel).list_imports(request.clone()).await };
-        for node in
-            self.cluster_state().await?.nodes.iter().filter(|node| node.up && !node.address.is_empty())
-        {
-            let importing = attempt(self.client(), &node.address, attempts.patience(), call).await?.topics;
+        for node in self.cluster_state().await?.nodes.iter().filter(|node| !node.address.is_empty()) {
+            // A broker that counts as down is asked too: it may only have been slow.
+            let importing = match attempt(self.client(), &node.address, attempts.patience(), call).await {
+                Err(_) if !node.up => continue,
+                response => response?.topics,
+            };
             if let Some(topic) = importing.first() {
                 let why =
                     format!("topic {topic:?} is still in import mode on node {}: try again", node.node_id);

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod client_settings;
+mod credentials;
 mod grpc;
 mod kafka;
 mod kafka_admin;

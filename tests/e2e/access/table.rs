@@ -32,7 +32,8 @@ impl Users<'_> {
         for lacked in rights {
             let mut rules = vec![on_topic(All), on_group(All), denying(lacked.clone())];
             // Some rights on the cluster stand for those on all topics or groups.
-            rules.extend((lacked.resource_type() == ResourceType::Cluster).then(|| on_cluster(All)));
+            let needs_cluster = rights.iter().any(|right| right.resource_type() == ResourceType::Cluster);
+            rules.extend(needs_cluster.then(|| on_cluster(All)));
             users.push((self.with(&rules).await, Some(lacked.resource_type())));
         }
         users
@@ -164,6 +165,24 @@ fn grpc_on_groups() -> Vec<GrpcCall> {
     ]
 }
 
+fn grpc_of_transfers() -> Vec<GrpcCall> {
+    let offsets = with!(v1::ImportOffsetsRequest { group_id: GROUP, offsets: commit().offsets });
+    vec![
+        call(
+            "Import",
+            &[on_cluster(Alter), on_topic(Write)],
+            with!(v1::ImportRequest { topic: named(TOPIC), partition: 0 }),
+        ),
+        call("ImportOffsets", &[on_cluster(Alter), on_group(Read), on_topic(Read)], offsets),
+        call(
+            "ListImports",
+            &[on_topic(Describe)],
+            with!(v1::ListImportsRequest { topics: [TOPIC.to_owned()] }),
+        ),
+        call("ExportCredentials", &[on_cluster(Alter)], ()),
+    ]
+}
+
 fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let looks = "ListProblems Scrub ListUsers ListRules ExplainAccess DescribeSecurity".split(' ');
     let changes = "DrainNode RemoveNode CreateUser AlterUser DeleteUser AlterRules".split(' ');
@@ -203,9 +222,14 @@ async fn with_a_group() -> Secured {
 async fn every_grpc_call_needs_its_rights_and_no_others() {
     let secured = with_a_group().await;
     let mut users = Users(&secured, BTreeMap::new());
-    let calls =
-        [grpc_transactions::calls(&secured).await, grpc_on_topics(), grpc_on_groups(), grpc_on_the_cluster()]
-            .concat();
+    let calls = [
+        grpc_transactions::calls(&secured).await,
+        grpc_on_topics(),
+        grpc_on_groups(),
+        grpc_on_the_cluster(),
+        grpc_of_transfers(),
+    ]
+    .concat();
     let tried: BTreeSet<&str> = calls.iter().map(|call| call.0).chain(["Authenticate", "unknown"]).collect();
     assert_eq!(tried, caudal_broker::grpc::METHODS.iter().map(|method| &*method.name).collect());
     assert!(secured.plaintext().ask::<()>("/grpc.health.v1.Health/Check", ()).await.is_ok());

@@ -15,6 +15,7 @@ pub(crate) mod greedy;
 mod group_client;
 mod group_validation;
 mod groups;
+mod import;
 mod isolation;
 mod old_versions;
 mod record_errors;

@@ -9,8 +9,8 @@ use caudal_broker::node::Probe;
 use caudal_proto::batch::{self, HEADER_BYTES, Header};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) offset: i64,
+pub(crate) struct Record {
+    pub(crate) offset: i64,
     pub(super) timestamp: i64,
     pub(super) key: Option<Vec<u8>>,
     /// The checksum of the value; `None` for a tombstone.
@@ -26,7 +26,7 @@ impl Record {
 }
 
 /// A batch that cannot be decoded counts as one record without a key.
-pub(super) fn decode(bytes: &Bytes) -> Vec<Record> {
+pub(crate) fn decode(bytes: &Bytes) -> Vec<Record> {
     let header = Header::parse(bytes).expect("a batch");
     let convert = |record: batch::Record| Record {
         offset: record.offset,
@@ -48,7 +48,7 @@ pub(super) fn decode(bytes: &Bytes) -> Vec<Record> {
 }
 
 /// Reads as a consumer does, and skips what lies before each position. Every read must make progress.
-pub(super) fn read(reader: &Reader, from: i64, end: i64, max_bytes: usize) -> Result<Vec<Record>, ReadError> {
+pub(crate) fn read(reader: &Reader, from: i64, end: i64, max_bytes: usize) -> Result<Vec<Record>, ReadError> {
     let (mut records, mut position) = (Vec::new(), from);
     while position < end {
         let read = reader.read(Offset(position), Offset(end), max_bytes, true)?;
@@ -62,10 +62,10 @@ pub(super) fn read(reader: &Reader, from: i64, end: i64, max_bytes: usize) -> Re
 }
 
 #[derive(Default)]
-pub(super) struct Model {
-    pub(super) records: BTreeMap<i64, Record>,
+pub(crate) struct Model {
+    pub(crate) records: BTreeMap<i64, Record>,
     /// The highest committed log start.
-    pub(super) start: i64,
+    pub(crate) start: i64,
     /// The offset after the known entries.
     pub(super) end: i64,
     last_index: Index,
@@ -107,7 +107,7 @@ impl Model {
 
     /// Checks the result of reading a range. It must give each key its newest value in the range, or none if that is a
     /// tombstone. A deposed leader may have fetched files that were cleaned beyond its own end.
-    pub(super) fn check(
+    pub(crate) fn check(
         &self,
         read: &[Record],
         (from, end): (i64, i64),
@@ -135,7 +135,7 @@ impl Model {
 }
 
 /// Checks the searches of a log against all its records.
-pub(super) fn check_searches(reader: &Reader, records: &[Record], end: i64) -> Result<(), String> {
+pub(crate) fn check_searches(reader: &Reader, records: &[Record], end: i64) -> Result<(), String> {
     let first_from = |timestamp: i64| {
         let found = records.iter().find(|record| record.timestamp >= timestamp);
         found.map(|record| (Offset(record.offset), record.timestamp))

@@ -59,8 +59,8 @@ impl RequestContext {
             name: user.name.to_string(),
             credentials: user.credentials.iter().filter_map(current).collect(),
         };
-        let users: Vec<_> = self.users_and_acls()?.users().map(|user| export(user)).collect();
-        let event = format!("exported the credentials of {} users", users.len());
+        let users = self.users_and_acls()?.users().map(|user| export(user)).collect();
+        let event = "exported the credentials of all users".to_owned();
         self.audited(|_| async move { Ok(([event], v1::ExportCredentialsResponse { users })) }).await
     }
 

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod ends;
+mod import;
 mod offsets;
 mod operators;
 mod producer;

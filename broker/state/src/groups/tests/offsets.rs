@@ -89,6 +89,26 @@ fn offsets_are_set_from_outside_while_nobody_is_there() {
 }
 
 #[test]
+fn an_import_replaces_only_imported_offsets() {
+    let mut all = Coordinator::with_topics(&[2]);
+    let [imported, own] = [part(1, 0), part(1, 1)];
+    let import = |offset| {
+        let new = |partition| NewOffset { leader_epoch: 70, ..new_offset(partition, offset) };
+        GroupRequest::Import { group: name("g"), offsets: vec![new(imported), new(own)] }
+    };
+    assert_eq!(refused(all.ask(import(9))), []);
+    let member = all.beat(join("a", &["t1"]));
+    let first = member.partitions[0].1.as_ref().unwrap();
+    assert_eq!((first.offset, first.leader_epoch), (Offset(9), -1));
+    assert_eq!(refused(all.commit(Some(("a", member.epoch)), vec![new_offset(own, 12)])), []);
+    assert_eq!(
+        refused(all.ask(import(7))),
+        [(own, GroupRefusal::OffsetCommitted { partition: own, offset: 12 })]
+    );
+    assert_eq!((all.committed(imported), all.committed(own)), (Some(7), Some(12)));
+}
+
+#[test]
 fn groups_and_offsets_are_deleted_while_nobody_needs_them() {
     let mut all = Coordinator::with_topics(&[2, 1]);
     all.ask(seek(vec![new_offset(part(1, 0), 5), new_offset(part(2, 0), 6)])).unwrap();

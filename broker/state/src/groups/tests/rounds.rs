@@ -76,6 +76,7 @@ fn one_of_each() -> Vec<GroupCommand> {
         GroupCommand::Commit(commit(Some((member, 3)))),
         GroupCommand::Commit(commit(None)),
         GroupCommand::Seek { group: group.clone(), offsets: offsets.clone() },
+        GroupCommand::Import { group: group.clone(), offsets: offsets.clone() },
         GroupCommand::Delete { group: group.clone() },
         GroupCommand::DeleteOffsets { group: group.clone(), partitions: vec![part(1, 0)] },
         GroupCommand::Resolve { group: group.clone(), resolution, deleted: vec![topic(3)] },

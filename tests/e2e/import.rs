@@ -1,0 +1,222 @@
+//! Import mode through the SDK: offsets are kept, and nothing else writes to the topic until the import is finished.
+
+use bytes::Bytes;
+use caudal_client::{
+    Client, Error, IMPORT_SOURCE, ImportedLog, NewOffset, NewRecord, Reason, SeekTo, Start, TopicAlteration,
+    TopicImport, TopicPartitions, TrimBefore,
+};
+use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::wait::{PATIENCE, done, polls};
+use caudal_proto::batch::{self, Builder, Codec, Producer, Unpacked};
+use caudal_proto::v1::produce_service_client::ProduceServiceClient;
+use caudal_proto::v1::{self, FetchFormat};
+
+use crate::api::{Api, named};
+use crate::compaction::EAGER;
+
+pub(crate) const SOURCE: (&str, &str) = (IMPORT_SOURCE, "kafka:cluster:topic");
+
+/// A batch with records at these offsets. The offset is each record's timestamp, and its value unless that is a multiple of 100,
+/// which is a tombstone. All have one key.
+pub(crate) fn at(offsets: &[i64], codec: Codec) -> Bytes {
+    let mut builder = Builder::new();
+    for offset in offsets[0]..=offsets[offsets.len() - 1] {
+        let value = Some(offset.to_string()).filter(|_| offset % 100 != 0);
+        builder.push(offset, Some(&[b'k'; 200]), value.as_deref().map(str::as_bytes), []).unwrap();
+    }
+    let producer = Producer { id: 1, epoch: 0, sequence: 0 };
+    let mut whole = builder.finish_transactional(codec, producer).unwrap().to_vec();
+    batch::stamp(&mut whole, offsets[0], 77);
+    let kept =
+        Unpacked::new(&whole.into(), 1 << 20).unwrap().retain(|record| offsets.contains(&record.offset));
+    batch::without_producer(kept.unwrap().remove(0))
+}
+
+fn bounds(log: Result<ImportedLog, Error>) -> (i64, i64) {
+    log.map(|log| (log.log_start, log.end)).unwrap()
+}
+
+fn rejection<T: std::fmt::Debug>(result: Result<T, Error>) -> Option<Reason> {
+    result.unwrap_err().reason()
+}
+
+/// Brokers with the topic `t`, whose one partition is in import mode.
+struct Setup {
+    cluster: Cluster,
+    client: Client,
+    import: TopicImport,
+    _directory: tempfile::TempDir,
+}
+
+impl Setup {
+    async fn start(brokers: usize, settings: &[(&str, &str)]) -> Setup {
+        let directory = tempfile::tempdir().unwrap();
+        let cluster = Cluster::start(directory.path(), brokers).unwrap();
+        let client = Client::builder(&cluster.addresses()).request_timeout(PATIENCE).connect().await.unwrap();
+        let topic = client.admin().new_topic("t").if_not_exists();
+        let settings = settings.iter().chain([&SOURCE]);
+        settings.fold(topic, |topic, (key, value)| topic.config(*key, *value)).create().await.unwrap();
+        let import = client.admin().import_into("t", SOURCE.1).await.unwrap();
+        Setup { cluster, client, import, _directory: directory }
+    }
+
+    /// The offsets and timestamps that a consumer gets up to `end`.
+    async fn consume(&self, end: i64) -> Vec<(i64, i64)> {
+        let mut consumer = self.client.consumer().build().await.unwrap();
+        consumer.assign_until("t", 0, Start::Start, end).await.unwrap();
+        let mut records = Vec::new();
+        while let Some(record) = done("a record", consumer.next()).await.unwrap() {
+            records.push((record.offset, record.timestamp_ms));
+        }
+        records
+    }
+
+    async fn produce(&self) -> Result<i64, Error> {
+        let producer = self.client.producer().build().await.unwrap();
+        Ok(producer.send(NewRecord::to("t").key("k").value("new")).await?.await?.offset.unwrap())
+    }
+}
+
+#[tokio::test]
+async fn records_keep_their_offsets_and_times_whatever_the_topic_demands_of_producers() {
+    let strict = [("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "100")];
+    let mut setup = Setup::start(1, &strict).await;
+    let (import, far) = (setup.import.clone(), 1 << 40);
+    assert_eq!(bounds(import.trim(0, 0, 3).await), (3, 3));
+    let dated = batch::date(at(&[far + 1], Codec::None), 5);
+    let batches = [at(&[5, 7, 11], Codec::None), at(&[12, 19], Codec::Zstd), dated];
+    for _ in 0..2 {
+        assert_eq!(bounds(import.append(0, 3, &batches).await), (3, far + 2));
+    }
+    assert_eq!(bounds(import.advance(0, far + 2, far + 9).await), (3, far + 9));
+    assert_eq!(bounds(import.trim(0, far + 9, 6).await), (6, far + 9));
+    setup.cluster.brokers[0].kill().unwrap();
+    setup.cluster.brokers[0].restart().unwrap();
+    assert_eq!(bounds(import.bounds(0).await), (6, far + 9));
+    assert_eq!(setup.consume(far + 9).await, [(7, 7), (11, 11), (12, 12), (19, 19), (far + 1, 5)]);
+}
+
+#[tokio::test]
+async fn only_the_importer_changes_the_log_until_the_import_is_finished() {
+    let setup = Setup::start(1, &[]).await;
+    let (admin, import) = (setup.client.admin(), &setup.import);
+    import.append(0, 0, &[at(&[5], Codec::None)]).await.unwrap();
+    assert_eq!(rejection(setup.produce().await), Some(Reason::ImportMode));
+    let api = Api::connect(&setup.cluster.brokers[0]).await;
+    assert_eq!(api.send_batch("t", 0, at(&[6], Codec::None)).await.unwrap_err().reason, Reason::ImportMode);
+    let mut trimmed = admin.trim_topic("t", None, TrimBefore::Offset(6), false).await.unwrap();
+    assert_eq!(rejection(trimmed.remove(0).1), Some(Reason::ImportMode));
+    let alter = async |key: &str, value: &str| {
+        let set = [(key.to_owned(), value.to_owned())].into();
+        let alteration = TopicAlteration { name: "t".into(), set, unset: Vec::new() };
+        admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1
+    };
+    assert_eq!(rejection(alter(IMPORT_SOURCE, "other").await), Some(Reason::InvalidConfigValue));
+    alter("retention.ms", "-1").await.unwrap();
+    admin.add_partitions("t", 1, false).await.unwrap();
+    assert_eq!(bounds(import.advance(1, 0, 4).await), (0, 4));
+    assert_eq!(bounds(import.bounds(0).await), (0, 6));
+
+    for _ in 0..2 {
+        admin.finish_import(&["t"]).await.unwrap();
+    }
+    assert_eq!(rejection(import.advance(0, 6, 9).await), Some(Reason::NotImporting));
+    assert_eq!(rejection(alter(IMPORT_SOURCE, SOURCE.1).await), Some(Reason::InvalidConfigValue));
+    let without_source = admin.import_into("t", "").await.unwrap();
+    assert_eq!(rejection(without_source.advance(0, 6, 9).await), Some(Reason::NotImporting));
+    assert_eq!(api.send_values("t", 0, &["new"]).await.base_offset, 6);
+}
+
+#[tokio::test]
+async fn an_invalid_import_appends_nothing() {
+    let setup = Setup::start(1, &[]).await;
+    let good = at(&[5, 6], Codec::None);
+    let single = |value: &[u8], producer| {
+        let mut builder = Builder::new();
+        builder.push(1, None, Some(value), []).unwrap();
+        let mut batch = builder.finish(Codec::None, producer).unwrap().to_vec();
+        batch::stamp(&mut batch, 7, 0);
+        Bytes::from(batch)
+    };
+    for (bad, says) in [
+        (at(&[6], Codec::None), "begins at offset 6"),
+        (single(b"x", Some(Producer { id: 1, epoch: 0, sequence: 0 })), "producer id -1"),
+        (single(&vec![0; 16 << 20], None), "split it"),
+        (good.slice(..70), "declares"),
+        (at(&[i64::MAX - 1], Codec::None), "exceeds the limit"),
+    ] {
+        let error = setup.import.append(0, 0, &[good.clone(), bad]).await.unwrap_err();
+        assert!(error.message().contains(says), "{error}");
+    }
+    let other = setup.client.admin().import_into("t", "other").await.unwrap();
+    let error = other.append(0, 0, &[good]).await.unwrap_err();
+    assert!(error.reason() == Some(Reason::NotImporting) && error.message().contains(SOURCE.1), "{error}");
+    assert_eq!(bounds(setup.import.bounds(0).await), (0, 0));
+}
+
+#[tokio::test]
+async fn imported_group_offsets_never_replace_one_that_was_committed_here() {
+    let setup = Setup::start(3, &[]).await;
+    let admin = setup.client.admin();
+    setup.import.advance(0, 0, 50).await.unwrap();
+    let import = async |group: &str, offset| {
+        let rejected =
+            admin.import_offsets(group, vec![NewOffset::new("t", 0, offset).metadata("m")]).await.unwrap();
+        rejected.first().and_then(|rejected| rejected.error.reason())
+    };
+    let committed = async |group| admin.describe_group(group).await.unwrap().partitions.remove(0);
+    // Several groups, so that some requests are forwarded to their coordinator.
+    for group in ["a", "b", "c", "d"] {
+        assert_eq!([import(group, 50).await, import(group, 40).await], [None, None]);
+    }
+    assert_eq!(import("a", 51).await, Some(Reason::OffsetOutOfRange));
+    let topics = vec![TopicPartitions { topic: "t".into(), partitions: vec![0] }];
+    admin.seek_group("b", SeekTo::Offset(45), topics, false).await.unwrap();
+    assert_eq!(import("b", 41).await, Some(Reason::OffsetCommitted));
+    admin.finish_import(&["t"]).await.unwrap();
+    assert_eq!(import("a", 41).await, Some(Reason::NotImporting));
+    let (a, b) = (committed("a").await, committed("b").await);
+    assert_eq!((a.committed, &*a.metadata, b.committed), (Some(40), "m", Some(45)));
+}
+
+#[tokio::test]
+async fn an_import_continues_at_a_new_leader_and_is_finished_while_a_broker_is_down() {
+    let mut setup = Setup::start(3, &[]).await;
+    assert_eq!(bounds(setup.import.append(0, 0, &[at(&[5, 7], Codec::Lz4)]).await), (0, 8));
+    let mut leader = 0;
+    for (index, broker) in setup.cluster.brokers.iter().enumerate() {
+        let data = Some(v1::produce_item::Data::Batch(at(&[1], Codec::None)));
+        let items = vec![v1::ProduceItem { topic: Some(named("t")), partition: Some(0), data }];
+        let mut request = tonic::Request::new(v1::ProduceRequest { acks: 0, items });
+        request.metadata_mut().insert("caudal-relay", "true".parse().unwrap());
+        let response =
+            ProduceServiceClient::connect(broker.uri()).await.unwrap().produce(request).await.unwrap();
+        let relayed = response.into_inner().results.remove(0).result;
+        assert!(matches!(relayed, Some(v1::produce_result::Result::Error(_))), "{relayed:?}");
+        let fetched = Api::connect(broker).await.fetch_now("t", 0, 0, FetchFormat::Batches).await;
+        leader = if fetched.error.is_none() { index } else { leader };
+    }
+    setup.cluster.brokers[leader].kill().unwrap();
+    assert_eq!(bounds(setup.import.append(0, 8, &[at(&[21], Codec::None)]).await), (0, 22));
+    setup.client.admin().finish_import(&["t"]).await.unwrap();
+    assert_eq!(setup.produce().await.unwrap(), 22);
+    assert_eq!(setup.consume(22).await, [(5, 5), (7, 7), (21, 21)]);
+}
+
+#[tokio::test]
+async fn a_fetch_says_up_to_where_tombstones_may_be_gone() {
+    let setup = Setup::start(1, &[&EAGER[..], &[("delete.retention.ms", "0")]].concat()).await;
+    let api = Api::connect(&setup.cluster.brokers[0]).await;
+    assert_eq!(bounds(setup.import.trim(0, 0, 90).await), (90, 90), "although the topic is only compacted");
+    assert_eq!(api.fetch_now("t", 0, 90, FetchFormat::Records).await.tombstones_to, 0);
+    setup.import.append(0, 90, &[at(&[97, 100], Codec::None)]).await.unwrap();
+    setup.import.advance(0, 101, 110).await.unwrap();
+    for () in polls() {
+        let fetched = api.fetch_now("t", 0, 90, FetchFormat::Records).await;
+        assert_eq!(fetched.error, None);
+        if fetched.records.is_empty() {
+            return assert!(fetched.tombstones_to > 100, "{fetched:?}");
+        }
+    }
+    panic!("the tombstone is never removed");
+}
