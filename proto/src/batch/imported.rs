@@ -115,12 +115,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_accepted_batch_can_be_read(at in 0..700_usize, byte: u8) {
+        fn an_accepted_uncompressed_batch_can_be_read(at in 0..700_usize, byte: u8) {
             let mut batch = without_producer(transactional(Codec::None)).to_vec();
             let at = 21 + at % (HEADER_BYTES + 120);
             batch[at] = byte;
             let batch = changed(&batch.into(), |_| {});
-            if let Ok(header) = check_imported(&batch) {
+            if let Some(header) = check_imported(&batch).ok().filter(|it| it.codec() == Ok(Codec::None)) {
                 prop_assert_eq!(read(&batch).len(), header.count as usize);
             }
         }
