@@ -64,10 +64,9 @@ async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
     let is_lost =
         |id: i32| lost.contains(&id) || nodes.iter().all(|node| node.node_id != id || node.removing);
     let mut planned = Vec::new();
-    for state in admin.partition_states(None, true).await? {
-        if state.leader_node.is_some() || state.topic == CONTROL_TOPIC {
-            continue;
-        }
+    // The list shows the last known leader, even if it is gone, so the controller is asked about every partition.
+    let states = admin.partition_states(None, true).await?;
+    for state in states.into_iter().filter(|state| state.topic != CONTROL_TOPIC) {
         let details = match admin.recovery_details(&state.topic, state.partition).await {
             Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
             details => details?,

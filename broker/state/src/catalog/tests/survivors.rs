@@ -153,14 +153,14 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_changed_or_truncated_report_is_rejected(at in any::<prop::sample::Index>(), bit in 0..8) {
+    fn a_changed_or_truncated_report_is_rejected(at in any::<prop::sample::Index>(), bit in 0..8_u8) {
         let report = report(4, &catalog_with([1, 2, 4]), vec![log(8, 20, &[6, 7, 8])]);
         let mut bytes = report.to_bytes();
         prop_assert_eq!(BrokerReport::from_bytes(&bytes), Ok(report));
         prop_assert!(RebuildPlan::from_bytes(&bytes).is_err());
         let at = at.index(bytes.len());
         prop_assert!(BrokerReport::from_bytes(&bytes[..at]).is_err());
-        bytes[at] ^= 1 << bit;
+        bytes[at] ^= 1_u8 << bit;
         prop_assert!(BrokerReport::from_bytes(&bytes).is_err());
     }
 }
