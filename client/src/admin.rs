@@ -4,6 +4,7 @@
 
 mod cluster;
 mod credentials;
+mod export;
 mod group_state;
 mod group_wire;
 mod groups;
@@ -22,6 +23,7 @@ pub use cluster::{
     RecoveryPlan, ReplicaRemains, ReplicaState,
 };
 pub use credentials::Credential;
+pub use export::{ExportedBatches, TopicExport};
 pub use group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember,
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,

@@ -65,6 +65,7 @@ pub use admin::{
     TransactionState, User, UserBuilder,
 };
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use admin::{ExportedBatches, TopicExport};
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
