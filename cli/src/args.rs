@@ -7,8 +7,8 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
 use crate::{
-    access, bench, cluster, completions, consume, group, log, migrate, produce, security, serve, topic,
-    transaction, user,
+    access, backup, bench, cluster, completions, consume, group, log, migrate, produce, security, serve,
+    topic, transaction, user,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -108,6 +108,7 @@ pub(crate) enum Command {
     User(user::Args),
     #[command(aliases = ["acl", "acls"])]
     Access(access::Args),
+    Backup(backup::Args),
     Log(log::Args),
     Bench(bench::Args),
     Completions(completions::Args),

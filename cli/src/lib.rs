@@ -5,6 +5,7 @@
 
 mod access;
 mod args;
+mod backup;
 mod bench;
 mod clock;
 mod cluster;
@@ -115,6 +116,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),
         Command::User(args) => block_on(interruptible(user::run(&context, args))),
         Command::Access(args) => block_on(interruptible(access::run(&context, args))),
+        Command::Backup(args) => block_on(interruptible(backup::run(&context, args))),
         // These commands handle signals themselves: they report how far they got, or clean up.
         Command::Consume(args) => block_on(consume::run(&context, args)),
         Command::Produce(args) => block_on(produce::run(&context, args)),

@@ -82,7 +82,7 @@ fn home(broker: &Broker) -> PathBuf {
 }
 
 /// The files with an extension in a directory and below it. The broker may remove some meanwhile.
-fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
+pub(crate) fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
         match path.extension() {

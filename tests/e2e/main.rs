@@ -8,6 +8,7 @@
 mod access;
 mod any_broker;
 mod api;
+mod backup;
 mod batches;
 mod beside;
 mod board;

@@ -15,6 +15,8 @@ mod report;
 mod sender;
 mod topic;
 
+pub(crate) use progress::Progress;
+
 use clap::Subcommand;
 
 use crate::context::Context;

@@ -1,0 +1,83 @@
+//! `caudal backup create`.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use caudal_transfer::backup::{self, CreateOptions, Created, Users};
+use serde::Serialize;
+
+use super::list::{Run, table};
+use super::{Selection, warn};
+use crate::bench::Progress;
+use crate::clock;
+use crate::context::Context;
+use crate::counted::counted;
+use crate::failure::Failure;
+use crate::values::parse_duration;
+
+const EXAMPLES: &str = "Examples:
+  caudal backup create /backups/prod
+  caudal backup create /backups/orders --topic 'orders*' --no-users";
+
+/// Back up records, topic settings, group offsets, users and ACLs; a later run copies only what is new
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// A new or empty directory, or an earlier backup of this cluster
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    #[command(flatten)]
+    selection: Selection,
+    /// Omit group offsets
+    #[arg(long)]
+    no_groups: bool,
+    /// Omit users and ACLs
+    #[arg(long)]
+    no_users: bool,
+    /// Omit the users' password hashes
+    #[arg(long)]
+    no_credentials: bool,
+    /// How long to wait for transactions that are open when the run begins
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
+    wait: Duration,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    #[serde(flatten)]
+    run: &'a Run,
+    copied_records: u64,
+    warnings: &'a [String],
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let client = context.connect().await?;
+    let names = client.admin().list_topics(false).await?.into_iter().map(|topic| topic.name).collect();
+    let unmatched =
+        |pattern| Failure::refused(format!("no topic matches {pattern:?}: see `caudal topic list`"));
+    let options = CreateOptions {
+        topics: args.selection.apply(names).map_err(unmatched)?,
+        users: match (args.no_users, args.no_credentials) {
+            (true, _) => Users::None,
+            (false, true) => Users::WithoutCredentials,
+            (false, false) => Users::All,
+        },
+        groups: !args.no_groups,
+        wait: args.wait,
+        now_ms: clock::wall_ms(),
+    };
+    let records = Arc::new(AtomicU64::new(0));
+    let progress = Progress::start(context, "copied", Arc::clone(&records));
+    let Created { manifest, warnings } = backup::create(&client, &args.directory, &options, &records).await?;
+    drop(progress);
+    warn(context, &warnings);
+    let (run, copied_records) = (Run::of(&manifest), records.load(Ordering::Relaxed));
+    if context.json {
+        return context.print_json(&Document { run: &run, copied_records, warnings: &warnings });
+    }
+    context.print_table(&table(&[run]))?;
+    context.note(&format!("copied {} to {}", counted(copied_records, "record"), args.directory.display()));
+    Ok(())
+}

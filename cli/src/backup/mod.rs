@@ -1,0 +1,99 @@
+//! `caudal backup`: create, list, verify, restore.
+
+mod create;
+mod list;
+mod restore;
+mod verify;
+
+use caudal_transfer::backup::Error;
+use caudal_transfer::import;
+use clap::Subcommand;
+
+use crate::context::Context;
+use crate::failure::{Code, Failure, code_of};
+use crate::glob;
+
+const EXAMPLES: &str = "Examples:
+  caudal backup create /backups/prod
+  caudal backup verify /backups/prod
+  caudal backup restore /backups/prod
+  caudal backup restore /backups/prod --topic orders --as orders-old --until 2026-11-01T12:00:00Z";
+
+/// Back up a running cluster to a directory, and restore it
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Create(create::Args),
+    #[command(alias = "ls")]
+    List(list::Args),
+    Verify(verify::Args),
+    Restore(restore::Args),
+}
+
+/// Runs one of the commands.
+pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    match args.command {
+        Command::Create(args) => create::run(context, args).await,
+        Command::List(args) => list::run(context, &args),
+        Command::Verify(args) => verify::run(context, args).await,
+        Command::Restore(args) => restore::run(context, args).await,
+    }
+}
+
+/// The topics that a command applies to.
+#[derive(Debug, clap::Args)]
+struct Selection {
+    /// Only this topic; * and ? are wildcards; can be repeated [default: all topics]
+    #[arg(short, long = "topic", value_name = "PATTERN", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// Leave out this topic; * and ? are wildcards; can be repeated
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    exclude: Vec<String>,
+}
+
+impl Selection {
+    /// The selected names. The error is a pattern that matches none.
+    fn apply(&self, mut names: Vec<String>) -> Result<Vec<String>, &str> {
+        let is_unmatched = |pattern: &&String| !names.iter().any(|name| glob::matches(pattern, name));
+        if let Some(pattern) = self.topics.iter().find(is_unmatched) {
+            return Err(pattern);
+        }
+        let any =
+            |patterns: &[String], name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name));
+        names.retain(|name| (self.topics.is_empty() || any(&self.topics, name)) && !any(&self.exclude, name));
+        Ok(names)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        let code = match &error {
+            Error::Client(cause)
+            | Error::Import(import::Error::Client(cause))
+            | Error::Fetch { cause, .. }
+            | Error::Groups { cause }
+            | Error::Users { cause }
+            | Error::Credentials { cause } => code_of(cause),
+            _ => Code::Refused,
+        };
+        let advice = match error {
+            Error::Damaged { .. } => {
+                "; replace it from another copy, or use an earlier run or another directory"
+            }
+            _ => "",
+        };
+        Failure::new(code, format!("{error}{advice}"))
+    }
+}
+
+fn warn(context: &Context, warnings: &[String]) {
+    for warning in warnings {
+        context.note(&format!("warning: {warning}"));
+    }
+}

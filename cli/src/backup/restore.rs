@@ -1,0 +1,142 @@
+//! `caudal backup restore`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use caudal_transfer::backup::{Backup, Manifest, Restore, RestoreOptions, Summary};
+use serde::Serialize;
+
+use super::{Selection, warn};
+use crate::bench::Progress;
+use crate::context::Context;
+use crate::counted::counted;
+use crate::failure::Failure;
+use crate::table::Table;
+use crate::values::{Time, show_size};
+use crate::{clock, glob};
+
+const EXAMPLES: &str = "Examples:
+  caudal backup restore /backups/prod --dry-run
+  caudal backup restore /backups/prod
+  caudal backup restore /backups/prod --topic orders --as orders-old --until 2026-11-01T12:00:00Z";
+
+/// Restore a backup with its original offsets; never overwrites a topic, and resumes if it was interrupted
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The backup
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    #[command(flatten)]
+    selection: Selection,
+    /// Restore a single topic under this name
+    #[arg(long = "as", value_name = "NAME", requires = "topics")]
+    new_name: Option<String>,
+    /// Restore this run [default: the latest]
+    #[arg(long, value_name = "N")]
+    run: Option<u64>,
+    /// End each partition before its first record with a later timestamp
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    until: Option<Time>,
+    /// The replication factor [default: the original one, if the cluster has enough brokers]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    replicas: Option<i32>,
+    /// Do not restore users and ACLs; implied by --topic
+    #[arg(long)]
+    no_users: bool,
+    /// Leave topics that already exist as they are, instead of failing
+    #[arg(long)]
+    skip_existing: bool,
+    /// Leave this many offsets unused after the backup's end, so that the offsets of lost records are not reused
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    skip_offsets: u32,
+    /// Show what would be restored without changing anything
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    dry_run: bool,
+    run: u64,
+    #[serde(flatten)]
+    summary: &'a Summary,
+    restored_records: u64,
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let backup = Backup::open(&args.directory)?;
+    let manifest = backup.manifest(args.run)?;
+    let options = RestoreOptions {
+        topics: topics(&backup, &manifest, &args)?,
+        until_ms: args.until.map(|time| time.resolve(clock::wall_ms())),
+        replicas: args.replicas,
+        users: !args.no_users && args.selection.topics.is_empty(),
+        skip_existing: args.skip_existing,
+        skip_offsets: args.skip_offsets,
+    };
+    let client = context.connect().await?;
+    let restore = Restore::plan(&client, &backup, &manifest, &options).await?;
+    let (summary, records) = (restore.summary(), Arc::new(AtomicU64::new(0)));
+    warn(context, &summary.warnings);
+    if !args.dry_run {
+        let _progress = Progress::start(context, "restored", Arc::clone(&records));
+        let unfinished =
+            |error| Failure::from(error).about("the restore is unfinished; run it again to resume");
+        restore.run(&records).await.map_err(unfinished)?;
+    }
+    let (dry_run, run, restored_records) = (args.dry_run, manifest.run, records.load(Ordering::Relaxed));
+    if context.json {
+        return context.print_json(&Document { dry_run, run, summary, restored_records });
+    }
+    context.print_table(&table(summary))?;
+    let [topics, users, acls] =
+        [(summary.topics.len(), "topic"), (summary.users, "user"), (summary.acls, "ACL")]
+            .map(|(count, noun)| counted(count as u64, noun));
+    context.note(&match dry_run {
+        true => format!("would restore {topics}, {users} and {acls} from run {run}"),
+        false => format!(
+            "restored {topics}, {}, {users} and {acls} from run {run}",
+            counted(restored_records, "record")
+        ),
+    });
+    Ok(())
+}
+
+/// The selected topics, with their new names.
+fn topics(backup: &Backup, manifest: &Manifest, args: &Args) -> Result<BTreeMap<String, String>, Failure> {
+    let names = manifest.topics.iter().map(|topic| topic.name.clone()).collect();
+    let names = args.selection.apply(names).map_err(|pattern| {
+        // The topic may have been deleted before this run.
+        let runs = backup.runs().unwrap_or_default().into_iter().rev();
+        let mut manifests = runs.filter_map(|run| backup.manifest(Some(run)).ok());
+        let other = manifests.find(|it| it.topics.iter().any(|topic| glob::matches(pattern, &topic.name)));
+        let advice = other.map_or("--dry-run without --topic lists them".to_owned(), |it| {
+            format!("pass --run {}, the latest run that has one", it.run)
+        });
+        Failure::refused(format!("no topic of run {} matches {pattern:?}: {advice}", manifest.run))
+    })?;
+    if args.new_name.is_some() && names.len() != 1 {
+        return Err(Failure::usage(format!(
+            "--as needs exactly one topic, but {} are selected",
+            names.len()
+        )));
+    }
+    Ok(names.into_iter().map(|name| (name.clone(), args.new_name.clone().unwrap_or(name))).collect())
+}
+
+fn table(summary: &Summary) -> Table {
+    let mut table = Table::new(&["topic", "partitions", "replicas", "groups", "size"]).right(&[1, 2, 3, 4]);
+    for topic in &summary.topics {
+        table.row([
+            topic.name.clone(),
+            topic.partitions.to_string(),
+            topic.replicas.to_string(),
+            topic.groups.to_string(),
+            show_size(topic.bytes),
+        ]);
+    }
+    table
+}

@@ -1,0 +1,64 @@
+//! `caudal backup verify`.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use caudal_transfer::backup::{self, Backup, Verified};
+use serde::Serialize;
+
+use crate::bench::Progress;
+use crate::context::{Context, print, tell};
+use crate::counted::counted;
+use crate::failure::Failure;
+use crate::values::show_size;
+
+const EXAMPLES: &str = "Examples:
+  caudal backup verify /backups/prod
+  caudal backup verify /backups/prod --run 12";
+
+/// Read a backup and check all its checksums; needs no broker
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The backup
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    /// Check only the files of this run [default: all runs]
+    #[arg(long, value_name = "N")]
+    run: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    runs: u64,
+    files: u64,
+    bytes: u64,
+    records: u64,
+    problems: &'a [String],
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let (backup, records) = (Backup::open(&args.directory)?, Arc::new(AtomicU64::new(0)));
+    let progress = Progress::start(context, "verified", Arc::clone(&records));
+    let Verified { runs, files, bytes, problems } = backup::verify(&backup, args.run, &records).await?;
+    drop(progress);
+    let problems: Vec<String> = problems.iter().map(ToString::to_string).collect();
+    let records = records.load(Ordering::Relaxed);
+    if context.json {
+        context.print_json(&Document { runs, files, bytes, records, problems: &problems })?;
+    } else if problems.is_empty() {
+        let [runs, files, records] = [(runs, "run"), (files, "data file"), (records, "record")]
+            .map(|(count, noun)| counted(count, noun));
+        print(format!("intact: {runs}, {files}, {records}, {}\n", show_size(bytes)).as_bytes())?;
+    } else {
+        problems.iter().for_each(|problem| tell(problem));
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::refused(format!(
+        "{} is damaged: replace these files from another copy, or create a backup in a new directory",
+        args.directory.display()
+    )))
+}

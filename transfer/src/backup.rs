@@ -1,0 +1,30 @@
+//! Backups in a directory: [`create`] adds a run, [`verify`] checks all runs, and [`Restore`] imports one into a cluster.
+//!
+//! `docs/guides/backup.md` defines the format. A *copy* is a sequence of data files that covers consecutive offsets of one
+//! partition. The files are the only record of progress; a run's manifest names the copy of each partition, and its end.
+
+mod access;
+mod create;
+mod cursor;
+mod directory;
+mod error;
+mod files;
+mod limits;
+mod manifest;
+mod partition;
+mod reader;
+mod replay;
+mod restore;
+mod rewind;
+mod verify;
+mod writer;
+
+pub use create::{CreateOptions, Created, Users, create};
+pub use directory::Backup;
+pub use error::{Damage, Error};
+pub use manifest::{Manifest, Partition, Topic};
+pub use restore::{Restore, RestoreOptions, RestoredTopic, Summary};
+pub use verify::{Verified, verify};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,37 @@
+//! The limits of backup and restore, each with its reason.
+
+use std::time::Duration;
+
+/// A data file ends with the read that takes it to this size. A kill loses at most the unfinished files, and a file is still in
+/// the page cache when a restore reads it for the second time.
+pub(super) const FILE_BYTES: u64 = 64 * 1024 * 1024;
+
+/// One fetch, or one read of a data file, unless a single batch is larger.
+pub(super) const CHUNK_BYTES: u32 = 4 * 1024 * 1024;
+
+/// Partitions that are backed up or verified at a time. Each holds two chunks, or one batch of at most 16 MiB.
+pub(super) const READ_PARTITIONS: usize = 8;
+
+/// Partitions that are restored at a time. Most of them wait for a commit.
+pub(super) const RESTORE_PARTITIONS: usize = 32;
+
+/// The chunks that a restore holds. Preparing and encoding them can triple this.
+pub(super) const RESTORE_BYTES: u32 = 48 * 1024 * 1024;
+
+/// The largest batch in a data file: twice what a broker stores, and less than [`RESTORE_BYTES`].
+pub(super) const BATCH_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Topics, group offsets or ACLs in one request; the lowest of the broker's limits.
+pub(super) const ITEMS_PER_REQUEST: usize = 1_000;
+
+/// The pause before a request is repeated.
+pub(super) const POLL: Duration = Duration::from_millis(20);
+
+/// Consecutive fetches that may return nothing although records exist: about a minute, for repairs and quotas.
+pub(super) const EMPTY_FETCHES_MAX: u32 = 3_000;
+
+/// How often one run copies a partition again because compaction removed tombstones faster than they were read.
+pub(super) const RECOPIES_MAX: u32 = 5;
+
+/// The problems that a verification reports before it stops.
+pub(super) const PROBLEMS_MAX: usize = 100;

@@ -1,0 +1,127 @@
+//! Backs up one partition.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use caudal_client::{ExportedBatches, TopicExport};
+use tokio::sync::watch;
+
+use super::Error;
+use super::cursor::{Break, Cursor};
+use super::limits::{CHUNK_BYTES, EMPTY_FETCHES_MAX, POLL, RECOPIES_MAX};
+use super::manifest::Partition;
+use super::writer::Writer;
+use crate::tasks::blocking;
+
+/// One partition of a run.
+pub(super) struct Job {
+    pub(super) export: TopicExport,
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) directory: PathBuf,
+    /// Its entry in the previous run.
+    pub(super) previous: Option<Partition>,
+    /// Its high watermark at the beginning of the run.
+    pub(super) target: i64,
+    pub(super) is_compacted: bool,
+    /// Whether the run still waits for open transactions.
+    pub(super) waits: watch::Receiver<bool>,
+    /// The records that the run has copied.
+    pub(super) records: Arc<AtomicU64>,
+}
+
+/// The result of a [`Job`].
+pub(super) struct Copied {
+    pub(super) entry: Partition,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Job {
+    pub(super) async fn run(self) -> Result<Copied, Error> {
+        let (directory, previous) = (self.directory.clone(), self.previous);
+        let (mut writer, damage) = blocking(move || Writer::open(directory, previous)).await?;
+        let mut warnings: Vec<String> = damage.iter().map(|damage| self.recopied(damage)).collect();
+        let files = writer.files();
+        let known = previous.filter(|entry| entry.copy == files.copy).map(|entry| entry.end);
+        let end = files.end().or(known);
+        let copied = files.first().or(end).unwrap_or(0)..end.unwrap_or(0);
+        let mut cursor = Cursor::new(copied, self.target, self.is_compacted);
+        let (mut has_begun, mut recopies, mut empty_fetches) = (end.is_some(), 0, 0);
+        let mut read = self.read(cursor.copied.end).await?;
+        loop {
+            let offset = cursor.copied.end;
+            if let Err(reason) = cursor.advance(&read) {
+                if std::mem::take(&mut has_begun) {
+                    warnings.push(self.recopied(&reason));
+                    recopies += u32::from(reason == Break::Tombstones);
+                    writer = blocking(move || writer.restart().map(|()| writer)).await?;
+                }
+                if recopies > RECOPIES_MAX {
+                    return Err(Error::Outpaced { topic: self.topic, partition: self.partition });
+                }
+                read = self.read(cursor.copied.end).await?;
+                continue;
+            }
+            let (end, batches) = (cursor.copied.end, std::mem::take(&mut read.batches));
+            has_begun |= end > offset;
+            let is_large = batches.iter().map(Bytes::len).sum::<usize>() > 2 * CHUNK_BYTES as usize;
+            let write = self.write(writer, offset, end, batches);
+            let waits = *self.waits.borrow();
+            if cursor.is_complete(&read, waits) {
+                writer = write.await?;
+                break;
+            }
+            empty_fetches =
+                if end == offset && end < read.last_stable_offset { empty_fetches + 1 } else { 0 };
+            if empty_fetches > EMPTY_FETCHES_MAX {
+                return Err(Error::Stalled { topic: self.topic.clone(), partition: self.partition, offset });
+            }
+            if end == offset {
+                tokio::time::sleep(POLL).await;
+            }
+            (writer, read) = match is_large {
+                true => (write.await?, self.read(end).await?),
+                false => tokio::try_join!(write, self.read(end))?,
+            };
+        }
+        let end = cursor.copied.end;
+        if end < cursor.target {
+            warnings.push(
+                self.warning(format!("the backup ends at offset {end}, where an open transaction begins")),
+            );
+        }
+        let entry = blocking(move || writer.flush().map(|()| writer.files().entry(read.log_start, end)));
+        Ok(Copied { entry: entry.await?, warnings })
+    }
+
+    async fn read(&self, offset: i64) -> Result<ExportedBatches, Error> {
+        let failed = |cause| Error::Fetch { topic: self.topic.clone(), partition: self.partition, cause };
+        self.export.read(self.partition, offset, CHUNK_BYTES).await.map_err(failed)
+    }
+
+    async fn write(
+        &self,
+        mut writer: Writer,
+        first: i64,
+        end: i64,
+        batches: Vec<Bytes>,
+    ) -> Result<Writer, Error> {
+        if first == end {
+            return Ok(writer);
+        }
+        let append = move || writer.append(first, end, &batches).map(|records| (writer, records));
+        let (writer, records) = blocking(append).await?;
+        self.records.fetch_add(records, Ordering::Relaxed);
+        Ok(writer)
+    }
+
+    fn recopied(&self, reason: &impl std::error::Error) -> String {
+        self.warning(format!("copied again from its log start, because {reason}"))
+    }
+
+    fn warning(&self, text: String) -> String {
+        format!("partition {} of topic {:?}: {text}", self.partition, self.topic)
+    }
+}

@@ -1,0 +1,91 @@
+//! Checks every file that a run of a backup refers to.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Error;
+use super::directory::Backup;
+use super::files::Files;
+use super::limits::{PROBLEMS_MAX, READ_PARTITIONS};
+use super::manifest::Partition;
+use super::reader::Reader;
+use crate::tasks::{blocking, concurrently};
+
+/// The result of a verification.
+#[derive(Debug, Default)]
+pub struct Verified {
+    /// The runs that were checked.
+    pub runs: u64,
+    /// The intact data files.
+    pub files: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// The first 100 files that are damaged, missing or unreadable.
+    pub problems: Vec<Error>,
+}
+
+/// Checks one run, or all. `records` counts the records in intact batches.
+///
+/// # Errors
+/// The backup has no such run. Damage is part of the result.
+pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>) -> Result<Verified, Error> {
+    let runs = run.map_or_else(|| backup.runs(), |run| Ok(vec![run]))?;
+    let (mut verified, mut seen) = (Verified::default(), BTreeSet::new());
+    // A run refers to all files of a copy that earlier runs do, so only the latest reference is checked.
+    for run in runs.into_iter().rev() {
+        verified.runs += 1;
+        let manifest = match backup.manifest(Some(run)) {
+            Ok(manifest) => manifest,
+            Err(error @ Error::UnknownRun { .. }) => return Err(error),
+            Err(error) => {
+                verified.problems.push(error);
+                continue;
+            }
+        };
+        verified.problems.extend(backup.passwords(&manifest).err());
+        let mut tasks = Vec::new();
+        for topic in &manifest.topics {
+            for (partition, &entry) in (0..).zip(&topic.partitions) {
+                let (directory, records) = (backup.partition(&topic.id, partition), Arc::clone(records));
+                if seen.insert((directory.clone(), entry.copy)) {
+                    tasks.push(async move {
+                        Ok::<_, Error>(blocking(move || check(&directory, &entry, &records)).await)
+                    });
+                }
+            }
+        }
+        for part in concurrently(READ_PARTITIONS, tasks).await? {
+            verified.files += part.files;
+            verified.bytes += part.bytes;
+            verified.problems.extend(part.problems);
+        }
+        verified.problems.truncate(PROBLEMS_MAX);
+    }
+    Ok(verified)
+}
+
+fn check(directory: &Path, entry: &Partition, records: &AtomicU64) -> Verified {
+    let mut verified = Verified::default();
+    let files = match Files::of(directory, entry) {
+        Ok(files) => files,
+        Err(error) => return Verified { problems: vec![error], ..verified },
+    };
+    for file in &files.list {
+        let read = Reader::open(files.path(file), *file).and_then(|mut reader| {
+            while reader.chunk_bytes() > 0 {
+                let count =
+                    reader.chunk()?.iter().map(|(header, _)| u64::from(header.count.unsigned_abs())).sum();
+                records.fetch_add(count, Ordering::Relaxed);
+            }
+            Ok(())
+        });
+        match read {
+            Ok(()) => (verified.files, verified.bytes) = (verified.files + 1, verified.bytes + file.bytes),
+            Err(error) if verified.problems.len() < PROBLEMS_MAX => verified.problems.push(error),
+            Err(_) => break,
+        }
+    }
+    verified
+}
