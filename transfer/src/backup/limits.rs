@@ -16,10 +16,10 @@ pub(super) const READ_PARTITIONS: usize = 8;
 pub(super) const RESTORE_PARTITIONS: usize = 32;
 
 /// The chunks that a restore holds. Preparing and encoding them can triple this.
-pub(super) const RESTORE_BYTES: u32 = 48 * 1024 * 1024;
+pub(super) const RESTORE_BYTES: u32 = 24 * 1024 * 1024;
 
-/// The largest batch in a data file: twice what a broker stores, and less than [`RESTORE_BYTES`].
-pub(super) const BATCH_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The largest batch in a data file: more than the 16 MiB that a broker stores, and what a restore can hold.
+pub(super) const BATCH_BYTES_MAX: usize = RESTORE_BYTES as usize;
 
 /// Topics, group offsets or ACLs in one request; the lowest of the broker's limits.
 pub(super) const ITEMS_PER_REQUEST: usize = 1_000;

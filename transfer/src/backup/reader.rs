@@ -48,9 +48,13 @@ impl Reader {
         left.min(self.next_batch.max(CHUNK_BYTES as usize))
     }
 
-    /// The whole batches in the next chunk, with their headers. There are none if the next batch needs a larger chunk.
-    pub(super) fn chunk(&mut self) -> Result<Vec<(Header, Bytes)>, Error> {
-        let mut buffer = vec![0; self.chunk_bytes()];
+    /// The memory for the next chunk.
+    pub(super) fn buffer(&self) -> Vec<u8> {
+        vec![0; self.chunk_bytes()]
+    }
+
+    /// Fills a [`Reader::buffer`], and returns its whole batches. There are none if the next batch needs a larger chunk.
+    pub(super) fn chunk(&mut self, mut buffer: Vec<u8>) -> Result<Vec<(Header, Bytes)>, Error> {
         self.handle.read_exact_at(&mut buffer, self.position).map_err(unreadable(&self.path))?;
         let (mut rest, mut batches) = (Bytes::from(buffer), Vec::new());
         self.next_batch = 0;

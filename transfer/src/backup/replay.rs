@@ -82,7 +82,9 @@ impl Input<'_> {
                 u32::try_from(reader.chunk_bytes()).expect("invariant: the size of a chunk is limited");
             let permit = Arc::clone(&self.replay.memory).acquire_many_owned(bytes).await;
             let permit = permit.expect("invariant: the semaphore is never closed");
-            let (chunk, reader) = blocking(move || reader.chunk().map(|chunk| (chunk, reader))).await?;
+            // Allocated here, because the allocator keeps freed memory for each thread.
+            let buffer = reader.buffer();
+            let (chunk, reader) = blocking(move || reader.chunk(buffer).map(|chunk| (chunk, reader))).await?;
             // On the runtime's thread, so that only one batch at a time is decompressed.
             let kept = cut(chunk, self.start, self.replay.until_ms.unwrap_or(i64::MAX));
             let (batches, cut) = kept.map_err(|cause| Damage::Records(cause).of(reader.path()))?;

@@ -42,7 +42,7 @@ fn read(partition: &Path, entry: &Partition) -> Result<Vec<Bytes>, Error> {
     for file in &files.list {
         let mut reader = Reader::open(files.path(file), *file)?;
         while reader.chunk_bytes() > 0 {
-            batches.extend(reader.chunk()?.into_iter().map(|(_, batch)| batch));
+            batches.extend(reader.chunk(reader.buffer())?.into_iter().map(|(_, batch)| batch));
         }
     }
     Ok(batches)
@@ -109,10 +109,10 @@ fn invalid_batches_with_a_correct_file_checksum_end_in_an_error_or_stay_within_t
         fs::write(&path, &bytes).unwrap();
         let file = DataFile { first: 0, end: 10, bytes: bytes.len() as u64, crc32c: crc32c::crc32c(&bytes) };
         let mut reader = Reader::open(path.clone(), file).unwrap();
-        if let Ok(batches) = reader.chunk() {
+        if let Ok(batches) = reader.chunk(reader.buffer()) {
             assert!(batches.iter().all(|(header, _)| (0..10).contains(&header.last_offset())));
             assert!(batches.is_sorted_by(|a, b| a.0.last_offset() < b.0.base_offset));
-            assert!(reader.chunk_bytes() == 0 || reader.chunk().is_err());
+            assert!(reader.chunk_bytes() == 0 || reader.chunk(reader.buffer()).is_err());
         }
     }
 }

@@ -75,8 +75,11 @@ fn check(directory: &Path, entry: &Partition, records: &AtomicU64) -> Verified {
     for file in &files.list {
         let read = Reader::open(files.path(file), *file).and_then(|mut reader| {
             while reader.chunk_bytes() > 0 {
-                let count =
-                    reader.chunk()?.iter().map(|(header, _)| u64::from(header.count.unsigned_abs())).sum();
+                let count = reader
+                    .chunk(reader.buffer())?
+                    .iter()
+                    .map(|(header, _)| u64::from(header.count.unsigned_abs()))
+                    .sum();
                 records.fetch_add(count, Ordering::Relaxed);
             }
             Ok(())
