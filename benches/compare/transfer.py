@@ -1,0 +1,101 @@
+#!/usr/bin/env python3
+"""Measures backup, restore and migration against synced produce throughput, and prints a line of JSON. See benches/README.md."""
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import closing
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
+
+import lifeline
+import machine
+from clients import Broken
+from packages import ROOT
+from servers import Caudal
+
+TOPIC, RECORD_BYTES = "events", 1024
+
+
+def measure(servers: Caudal, *arguments: str) -> tuple[float, int]:
+    """Runs a command. Returns its seconds, and its peak memory in bytes."""
+    machine.settle()
+    with tempfile.TemporaryFile() as log:
+        began = time.monotonic()
+        child = servers.cluster.caudal(*arguments, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        _, status, usage = os.wait4(child.pid, 0)
+        seconds, child.returncode = time.monotonic() - began, os.waitstatus_to_exitcode(status)
+        if child.returncode != 0:
+            log.seek(0)
+            raise Broken(f"caudal {' '.join(arguments)} exited with {child.returncode}:\n{log.read().decode()[-2000:]}")
+    return seconds, usage.ru_maxrss * 1024
+
+
+def require_all_records(servers: Caudal, options: argparse.Namespace) -> None:
+    partitions = servers.cluster.json("topic", "describe", TOPIC)["partitions"]
+    stored = sum(partition["high_watermark"] for partition in partitions)
+    if stored != options.records:
+        raise Broken(f"the copy has {stored} records, and the source {options.records}")
+
+
+def repeat(options: argparse.Namespace) -> dict[str, tuple[float, int]]:
+    results = {}
+    with tempfile.TemporaryDirectory(dir=options.work) as scratch:
+        backup = os.path.join(scratch, "backup")
+
+        def broker() -> closing[Caudal]:
+            return closing(Caudal(Path(tempfile.mkdtemp(dir=scratch)), 1, options.caudal.resolve()))
+
+        with broker() as source:
+            source.cluster.must("topic", "create", TOPIC, "-p", str(options.partitions))
+            load = ("--topic", TOPIC, "--size", str(RECORD_BYTES), "--records", str(options.records), "--no-verify")
+            results["produce"] = measure(source, "bench", "produce", *load)
+            results["backup"] = measure(source, "backup", "create", backup)
+            with broker() as target:
+                results["migrate"] = measure(target, "migrate", "--from", f"127.0.0.1:{source.ports[0]}", "--once")
+                require_all_records(target, options)
+        with broker() as target:
+            results["restore"] = measure(target, "backup", "restore", backup)
+            require_all_records(target, options)
+    return results
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("caudal", type=Path, help="the binary to measure")
+    parser.add_argument("--records", type=int, default=2_000_000, help="of 1 KiB; default: %(default)s")
+    parser.add_argument("--partitions", type=int, default=8, help="default: %(default)s")
+    parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
+    parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for data; default: target/compare")
+    options = parser.parse_args()
+    if min(options.records, options.partitions, options.repeats) < 1:
+        parser.error("--records, --partitions and --repeats must be 1 or more")
+    return options
+
+
+def main() -> None:
+    options = parse()
+    try:
+        options.work.mkdir(parents=True, exist_ok=True)
+        runs = [repeat(options) for _ in range(options.repeats)]
+    except (Broken, OSError) as failure:
+        sys.exit(f"error: {failure}")
+    results = {
+        command: {
+            "mb_per_second": round(statistics.median(options.records * RECORD_BYTES / run[command][0] for run in runs) / 1e6),
+            "share_of_produce": round(statistics.median(run["produce"][0] / run[command][0] for run in runs), 2),
+            "peak_mb": round(max(run[command][1] for run in runs) / 1e6),
+        }
+        for command in runs[0]
+    }
+    print(json.dumps({"machine": machine.describe(options.work), **results}))
+
+
+if __name__ == "__main__":
+    lifeline.main(main)
