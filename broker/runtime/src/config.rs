@@ -24,15 +24,16 @@ mod settings;
 #[cfg(test)]
 mod tests;
 mod text;
+mod values;
 
 pub use caudal_display::units::{parse_duration, parse_size, plain_topic_value};
 pub use console::{Console, ConsoleMode};
 pub use error::ConfigError;
-pub use keys::folder;
 pub use reference::reference;
 pub use security::{KeySource, Oidc, Security};
 pub use settings::{Setting, Source};
 pub use text::{not_toml, read_text};
+pub use values::folder;
 
 /// How a broker runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
