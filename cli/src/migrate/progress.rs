@@ -87,7 +87,7 @@ fn describe(progress: &Progress, new_bytes: u64, elapsed: Duration) -> String {
     text += &match progress.waiting {
         _ if is_current(progress) => "), caught up".to_owned(),
         0 => format!("), lag {}", number(progress.lag)),
-        waiting => format!("), {} not running", counted(waiting as u64, "partition")),
+        waiting => format!("), waiting for {}", counted(waiting as u64, "partition")),
     };
     text
 }

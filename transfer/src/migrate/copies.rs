@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_transfer_kafka::{Offsets, Partition};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 
 use super::limits::REFRESH_INTERVAL;
 use super::partition::{PartitionCopy, Position};
 use super::plan::{Status, TopicPlan};
 use super::{Error, Event, Migration, Progress};
+use crate::tasks::joined;
 
 /// The source's offsets at one moment.
 pub(super) type SourceOffsets = BTreeMap<Partition, Offsets>;
@@ -58,7 +59,7 @@ impl Copies {
         plan: &TopicPlan,
         until: Option<&SourceOffsets>,
     ) -> Result<(), Error> {
-        let target = migration.open(plan).await.map_err(|error| match error {
+        let (target, export) = migration.open(plan).await.map_err(|error| match error {
             error if error.is_transient() => error,
             error => plan.error(format!("cannot be created or updated: {error}")),
         })?;
@@ -69,6 +70,7 @@ impl Copies {
             let task = PartitionCopy {
                 migration: Arc::clone(migration),
                 target: target.clone(),
+                export: export.clone(),
                 until: until.map(|offsets| offsets[&partition].last_stable),
                 partition,
                 position,
@@ -121,25 +123,4 @@ impl Copies {
     pub(super) fn into_errors(self) -> impl Iterator<Item = Error> {
         self.0.into_values().flat_map(|copy| copy.errors)
     }
-}
-
-/// Runs the futures as tasks, at most `limit` at once, and returns their results in any order.
-pub(super) async fn concurrently<T: Send + 'static>(
-    limit: usize,
-    futures: impl IntoIterator<Item = impl Future<Output = T> + Send + 'static>,
-) -> Vec<T> {
-    let (mut tasks, mut results) = (JoinSet::new(), Vec::new());
-    for future in futures {
-        if tasks.len() >= limit {
-            results.extend(tasks.join_next().await.map(joined));
-        }
-        tasks.spawn(future);
-    }
-    results.extend(tasks.join_all().await);
-    results
-}
-
-/// Tasks are cancelled only by dropping their set, so an error is a panic.
-fn joined<T>(result: Result<T, JoinError>) -> T {
-    result.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }

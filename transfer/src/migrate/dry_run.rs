@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use caudal_client::{CreateOptions, IMPORT_SOURCE, NewTopic};
 
-use super::copies::{SourceOffsets, concurrently};
+use super::copies::SourceOffsets;
 use super::groups::capped;
 use super::limits::{COMPARISONS, FETCH_WAIT};
 use super::plan::{Status, TopicPlan, target_topics};
 use super::settings::Settings;
 use super::{Error, Migration};
+use crate::tasks::concurrently;
 
 /// What would be copied.
 #[derive(Debug)]
@@ -106,13 +107,15 @@ impl Migration {
         let not_empty = offsets.into_iter().filter(|(_, offsets)| offsets.log_start < offsets.last_stable);
         let samples = not_empty.map(|(partition, offsets)| {
             let (source, position) = (self.source.clone(), [(partition, offsets.log_start)]);
-            async move { source.fetch(&position, 1, FETCH_WAIT).await.pop()?.err() }
+            async move {
+                match source.fetch(&position, 1, FETCH_WAIT).await.pop().transpose().map_err(Error::from) {
+                    // Retention may have deleted the first batch meanwhile, or a leader may have changed.
+                    Err(error) if !error.is_transient() && !error.is_out_of_range() => Err(error),
+                    _ => Ok(()),
+                }
+            }
         });
-        // Retention may have deleted the first batch meanwhile, or a leader may have changed.
-        let mut errors = concurrently(COMPARISONS, samples).await.into_iter().flatten().map(Error::from);
-        match errors.find(|error| !error.is_transient() && !error.is_out_of_range()) {
-            Some(error) => Err(plan.error(format!("cannot be read: {error}"))),
-            None => Ok(()),
-        }
+        let sampled = concurrently(COMPARISONS, samples).await;
+        sampled.map(drop).map_err(|error| plan.error(format!("cannot be read: {error}")))
     }
 }

@@ -50,6 +50,8 @@ pub enum Error {
         "{0}; the topics stay in import mode, so run finish again when the source's clients have stopped"
     )]
     InUse(#[from] Activity),
+    #[error("another process created or changed a copy at the same time")]
+    CopyChanged,
     #[error("group {group}: {cause}")]
     Group { group: String, cause: Box<Error> },
     #[error("{partition} has offsets {copy:?} in Caudal, but {original:?} on the source; {RECOPY}")]
@@ -79,6 +81,8 @@ impl From<import::Error> for Error {
     fn from(error: import::Error) -> Error {
         match error {
             import::Error::Client(error) => Error::Target(error),
+            // The plan has checked the topic before.
+            import::Error::Occupied { .. } | import::Error::OtherSource { .. } => Error::CopyChanged,
             error => Error::Import(error),
         }
     }
@@ -94,17 +98,13 @@ impl Error {
                 ErrorKind::Busy | ErrorKind::Unreachable | ErrorKind::TimedOut | ErrorKind::UnknownOutcome
             ),
             Error::Group { cause, .. } => cause.is_transient(),
-            Error::Stalled { .. } | Error::Import(import::Error::Rewound { .. }) => true,
+            Error::Stalled { .. } | Error::CopyChanged | Error::Import(import::Error::Rewound { .. }) => true,
             _ => false,
         }
     }
 
     /// Whether an offset was deleted or truncated while it was being read.
     pub(super) fn is_out_of_range(&self) -> bool {
-        match self {
-            Error::Source(error) => matches!(error, kafka::Error::OffsetOutOfRange { .. }),
-            Error::Target(error) => error.kind() == ErrorKind::OutOfRange,
-            _ => false,
-        }
+        matches!(self, Error::Source(kafka::Error::OffsetOutOfRange { .. }))
     }
 }

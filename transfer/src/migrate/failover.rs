@@ -2,11 +2,11 @@
 
 use caudal_client::Client;
 
-use super::copies::concurrently;
 use super::limits::{FAILOVER_SKIP, REQUESTS};
 use super::plan::{migration_source, target_topics};
 use super::{Error, FinishedTopic, Selection};
 use crate::import::{self, Target};
+use crate::tasks::concurrently;
 
 /// A failover that has not changed anything yet.
 pub struct Failover {
@@ -45,11 +45,9 @@ impl Failover {
                 Target::attach(&self.client, &name, &source).await?.importers(0..partitions).await?;
             let skips = importers.into_iter().map(|mut importer| async move {
                 importer.advance_to(importer.end() + FAILOVER_SKIP).await?;
-                Ok::<_, Error>((importer.partition(), importer.end()))
+                Ok::<_, Error>(importer.end())
             });
-            let mut ends = concurrently(REQUESTS, skips).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-            ends.sort_unstable();
-            finished.push(FinishedTopic { name, ends: ends.into_iter().map(|(_, end)| end).collect() });
+            finished.push(FinishedTopic { name, ends: concurrently(REQUESTS, skips).await? });
         }
         let names: Vec<&str> = finished.iter().map(|topic| topic.name.as_str()).collect();
         import::finish(&self.client, &names).await?;

@@ -232,3 +232,17 @@ impl Migration {
         }
     }
 }
+
+#[test]
+fn a_new_record_or_commit_is_a_change_and_retention_is_not() {
+    let snapshot = |log_start, end, committed| {
+        let partition = Partition { topic: "t".to_owned(), topic_id: Default::default(), index: 0 };
+        let offsets = caudal_transfer_kafka::Offsets { log_start, last_stable: end, high_watermark: end };
+        let commits = [(("t".to_owned(), 0), (committed, String::new()))].into();
+        Snapshot { offsets: [(partition, offsets)].into(), groups: [("g".to_owned(), commits)].into() }
+    };
+    let check = |later| snapshot(0, 5, 3).check_unchanged(&later);
+    assert!(check(snapshot(2, 5, 3)).is_ok());
+    assert!(matches!(check(snapshot(0, 6, 3)), Err(Error::InUse(Activity::StillWritten { .. }))));
+    assert!(matches!(check(snapshot(0, 5, 4)), Err(Error::InUse(Activity::CommittingGroup { .. }))));
+}

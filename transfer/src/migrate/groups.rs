@@ -1,13 +1,14 @@
 //! Copies the committed offsets of consumer groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 
 use caudal_client::{Client, ErrorKind, NewOffset, Reason};
 use caudal_transfer_kafka::Group;
 
-use super::copies::concurrently;
 use super::limits::{OFFSETS_PER_COMMIT, REQUESTS};
 use super::{Error, Migration};
+use crate::tasks::concurrently;
 
 /// A group's offsets and their metadata, by topic and partition.
 pub(super) type Commits = BTreeMap<(String, i32), (i64, String)>;
@@ -92,10 +93,11 @@ pub(super) async fn commit_all(
         async move {
             let result = commit(&target, &group, &commits).await;
             let result = result.map(|()| commits).map_err(|error| group_error(&group, error.into()));
-            (group, result)
+            Ok::<_, Infallible>((group, result))
         }
     });
-    concurrently(REQUESTS, requests).await
+    let Ok(results) = concurrently(REQUESTS, requests).await;
+    results
 }
 
 async fn commit(target: &Client, group: &str, commits: &Commits) -> Result<(), caudal_client::Error> {
@@ -150,6 +152,5 @@ pub(super) async fn differences(target: &Client, expected: &GroupCommits) -> Res
             Ok(missing.collect::<Vec<_>>())
         }
     });
-    let groups: Result<Vec<_>, _> = concurrently(REQUESTS, requests).await.into_iter().collect();
-    Ok(groups?.into_iter().flatten().collect())
+    Ok(concurrently(REQUESTS, requests).await?.into_iter().flatten().collect())
 }

@@ -35,8 +35,8 @@ pub(super) const COMPARED_OFFSETS: i64 = 16;
 /// How many partitions are compared or sampled at once. Each holds one batch in memory.
 pub(super) const COMPARISONS: usize = 4;
 
-/// How many requests about groups or offsets are sent to the target at once.
-pub(super) const REQUESTS: usize = 32;
+/// How many requests about groups or offsets are sent at once. Each request to the source needs its own connection.
+pub(super) const REQUESTS: usize = 16;
 
 /// The offsets in one request to the target. With 4 KiB of metadata each, they still fit a request.
 pub(super) const OFFSETS_PER_COMMIT: usize = 500;

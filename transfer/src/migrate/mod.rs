@@ -99,6 +99,8 @@ pub struct Migration {
     source: kafka::Client,
     target: Client,
     fetcher: Fetcher,
+    /// Limit how many partitions look up their offsets at once, and how many read their copy.
+    lookups: Semaphore,
     comparisons: Semaphore,
     records: AtomicU64,
     bytes: AtomicU64,
@@ -119,6 +121,7 @@ impl Migration {
             fetcher: Fetcher::start(source.clone()),
             source,
             target,
+            lookups: Semaphore::new(limits::REQUESTS),
             comparisons: Semaphore::new(limits::COMPARISONS),
             records: AtomicU64::new(0),
             bytes: AtomicU64::new(0),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
-use caudal_client::Reason;
+use caudal_client::{Reason, TopicExport};
 use caudal_proto::batch::Header;
 use caudal_transfer_kafka::{Fetched, Partition};
 
@@ -41,6 +41,8 @@ impl Position {
 pub(super) struct PartitionCopy {
     pub(super) migration: Arc<Migration>,
     pub(super) target: Target,
+    /// Reads the copy.
+    pub(super) export: TopicExport,
     pub(super) partition: Partition,
     pub(super) position: Arc<Position>,
     /// Where to stop; `None` follows the source.
@@ -130,20 +132,20 @@ impl PartitionCopy {
     /// Finds the end of the copy, checks that the source still continues it, and moves its start to the source's.
     async fn resume(&mut self) -> Result<Importer, Error> {
         let (migration, partition) = (Arc::clone(&self.migration), self.partition.clone());
-        let turn = migration.comparisons.acquire().await;
+        let turn = migration.lookups.acquire().await;
         let importers = self.target.importers(partition.index..partition.index + 1).await?;
         let mut importer = importers.into_iter().next().expect("invariant: one importer for each partition");
         let mut offsets = migration.source.offsets(std::slice::from_ref(&partition)).await;
         let source = offsets.pop().expect("invariant: one result for each partition")?;
+        drop(turn);
         let end = importer.end();
         if end > source.high_watermark {
             return Err(Error::Truncated { partition, source_end: source.high_watermark, target_end: end });
         }
         let compared = (end - COMPARED_OFFSETS).max(importer.start()).max(source.log_start)..end;
-        if compared.is_empty() {
-            drop(turn);
-        } else {
-            let copy = Tail::of_target(&migration.target, &partition, compared.clone()).await?;
+        if !compared.is_empty() {
+            let turn = migration.comparisons.acquire().await;
+            let copy = Tail::of_target(&self.export, partition.index, compared.clone()).await?;
             drop(turn);
             let original = Tail::of_source(&migration.fetcher, &partition, compared).await?;
             if let Some(offset) = original.first_difference(&copy, self.tombstone_lifetime_ms.is_some()) {
@@ -151,7 +153,9 @@ impl PartitionCopy {
             }
             self.reached(copy.last_timestamp_ms());
         }
+        let turn = migration.lookups.acquire().await;
         importer.trim_to(source.log_start).await?;
+        drop(turn);
         if 0 < end && end < source.log_start {
             let last = source.log_start - 1;
             migration.report(Event::Warning(format!(

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Client, ConfigSource, ErrorKind, IMPORT_SOURCE, TopicAlteration, TopicDescription};
+use caudal_client::{
+    Client, ConfigSource, ErrorKind, IMPORT_SOURCE, TopicAlteration, TopicDescription, TopicExport,
+};
 use caudal_transfer_kafka::{self as kafka, Partition, Uuid};
 
 use super::origin::Origin;
@@ -103,8 +105,8 @@ impl Migration {
         Ok(plans.collect())
     }
 
-    /// Creates the copy of a topic, or updates its partitions and settings.
-    pub(super) async fn open(&self, plan: &TopicPlan) -> Result<Target, Error> {
+    /// Creates the copy of a topic, or updates its partitions and settings. Returns its writer and its reader.
+    pub(super) async fn open(&self, plan: &TopicPlan) -> Result<(Target, TopicExport), Error> {
         let spec = TargetSpec {
             name: plan.name.clone(),
             source: plan.origin.to_string(),
@@ -118,7 +120,9 @@ impl Migration {
                 result?;
             }
         }
-        Ok(target)
+        let admin = self.target.admin();
+        let (_, copy) = admin.describe_topics(&[&plan.name]).await?.pop().ok_or(Error::CopyChanged)?;
+        Ok((target, admin.export_from(&plan.name, copy?.id)))
     }
 }
 

@@ -5,15 +5,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use bytes::Bytes;
-use caudal_client::{Client, Start};
+use caudal_client::TopicExport;
 use caudal_proto::batch::{INFLATE_BYTES_MAX, records};
 use caudal_transfer_kafka::Partition;
 
 use super::Error;
 use super::fetcher::Fetcher;
 
-/// The consumer's buffer. It still receives larger batches, one at a time.
-const BUFFER_BYTES: usize = 1 << 20;
+/// The size of one read from the copy. A larger batch is still returned.
+const READ_BYTES: u32 = 1 << 20;
 
 /// What is kept of a record for the comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,21 +23,7 @@ struct Fingerprint {
     hash: u64,
 }
 
-impl Fingerprint {
-    fn new(
-        timestamp_ms: i64,
-        key: Option<Bytes>,
-        value: Option<Bytes>,
-        headers: impl Iterator<Item = (Bytes, Option<Bytes>)>,
-    ) -> Fingerprint {
-        let mut hasher = DefaultHasher::new();
-        (&key, &value).hash(&mut hasher);
-        headers.for_each(|header| header.hash(&mut hasher));
-        Fingerprint { timestamp_ms, is_tombstone: value.is_none(), hash: hasher.finish() }
-    }
-}
-
-/// The committed records in a range of offsets. Both sides skip batches that cannot be decoded.
+/// The committed records in a range of offsets. Batches that cannot be decoded are omitted.
 #[derive(Debug, Default)]
 pub(super) struct Tail(BTreeMap<i64, Fingerprint>);
 
@@ -54,35 +40,40 @@ impl Tail {
                 return Err(Error::Stalled { partition: partition.clone(), offset });
             }
             offset = delivery.fetched.next_offset;
-            let batches = delivery.fetched.batches.iter().flat_map(|batch| records(batch, INFLATE_BYTES_MAX));
-            let records = batches.flatten().flatten().take_while(|record| record.offset < range.end);
-            for record in records.filter(|record| record.offset >= range.start) {
-                let fingerprint =
-                    Fingerprint::new(record.timestamp, record.key, record.value, record.headers.iter());
-                tail.0.insert(record.offset, fingerprint);
-            }
+            tail.add(&delivery.fetched.batches, &range);
         }
         Ok(tail)
     }
 
     pub(super) async fn of_target(
-        target: &Client,
-        partition: &Partition,
+        copy: &TopicExport,
+        partition: i32,
         range: Range<i64>,
     ) -> Result<Tail, Error> {
-        let mut consumer = target.consumer().buffer_bytes(BUFFER_BYTES).build().await?;
-        consumer
-            .assign_until(&partition.topic, partition.index, Start::Offset(range.start), range.end)
-            .await?;
-        let mut tail = Tail::default();
-        while let Some(record) = consumer.next().await? {
-            let headers = record.headers.into_iter().map(|header| (header.key, header.value));
-            tail.0.insert(
-                record.offset,
-                Fingerprint::new(record.timestamp_ms, record.key, record.value, headers),
-            );
+        let (mut tail, mut offset) = (Tail::default(), range.start);
+        while offset < range.end {
+            let read = copy.read(partition, offset, READ_BYTES).await?;
+            if read.next_offset <= offset {
+                return Err(Error::CopyChanged);
+            }
+            offset = read.next_offset;
+            tail.add(&read.batches, &range);
         }
         Ok(tail)
+    }
+
+    fn add(&mut self, batches: &[Bytes], range: &Range<i64>) {
+        let records = batches.iter().flat_map(|batch| records(batch, INFLATE_BYTES_MAX)).flatten().flatten();
+        for record in records.take_while(|record| record.offset < range.end) {
+            if record.offset >= range.start {
+                let mut hasher = DefaultHasher::new();
+                (&record.key, &record.value).hash(&mut hasher);
+                record.headers.iter().for_each(|header| header.hash(&mut hasher));
+                let (timestamp_ms, is_tombstone) = (record.timestamp, record.value.is_none());
+                self.0
+                    .insert(record.offset, Fingerprint { timestamp_ms, is_tombstone, hash: hasher.finish() });
+            }
+        }
     }
 
     pub(super) fn last_timestamp_ms(&self) -> Option<i64> {
@@ -107,8 +98,7 @@ fn only_compaction_explains_a_missing_record_and_nothing_explains_a_changed_one(
     // One character per offset: a value, `_` for a tombstone, or a space for no record.
     let tail = |text: &str| {
         let records = (0..).zip(text.bytes()).filter(|(_, byte)| *byte != b' ').map(|(offset, byte)| {
-            let value = (byte != b'_').then(|| Bytes::from(vec![byte]));
-            (offset, Fingerprint::new(0, None, value, std::iter::empty()))
+            (offset, Fingerprint { timestamp_ms: 0, is_tombstone: byte == b'_', hash: byte.into() })
         });
         Tail(records.collect())
     };
