@@ -103,7 +103,7 @@ impl Copies {
         }
     }
 
-    /// The end of a partition's copy, if it is known to match the source.
+    /// The end of a partition's copy, if it is running or complete.
     pub(super) fn end(&self, topic: &str, partition: i32) -> Option<i64> {
         self.0.get(topic)?.positions.get(usize::try_from(partition).ok()?)?.end()
     }

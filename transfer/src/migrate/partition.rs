@@ -16,7 +16,7 @@ use crate::import::{Importer, Target};
 /// How far a partition is copied.
 #[derive(Debug)]
 pub(super) struct Position {
-    /// Negative unless the copy is known to match the source.
+    /// Negative from the start, and after an error, until a fetch has been imported.
     end: AtomicI64,
     lag: AtomicI64,
 }
@@ -26,7 +26,7 @@ impl Position {
         Position { end: AtomicI64::new(-1), lag: AtomicI64::new(0) }
     }
 
-    /// The end of the copy, if it is known to match the source.
+    /// The end of the copy, if it is running or complete.
     pub(super) fn end(&self) -> Option<i64> {
         Some(self.end.load(Relaxed)).filter(|end| *end >= 0)
     }
@@ -162,7 +162,6 @@ impl PartitionCopy {
                 "the source deleted offsets {end} to {last} of {partition} before they were copied"
             )));
         }
-        self.position.end.store(importer.end(), Relaxed);
         self.position.lag.store((source.last_stable - importer.end()).max(0), Relaxed);
         Ok(importer)
     }
