@@ -89,7 +89,10 @@ pub(super) async fn execute(
     };
     for planned in moves {
         match planned.in_progress {
-            true => execution.follow(planned),
+            true => {
+                let running = execution.admit(planned);
+                execution.running.push(running);
+            }
             false => execution.waiting.push_back(planned),
         }
     }
@@ -110,7 +113,10 @@ pub(super) async fn execute(
             biased;
             () = signals.next() => {
                 let running = execution.running.iter().map(|it| (it.planned.topic.as_str(), it.planned.partition));
-                cancel(context, admin, running).await?;
+                tokio::select! {
+                    cancelled = cancel(context, admin, running) => cancelled.map(drop)?,
+                    () = signals.next() => context.note(CONTINUE),
+                }
                 return Err(Failure::interrupted());
             }
             () = tokio::time::sleep(pause) => {}
@@ -171,7 +177,8 @@ impl Execution<'_> {
             }
             let Move { topic, partition, to, .. } = planned;
             let state = states.get(&(topic.as_str(), *partition)).copied();
-            if progress(planned, state) == Progress::NotStarted {
+            let is_new = progress(planned, state) == Progress::NotStarted;
+            if is_new {
                 match planned.is_copy() {
                     true => {
                         self.admin
@@ -181,19 +188,23 @@ impl Execution<'_> {
                     false => self.admin.move_partition(topic, *partition, to, false).await?,
                 }
             }
-            // In any other state, the next check finds out what has become of the partition.
-            if let Some(planned) = self.waiting.pop_front() {
-                self.follow(planned);
+            let Some(planned) = self.waiting.pop_front() else { break };
+            let running = self.admit(planned);
+            match is_new {
+                true => self.running.push(running),
+                // At once, so that a signal cannot cancel a move that something else has started.
+                false => self.check(running, state).await,
             }
         }
         Ok(())
     }
 
-    fn follow(&mut self, planned: Move) {
+    /// Gives a move its slots.
+    fn admit(&mut self, planned: Move) -> Running {
         self.slots.take(&planned);
         let started = clock::now();
         let overdue = Some(started + 2 * self.slots.duration_of(&planned) + PATIENCE);
-        self.running.push(Running { planned, started, overdue });
+        Running { planned, started, overdue }
     }
 
     /// Reports a move that has ended, and keeps any other.
