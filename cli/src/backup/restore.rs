@@ -22,6 +22,9 @@ const EXAMPLES: &str = "Examples:
   caudal backup restore /backups/prod
   caudal backup restore /backups/prod --topic orders --as orders-old --until 2026-11-01T12:00:00Z";
 
+/// Every secured cluster has its own, so it is restored only if it is selected.
+const AUDIT_TOPIC: &str = "__audit";
+
 /// Restore a backup with its original offsets; never overwrites a topic, and resumes if it was interrupted
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -108,7 +111,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 /// The selected topics, with their new names.
 fn topics(backup: &Backup, manifest: &Manifest, args: &Args) -> Result<BTreeMap<String, String>, Failure> {
     let names = manifest.topics.iter().map(|topic| topic.name.clone()).collect();
-    let names = args.selection.apply(names).map_err(|pattern| {
+    let mut names = args.selection.apply(names).map_err(|pattern| {
         // The topic may have been deleted before this run.
         let runs = backup.runs().unwrap_or_default().into_iter().rev();
         let mut manifests = runs.filter_map(|run| backup.manifest(Some(run)).ok());
@@ -118,6 +121,7 @@ fn topics(backup: &Backup, manifest: &Manifest, args: &Args) -> Result<BTreeMap<
         });
         Failure::refused(format!("no topic of run {} matches {pattern:?}: {advice}", manifest.run))
     })?;
+    names.retain(|name| name != AUDIT_TOPIC || !args.selection.topics.is_empty());
     if args.new_name.is_some() && names.len() != 1 {
         return Err(Failure::usage(format!(
             "--as needs exactly one topic, but {} are selected",

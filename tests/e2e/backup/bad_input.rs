@@ -67,6 +67,7 @@ fn nothing_is_restored_if_one_topic_already_exists() {
     site.ok("topic create t");
     site.feed("produce t -k k", "new\n");
     site.fails(&format!("backup restore {backup}"), "topic \"t\" already exists");
+    site.fails(&format!("backup restore {backup} -t another --replicas 3 --dry-run"), "replication factor 3");
     assert!(!site.ok("topic list").contains("another"));
     site.ok(&format!("backup restore {backup} --skip-existing"));
     site.feed("produce another", "writable\n");

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use caudal_harness::broker_bin::caudal_with;
 use caudal_harness::cluster_key::KeyFile;
+use caudal_harness::wait::polls;
 
 use super::*;
 
@@ -63,6 +64,7 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     source.ok("access deny * write t --host 192.0.2.1", "");
     let denied = source.error_as_ann("first-password", &format!("backup create {backup}")).unwrap();
     assert!(denied.contains("--no-users"), "{denied}");
+    assert!(polls().any(|()| source.ok("topic list", "").contains("__audit")));
     source.ok(&format!("backup create {backup}"), "");
     source.ok(&format!("backup create {backup} --no-credentials"), "");
     let credentials: Vec<_> = fs::read_dir(backup.path().join("credentials")).unwrap().flatten().collect();
@@ -75,6 +77,8 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     assert_eq!(target.users_and_acls(), source.users_and_acls());
     assert_eq!(target.error_as_ann("first-password", "consume t -e"), None);
 
+    target.ok(&format!("backup restore {backup} --topic __audit --as old-audit"), "");
+
     // An existing user is not overwritten.
     target.ok("user password ann --password-stdin", "second-password");
     target.ok(&format!("backup restore {backup} --run 1 --skip-existing"), "");
@@ -84,4 +88,5 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     let open = Site::start(1, &[]);
     open.fails(&format!("backup restore {backup}"), "--no-users");
     open.ok(&format!("backup restore {backup} --no-users"));
+    assert!(!open.ok("topic list").contains("__audit"));
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use caudal_client::{Client, ConfigSource, NewOffset, Reason, TopicAlteration};
+use caudal_client::{Client, ConfigSource, NewOffset, NewTopic, Reason, TopicAlteration};
 use tokio::sync::Semaphore;
 
 use super::Error;
@@ -83,7 +83,7 @@ struct Planned<'a> {
 }
 
 impl<'a> Restore<'a> {
-    /// Checks that the run's files exist with the right sizes, and that no topic would be overwritten.
+    /// Checks that the run's files exist with the right sizes, and that the topics can be created or resumed.
     ///
     /// # Errors
     /// Either check fails, or the cluster cannot be read.
@@ -115,6 +115,7 @@ impl<'a> Restore<'a> {
                 Files::of(&backup.partition(&topic.id, partition), entry)?;
             }
             let replicas = fit(&mut spec, topic.replicas, brokers, &mut summary.warnings);
+            validate(client, &spec).await?;
             let state = match earlier.as_ref().zip(earlier_topics.as_ref()) {
                 Some((run, topics)) => TopicState::rewound(
                     topic,
@@ -252,6 +253,15 @@ async fn is_wanted(client: &Client, spec: &TargetSpec, skip_existing: bool) -> R
         TargetState::Writable if skip_existing => Ok(false),
         TargetState::Writable => Err(Error::Exists { topic }),
     }
+}
+
+/// Asks the cluster whether it accepts the topic's name, replication factor and settings.
+async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_client::Error> {
+    let TargetSpec { name, partitions, replicas, config, .. } = spec.clone();
+    let topic = NewTopic { name, partitions: Some(partitions), replicas, configs: config };
+    let options = caudal_client::CreateOptions { validate_only: true, if_not_exists: true };
+    let results = client.admin().create_topics(vec![topic], options).await?;
+    results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
 
 /// Fits a topic to the size of the cluster, and returns its replication factor.
