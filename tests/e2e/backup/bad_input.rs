@@ -114,6 +114,7 @@ fn a_run_that_runs_out_of_space_leaves_the_earlier_ones_intact() {
 
 /// Runs a command again and again, and kills it a little later each time, until it succeeds.
 fn kill_until_done(site: &Site, line: &str) {
+    let mut was_killed = false;
     for millis in std::iter::successors(Some(0), |millis| Some(millis + 1 + millis / 3)) {
         let mut child = Command::new(binary())
             .args(line.split(' '))
@@ -125,9 +126,14 @@ fn kill_until_done(site: &Site, line: &str) {
         crate::load::pause(millis);
         child.kill().unwrap();
         let output = child.wait_with_output().unwrap();
-        if output.status.code().is_some() {
-            return assert!(output.status.success(), "{output:?}");
+        if output.status.success() {
+            return;
         }
+        // The last request of a killed restore may make the topics writable under the next one.
+        let is_killed = output.status.code().is_none();
+        let is_overtaken = was_killed && String::from_utf8_lossy(&output.stderr).contains("import mode");
+        assert!(is_killed || is_overtaken, "{output:?}");
+        was_killed |= is_killed;
         assert!(Duration::from_millis(millis) < PATIENCE, "{line} does not finish");
     }
 }
