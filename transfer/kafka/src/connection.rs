@@ -80,7 +80,7 @@ impl Connection {
         connection.negotiate().await?;
         match &security.sasl {
             Some(sasl) => sasl.authenticate(&mut connection).await?,
-            None => connection.hint = "; check whether the listener requires SASL",
+            None => connection.hint = "; check security.protocol: the listener may require SASL or TLS",
         }
         Ok(connection)
     }

@@ -43,7 +43,7 @@ impl Sasl {
                 format!("sasl.mechanism is {name}, but the listener offers {}", offered.join(", "))
             }
             ErrorCode::UNSUPPORTED_SASL_MECHANISM | ErrorCode::ILLEGAL_SASL_STATE => {
-                "the listener does not use SASL: set security.protocol to PLAINTEXT or SSL".to_owned()
+                "the listener offers no SASL on this connection: check security.protocol".to_owned()
             }
             code => return check(code, "the SASL handshake"),
         };

@@ -20,10 +20,13 @@ fn read(offset: i64, log: &[Bytes]) -> Result<Committed, Error> {
     committed(&partition(0), offset, log.concat().into(), &[])
 }
 
+/// Batches, each with whether its records are committed.
+type Log = Vec<(Bytes, bool)>;
+
 /// Interleaved transactions of three producers. Each step is a producer (3 has no transactions) and whether it writes or ends
-/// its transaction. Returns the batches with whether they are committed, and the aborted transactions with their markers' offsets.
-fn history(steps: &[(i64, Option<bool>)]) -> (Vec<(Bytes, bool)>, Vec<(AbortedTransaction, i64)>) {
-    let (mut log, mut aborted, mut end) = (Vec::<(Bytes, bool)>::new(), Vec::new(), 0);
+/// its transaction. Also returns the aborted transactions with their markers' offsets.
+fn history(steps: &[(i64, Option<bool>)]) -> (Log, Vec<(AbortedTransaction, i64)>) {
+    let (mut log, mut aborted, mut end) = (Log::new(), Vec::new(), 0);
     let mut open: BTreeMap<i64, (i64, Vec<usize>)> = BTreeMap::new();
     for (producer_id, ending) in steps.iter().copied().chain((0..3).map(|id| (id, Some(false)))) {
         let Some(commit) = ending.filter(|_| producer_id < 3) else {

@@ -143,7 +143,7 @@ async fn the_wrong_kind_of_server_is_named() {
     let failure =
         async || Client::connect(&broker.bootstrap(), Security::default()).await.unwrap_err().to_string();
     broker.on_bytes(Api::Metadata, |_, _| None);
-    assert!(failure().await.contains("requires SASL"));
+    assert!(failure().await.contains("may require SASL"));
     broker.on_bytes(Api::Metadata, |_, _| Some(vec![0x7f; 4]));
     assert!(failure().await.contains("the limit is"));
     broker.offer(&[(Api::Fetch, 8), (Api::Metadata, 6)]);
