@@ -3,8 +3,8 @@
 #
 #   run.sh [SCENARIO…]     without arguments, all of them
 #
-# Needs a JDK, Maven and kcat; Connect also needs PostgreSQL, and `registry` Java 21 or later. The jars are kept in the target
-# directory. CAUDAL_BIN: see ../../examples/brokers.sh.
+# Needs a JDK, Maven and kcat; Connect also needs PostgreSQL, `migration` OpenSSL, and `registry` Java 21 or later. The jars are kept
+# in the target directory. CAUDAL_BIN: see ../../examples/brokers.sh.
 set -Eeuo pipefail
 engines=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/kafka/both.sh
@@ -20,7 +20,14 @@ scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$na
 # `with_both` also passes the address of a single Caudal broker; the scenario starts its own three.
 mirror_from() { scenario mirror "$1"; }
 
-all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry)
+migration_from() {
+    python3 -m venv "$scratch/venv"
+    "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check confluent-kafka==2.16.2
+    PATH=$scratch/venv/bin:$PATH scenario migration "$1"
+}
+
+all=(connect connect-exactly-once samza streams streams-exactly-once flink4 flink5 flink5-pooling spark mirror registry
+    migration migration-kafka2)
 if [ $# -eq 0 ]; then set -- "${all[@]}"; fi
 for name in "$@"; do
     [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown scenario \"$name\"; choose from: ${all[*]}" >&2; exit 2; }
@@ -28,11 +35,13 @@ done
 
 for name in "$@"; do
     echo "--- $name"
-    fetch "${name%%-*}"
+    if [[ $name == migration* ]]; then fetch kafka "$here/pom.xml"; else fetch "${name%%-*}"; fi
     case $name in
     connect*) fetch debezium; scenario "${name//-/_}" ;;
     flink5-pooling) scenario flink flink5 POOLING ;;
     flink*) scenario flink "$name" INCREMENTING ;;
+    migration) migration_from kafka ;;
+    migration-kafka2) fetch kafka2; migration_from kafka2 ;;
     mirror) fetch_kafka; with_both 3 mirror_from ;;
     *) scenario "${name//-/_}" ;;
     esac

@@ -1,0 +1,172 @@
+"""`caudal migrate` copies from Apache Kafka under load, and Java and librdkafka clients continue on Caudal where they stopped.
+
+`orders` has a trimmed start and `accounts` is compacted. A Java program relays `orders` to `invoices` in transactions, of which it
+aborts some. `clicks` is trimmed and gains a partition during the migration.
+"""
+
+import itertools
+import json
+import signal
+import sys
+from collections import Counter
+from pathlib import Path
+
+from apache import Apache
+from checks import check, say, wait_until
+from load import Load
+from mirror import updates
+from programs import output
+from topics import Topics
+
+RETENTION_MS = 30 * 86_400_000
+COMPACTED = ["cleanup.policy=compact", "segment.bytes=1048576", "delete.retention.ms=3600000"]
+TOPICS = ("orders", "invoices", "accounts", "clicks")
+
+
+class Clients:
+    """The applications, which know nothing but their bootstrap servers."""
+
+    def __init__(self, programs, bootstrap):
+        self.programs, self.bootstrap, self.topics = programs, bootstrap, Topics(bootstrap)
+        self.java = ["java", "-cp", f"{programs.directory}/classes:{programs.jars}/kafka/*", "MigratedClients", bootstrap]
+
+    def administer(self, *arguments):
+        output(*self.java, *map(str, arguments))
+
+    def write(self, topic, lines, count, *options):
+        path = self.programs.directory / "lines"
+        path.write_text("".join(f"{line}\n" for line in itertools.islice(lines, count)))
+        output(*self.topics.producer(topic), *options, "-l", path)
+
+    def load(self, topic, lines, *options):
+        # -E: an outage of the only broker is not fatal.
+        return Load(self.programs, [*self.topics.producer(topic), "-E", *options], lines, step=10)
+
+    def relay(self):
+        return self.programs.start("relay", *self.java, "relay", "orders", "invoices")
+
+    def consumers(self, protocol):
+        """Starts the groups, and returns for each the topic that it reads."""
+        # Like the Java program, it commits only what it has printed.
+        librdkafka = [sys.executable, "-m", "librdkafka_client", "consume", self.bootstrap]
+        commands = {
+            ("java-classic", "orders"): [*self.java, "consume", "java-classic", "classic", "orders"],
+            ("java-current", "invoices"): [*self.java, "consume", "java-current", protocol, "invoices"],
+            ("librdkafka", "invoices"): [*librdkafka, "invoices", "librdkafka", "0", "classic"],
+        }
+        return {self.programs.start(group, *command): topic for (group, topic), command in commands.items()}
+
+    def consumed(self, consumer):
+        """What a group has received, on either cluster."""
+        lines = (self.programs.directory / f"{consumer.name}.log").read_text().splitlines()
+        return [line for line in lines if line.startswith("handle\t")]
+
+    def dump(self, topic, level="read_committed"):
+        """Every field of every record: offset, timestamp and its type, key, value and headers."""
+        options = ["-C", "-t", topic, "-e", "-J", "-X", "check.crcs=true", "-X", "fetch.wait.max.ms=20", "-X", f"isolation.level={level}"]
+        records = [json.loads(line) | {"broker": None} for line in output(*self.topics.kcat, *options).splitlines()]
+        # Each cluster compacts in its own time, so only the newest record of a key must be on both.
+        identity = "key" if topic == "accounts" else "offset"
+        return {(record["partition"], record[identity]): record for record in records}
+
+    def bounds(self, topic, partitions):
+        """The log start and the log end of each partition, as text."""
+        queries = ([word for index in range(partitions) for word in ("-t", f"{topic}:{index}:{time}")] for time in (-2, -1))
+        return [sorted(output(*self.topics.kcat, "-Q", *query).splitlines()) for query in queries]
+
+
+def prepare(old, orders, changes):
+    old.administer("create", "orders", 3)
+    old.administer("create", "invoices", 2, "message.timestamp.type=LogAppendTime")
+    old.administer("create", "accounts", 1, *COMPACTED)
+    old.administer("create", "clicks", 1)
+    old.write("orders", orders, 3000, "-z", "snappy")
+    old.administer("trim", "orders", 333)
+    old.write("clicks", (f"page={number}" for number in range(1000)), 1000, "-z", "gzip")
+    old.write("accounts", changes, 50_000, "-X", "batch.num.messages=100")
+    wait_until("Kafka has compacted accounts", lambda: len(old.topics.read("accounts")) < 50_000)
+
+
+def follow_under_load(brokers, programs, kafka, old, source):
+    """Restarts the source, the migration and a broker of the target in turn. Returns the running migration."""
+
+    def start():
+        return programs.start("migrate", brokers.binary, "migrate", "-b", brokers.address, *source, "--replicas", "3")
+
+    migration = start()
+    wait_until("the topics exist on Caudal", lambda: set(TOPICS) <= brokers.topics.names())
+    brokers.wait_for_records("orders", 200)
+    kafka.restart()
+    # Kafka saves its log starts only once a minute, so the kill may have undone the first trim.
+    old.administer("trim", "orders", 333)
+    old.administer("trim", "clicks", 600)
+    old.administer("grow", "clicks", 2)
+    old.write("clicks", ["page=late"], 1, "-p", "1")
+    wait_until("the new partition is copied", lambda: brokers.topics.ends("clicks").get(1), 1)
+    migration.stop(signal.SIGKILL)
+    say("killed the migration")
+    migration = start()
+    brokers.kill_leader("orders", 200)
+    return migration
+
+
+def compare(brokers, old, new):
+    for topic, partitions in zip(TOPICS, (3, 2, 1, 2), strict=True):
+        records = old.dump(topic)
+        check(f"the {len(records)} records of {topic} are equal in every field", new.dump(topic, "read_uncommitted"), records)
+        check("and so are its log starts and ends", new.bounds(topic, partitions), old.bounds(topic, partitions))
+    aborted = len(old.dump("invoices", "read_uncommitted")) - len(old.dump("invoices"))
+    check(f"{aborted} aborted records were left behind", aborted > 0)
+    check("Kafka's default retention became a topic setting", brokers.config("orders")["retention.ms"], str(RETENTION_MS))
+    check("accounts is still compacted", brokers.config("accounts")["cleanup.policy"], "compact")
+
+
+def continue_on_caudal(new, orders, protocol):
+    relay, consumers = new.relay(), new.consumers(protocol)
+    new.write("orders", orders, 1000)
+    expected = Counter(record.value for record in new.topics.read("orders"))
+
+    def relayed():
+        return Counter(record.value for record in new.topics.read("invoices"))
+
+    wait_until(f"each of {len(expected)} orders was relayed exactly once", relayed, expected)
+    for consumer, topic in consumers.items():
+        lines = Counter(f"handle\t0\t{one.partition}\t{one.offset}\t{one.value.decode()}\t." for one in new.topics.read(topic))
+        wait_until(f"{consumer.name} received each record exactly once", lambda one=consumer: Counter(new.consumed(one)), lines)
+    for program in (relay, *consumers):
+        program.stop()
+
+
+def run(brokers, programs, jars):
+    programs.compile("kafka", Path(__file__).with_name("MigratedClients.java"))
+    kafka = Apache(programs, jars, {"log.retention.ms": RETENTION_MS})
+    protocol = "consumer" if jars == "kafka" else "classic"
+    old, new = Clients(programs, kafka.bootstrap), Clients(programs, brokers.bootstrap)
+    source = ["--from", kafka.secured, "--source-config", str(kafka.client_properties)]
+    orders, accounts = (f"customer{number % 97}=order{number}" for number in itertools.count()), {}
+    changes = updates(accounts)
+    prepare(old, orders, changes)
+
+    plan = brokers.must("migrate", *source, "--dry-run").decode()
+    check("the dry run lists the topics and creates none", all(name in plan for name in TOPICS) and not brokers.topics.names() & {*TOPICS})
+    loads = [old.load("orders", orders, "-z", "lz4", "-H", "origin=shop"), old.load("accounts", changes)]
+    migration = follow_under_load(brokers, programs, kafka, old, source)
+
+    relay, consumers = old.relay(), old.consumers(protocol)
+    wait_until("every group has consumed records", lambda: all(len(old.consumed(one)) > 3000 for one in consumers))
+    code, _, error = brokers.run("migrate", "finish", *source, "--wait", "1s")
+    check(f"finish is rejected while clients are running: {error.strip()}", code, 1)
+    # Each stage stops before the one that feeds it, so that every group has records left to read.
+    for programs_of_stage, topic in ((consumers, "invoices"), ([relay], "orders")):
+        for program in programs_of_stage:
+            program.stop()
+        brokers.wait_for_records(topic, 100)
+    for load in loads:
+        load.finish()
+
+    say(brokers.must("migrate", "finish", *source).decode().strip())
+    check("the migration exits by itself", migration.wait(), 0)
+    compare(brokers, old, new)
+    check(f"accounts has the newest values of {len(accounts)} keys", new.topics.state("accounts"), accounts)
+    kafka.program.stop(signal.SIGKILL)
+    continue_on_caudal(new, orders, protocol)
