@@ -120,6 +120,7 @@ fn keys_that_act_reach_the_typed_configuration() {
         timestamp_before_ms: 8,
         deletes: false,
         compacts: true,
+        importing: false,
         compaction: CompactionConfig {
             dirty_ratio_ppm: 10_000,
             min_lag_ms: 9,
