@@ -7,7 +7,6 @@ mod lost_offsets;
 mod nodes;
 mod partitions;
 mod rebalance;
-mod rebuild;
 mod recover;
 mod recover_all;
 mod scrub;
@@ -15,8 +14,11 @@ mod topic_partition;
 
 use clap::Subcommand;
 
+pub(crate) use self::recover::GROUPS_TOPIC;
+pub(crate) use self::topic_partition::numbers;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::log::rebuild;
 
 const EXAMPLES: &str = "Examples:
   caudal cluster health

@@ -19,7 +19,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster recover --all --lost 2,3 --accept-loss --dry-run";
 
 /// The internal topic that stores consumer groups and transactions.
-pub(super) const GROUPS_TOPIC: &str = "__groups";
+pub(crate) const GROUPS_TOPIC: &str = "__groups";
 
 /// Force a partition back online after it has lost a majority of its replicas, or every copy of compacted records; this can lose data
 #[derive(Debug, clap::Args)]

@@ -24,7 +24,7 @@ impl FromStr for TopicPartition {
 }
 
 /// Node numbers, separated by commas.
-pub(super) fn numbers(numbers: &[i32]) -> String {
+pub(crate) fn numbers(numbers: &[i32]) -> String {
     numbers.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 

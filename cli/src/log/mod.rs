@@ -2,11 +2,14 @@
 //!
 //! [`files`] finds the files for a path; [`walk`] reads the frames of segments, and reports bytes that do not validate;
 //! [`clean`] checks the clean files of compacted topics.
+//!
+//! [`rebuild`] is `caudal cluster rebuild`, which also works on these files, but locks and changes them.
 
 mod clean;
 mod dump;
 mod entry;
 mod files;
+pub(crate) mod rebuild;
 mod resync;
 mod verify;
 mod walk;

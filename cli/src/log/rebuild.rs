@@ -89,7 +89,7 @@ struct Applied {
     changed: bool,
 }
 
-pub(super) fn run(context: &Context, args: Args) -> Result<(), Failure> {
+pub(crate) fn run(context: &Context, args: Args) -> Result<(), Failure> {
     match args.step {
         Step::Inspect { data_dir, out } => inspect(context, &data_dir, &out),
         Step::Plan { reports, out } => plan(context, &reports, out.as_deref()),

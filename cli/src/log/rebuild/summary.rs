@@ -3,8 +3,7 @@
 use caudal_broker::state::{Member, PartitionWithoutQuorum, RebuildPlan, RebuildSummary, RedirectedMove};
 use serde::Serialize;
 
-use crate::cluster::recover::GROUPS_TOPIC;
-use crate::cluster::topic_partition::numbers;
+use crate::cluster::{GROUPS_TOPIC, numbers};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
