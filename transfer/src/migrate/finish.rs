@@ -216,7 +216,8 @@ impl Migration {
         }
         for (partition, copy) in copies {
             let (first, last) = (before.offsets[&partition], after.offsets[&partition]);
-            if copy.end != last.high_watermark || !(first.log_start..=last.log_start).contains(&copy.start) {
+            // The copy may start later: after a crash, Kafka can return to an older log start and serve deleted records again.
+            if copy.end != last.high_watermark || copy.start < first.log_start.min(last.log_start) {
                 return Err(Error::OffsetsDiffer {
                     partition,
                     original: last.log_start..last.high_watermark,
