@@ -1,6 +1,5 @@
 //! Why an import fails.
 
-use caudal_client::Reason;
 use caudal_proto::batch;
 
 /// Why an import fails.
@@ -69,16 +68,4 @@ pub enum Error {
         /// Where the import must continue.
         end: i64,
     },
-}
-
-impl Error {
-    /// Whether the topic has left import mode.
-    pub fn is_finished(&self) -> bool {
-        matches!(self, Error::Client(error) if error.reason() == Some(Reason::NotImporting))
-    }
-
-    /// Whether the same call may succeed later.
-    pub fn is_retriable(&self) -> bool {
-        matches!(self, Error::Client(error) if error.is_retriable())
-    }
 }

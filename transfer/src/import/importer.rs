@@ -44,15 +44,6 @@ impl Importer {
         self.log.end
     }
 
-    /// Reads the start and the end again, which another importer may have moved.
-    ///
-    /// # Errors
-    /// [`Error::Client`], [`Error::Rewound`].
-    pub async fn refresh(&mut self) -> Result<(), Error> {
-        let log = self.import.bounds(self.partition).await?;
-        self.update(log)
-    }
-
     /// Appends the records of `batches` from [`Importer::end`] on, and returns how many of them are now in the log.
     ///
     /// The batches are committed ones, in offset order, and the source has no other records between the end and them.

@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use caudal_client::{Client, ErrorKind, IMPORT_SOURCE, NewTopic, TopicImport};
-use tokio::task::JoinSet;
 
 use super::{Error, Importer};
+use crate::tasks::concurrently;
 
 /// How many partitions are asked for their ends at once.
 const CONCURRENT_REQUESTS_MAX: usize = 64;
@@ -119,20 +119,9 @@ impl Target {
     ///
     /// # Errors
     /// [`Error::Client`].
-    pub async fn importers(&self, mut partitions: Range<i32>) -> Result<Vec<Importer>, Error> {
-        let (mut importers, mut opening) = (Vec::with_capacity(partitions.len()), JoinSet::new());
-        loop {
-            for partition in partitions.by_ref().take(CONCURRENT_REQUESTS_MAX - opening.len()) {
-                opening.spawn(Importer::open(self.import.clone(), self.name.clone(), partition));
-            }
-            match opening.join_next().await {
-                Some(Ok(importer)) => importers.push(importer?),
-                Some(Err(panicked)) => std::panic::resume_unwind(panicked.into_panic()),
-                None => break,
-            }
-        }
-        importers.sort_unstable_by_key(Importer::partition);
-        Ok(importers)
+    pub async fn importers(&self, partitions: Range<i32>) -> Result<Vec<Importer>, Error> {
+        let open = |partition| Importer::open(self.import.clone(), self.name.clone(), partition);
+        concurrently(CONCURRENT_REQUESTS_MAX, partitions.map(open).collect::<Vec<_>>()).await
     }
 }
 
