@@ -140,8 +140,8 @@ fn what_is_no_round_or_from_a_newer_broker_is_an_error() {
     assert_eq!(Groups::restore(&newer), Err(GroupsError::Level { what: "snapshot", found }));
     assert!(matches!(GroupRound::decode(&[255; 9]), Err(GroupsError::Malformed { .. })));
     assert!(matches!(Groups::restore(&[255; 9]), Err(GroupsError::Malformed { .. })));
-    // A command of group `g` with field 15: a kind of a later release that failed to raise the level.
-    assert_eq!(GroupRound::decode(&[8, 1, 26, 5, 10, 1, b'g', 122, 0]), Err(GroupsError::UnknownKind));
+    // A command of group `g` with field 100: a kind of a later release that failed to raise the level.
+    assert_eq!(GroupRound::decode(&[8, 1, 26, 6, 10, 1, b'g', 162, 6, 0]), Err(GroupsError::UnknownKind));
     assert_eq!(
         GroupRound::decode(&[8, 1, 26, 2, 66, 0]),
         Err(GroupsError::Field { what: "round", field: "group" })
