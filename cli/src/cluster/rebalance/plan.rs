@@ -12,6 +12,9 @@ const WEIGHT_MIN: u64 = 1024 * 1024;
 /// Two brokers are balanced if their loads differ by at most this percentage of the mean.
 const TOLERANCE_PERCENT: u64 = 10;
 
+/// Brokers of one rack share no partition, so leaders pass between them through a third broker: each step gets half.
+const LEADER_TOLERANCE_PERCENT: u64 = TOLERANCE_PERCENT / 2;
+
 /// A broker, as the planner sees it.
 #[derive(Debug, Clone)]
 pub(super) struct Broker {
@@ -47,9 +50,10 @@ pub(super) fn plan(brokers: &[Broker], partitions: &[Partition]) -> Vec<Vec<i32>
     movable.sort_by_key(|partition| Reverse(partition.bytes));
 
     let replicas = movable.iter().flat_map(|it| it.replicas.iter().map(|node| (*node, it.weight())));
-    Loads::new(brokers, replicas).balance(&mut movable, |loads, it| move_replica(loads, &racks, it));
+    Loads::new(brokers, replicas, TOLERANCE_PERCENT)
+        .balance(&mut movable, |loads, it| move_replica(loads, &racks, it));
     let leaders = movable.iter().filter_map(|it| Some((*it.replicas.first()?, it.weight())));
-    Loads::new(brokers, leaders).balance(&mut movable, move_leader);
+    Loads::new(brokers, leaders, LEADER_TOLERANCE_PERCENT).balance(&mut movable, move_leader);
 
     let target = |(before, after): (&Partition, Partition)| {
         let is_same = before.replicas.first() == after.replicas.first()
@@ -106,14 +110,14 @@ struct Loads {
 }
 
 impl Loads {
-    fn new(brokers: &[Broker], weights: impl Iterator<Item = (i32, u64)>) -> Loads {
+    fn new(brokers: &[Broker], weights: impl Iterator<Item = (i32, u64)>, tolerance_percent: u64) -> Loads {
         let mut by_broker: BTreeMap<i32, u64> =
             brokers.iter().filter(|broker| !broker.is_draining).map(|broker| (broker.id, 0)).collect();
         for (node, weight) in weights {
             by_broker.entry(node).and_modify(|load| *load += weight);
         }
         let mean = by_broker.values().sum::<u64>() / by_broker.len().max(1) as u64;
-        Loads { by_broker, mean, tolerance: mean * TOLERANCE_PERCENT / 100, may_overshoot: false }
+        Loads { by_broker, mean, tolerance: mean * tolerance_percent / 100, may_overshoot: false }
     }
 
     /// The brokers to which `from` should give this weight, each with the gap between the two.
