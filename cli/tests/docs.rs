@@ -18,13 +18,12 @@ fn flags(command: &Command) -> Flags {
     names
 }
 
-/// Every command without subcommands, by its full name, with its own flags.
+/// Every command that does something itself, by its full name, with its own flags.
 fn verbs(command: &Command, path: &str, found: &mut BTreeMap<String, Flags>) {
     for verb in command.get_subcommands() {
         let path = format!("{path} {}", verb.get_name());
-        if verb.has_subcommands() {
-            verbs(verb, &path, found);
-        } else {
+        verbs(verb, &path, found);
+        if !verb.has_subcommands() || !flags(verb).is_empty() {
             found.insert(path, flags(verb));
         }
     }
