@@ -37,11 +37,14 @@ def measure(servers: Caudal, *arguments: str) -> tuple[float, int]:
     return seconds, usage.ru_maxrss * 1024
 
 
-def require_all_records(servers: Caudal, options: argparse.Namespace) -> None:
-    partitions = servers.cluster.json("topic", "describe", TOPIC)["partitions"]
-    stored = sum(partition["high_watermark"] for partition in partitions)
-    if stored != options.records:
-        raise Broken(f"the copy has {stored} records, and the source {options.records}")
+def ends(servers: Caudal) -> list[int]:
+    partitions = servers.cluster.json("topic", "describe", TOPIC)["topics"][0]["partitions"]
+    return [partition["high_watermark"] for partition in partitions]
+
+
+def require_ends(copy: Caudal, expected: list[int]) -> None:
+    if (found := ends(copy)) != expected:
+        raise Broken(f"the copy's partitions end at {found}, and the source's at {expected}")
 
 
 def repeat(options: argparse.Namespace) -> dict[str, tuple[float, int]]:
@@ -56,13 +59,14 @@ def repeat(options: argparse.Namespace) -> dict[str, tuple[float, int]]:
             source.cluster.must("topic", "create", TOPIC, "-p", str(options.partitions))
             load = ("--topic", TOPIC, "--size", str(RECORD_BYTES), "--records", str(options.records), "--no-verify")
             results["produce"] = measure(source, "bench", "produce", *load)
+            expected = ends(source)
             results["backup"] = measure(source, "backup", "create", backup)
             with broker() as target:
                 results["migrate"] = measure(target, "migrate", "--from", f"127.0.0.1:{source.ports[0]}", "--once")
-                require_all_records(target, options)
+                require_ends(target, expected)
         with broker() as target:
             results["restore"] = measure(target, "backup", "restore", backup)
-            require_all_records(target, options)
+            require_ends(target, expected)
     return results
 
 
