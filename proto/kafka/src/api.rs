@@ -115,4 +115,11 @@ apis! {
     ConsumerGroupDescribe        69, 0..=1, flexible 0, consumer_group_describe;
     ListConfigResources          74, 0..=1, flexible 0, list_config_resources;
     DescribeTopicPartitions      75, 0..=0, flexible 0, describe_topic_partitions;
+    ShareGroupHeartbeat          76, 1..=1, flexible 0, share_group_heartbeat;
+    ShareGroupDescribe           77, 1..=1, flexible 0, share_group_describe;
+    ShareFetch                   78, 1..=2, flexible 0, share_fetch;
+    ShareAcknowledge             79, 1..=2, flexible 0, share_acknowledge;
+    DescribeShareGroupOffsets    90, 0..=1, flexible 0, describe_share_group_offsets;
+    AlterShareGroupOffsets       91, 0..=0, flexible 0, alter_share_group_offsets;
+    DeleteShareGroupOffsets      92, 0..=0, flexible 0, delete_share_group_offsets;
 }

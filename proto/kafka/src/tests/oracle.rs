@@ -38,6 +38,9 @@ const DIFFERENT: &[(Api, &[i16], &[&str])] = &[
     (Api::TxnOffsetCommit, &[6], &["topic_id: 00000000-0000-0000-0000-000000000000"]),
     (Api::DescribeLogDirs, &[5], &["is_cordoned: false"]),
     (Api::DeleteGroups, &[3], &[]),
+    (Api::ShareFetch, &[2], &["share_acquire_mode: 0", "is_renew_ack: false", "partition_max_bytes: 0"]),
+    (Api::ShareAcknowledge, &[2], &["is_renew_ack: false", "acquisition_lock_timeout_ms: 0"]),
+    (Api::DescribeShareGroupOffsets, &[1], &["lag: -1"]),
 ];
 
 /// Fields for which the two crates have different names.
@@ -161,4 +164,11 @@ oracle! {
     consumer_group_describe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
     list_config_resources: ListConfigResourcesRequest, ListConfigResourcesResponse;
     describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
+    share_group_heartbeat: ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
+    share_group_describe: ShareGroupDescribeRequest, ShareGroupDescribeResponse;
+    share_fetch: ShareFetchRequest, ShareFetchResponse;
+    share_acknowledge: ShareAcknowledgeRequest, ShareAcknowledgeResponse;
+    describe_share_group_offsets: DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
+    alter_share_group_offsets: AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse;
+    delete_share_group_offsets: DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse;
 }

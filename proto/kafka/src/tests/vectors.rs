@@ -127,3 +127,31 @@ fn offset_commit_version_1() {
         r#"group_id: "g", generation_id_or_member_epoch: 3, member_id: "m", retention_time_ms: -1, name: "t", topic_id: 00000000-0000-0000-0000-000000000000, partition_index: 1, committed_offset: 2, committed_leader_epoch: -1, commit_timestamp: 4, committed_metadata: "x""#,
     );
 }
+
+#[test]
+fn newest_versions_of_share_groups() {
+    check::<share_fetch::Request>(
+        Api::ShareFetch,
+        2,
+        "0267026d0000000100000002000000030000000400000005000000060701010100",
+        r#"group_id: "g", member_id: "m", share_session_epoch: 1, max_wait_ms: 2, min_bytes: 3, max_bytes: 4, max_records: 5, batch_size: 6, share_acquire_mode: 7, is_renew_ack: true"#,
+    );
+    check::<share_acknowledge::Request>(
+        Api::ShareAcknowledge,
+        2,
+        "0267026d00000003000100",
+        r#"group_id: "g", member_id: "m", share_session_epoch: 3, is_renew_ack: false"#,
+    );
+    check::<share_acknowledge::Response>(
+        Api::ShareAcknowledge,
+        2,
+        "0000000100000000000002010100",
+        "throttle_time_ms: 1, error_code: 0, acquisition_lock_timeout_ms: 2",
+    );
+    check::<describe_share_group_offsets::PartitionResult>(
+        Api::DescribeShareGroupOffsets,
+        1,
+        "00000001000000000000000200000003000000000000000400000000",
+        "partition_index: 1, start_offset: 2, leader_epoch: 3, lag: 4, error_code: 0",
+    );
+}

@@ -1,0 +1,32 @@
+//! DeleteShareGroupOffsets: removes topics from a share group.
+
+use bytestring::ByteString;
+use uuid::Uuid;
+
+use crate::error_code::ErrorCode;
+use crate::message::message;
+
+message! {
+    pub struct Request {
+        group_id: ByteString,
+        topics: Vec<Topic>,
+    }
+
+    pub struct Topic {
+        topic_name: ByteString,
+    }
+
+    pub struct Response {
+        throttle_time_ms: i32,
+        error_code: ErrorCode,
+        error_message: Option<ByteString>,
+        responses: Vec<TopicResult>,
+    }
+
+    pub struct TopicResult {
+        topic_name: ByteString,
+        topic_id: Uuid,
+        error_code: ErrorCode,
+        error_message: Option<ByteString>,
+    }
+}
