@@ -142,6 +142,7 @@ fn control(reply: &ControlReply) -> String {
             recovery.known_end,
             recovery.resume_at
         ),
+        ControlReply::Annotated(result) => format!("{result:?}"),
         ControlReply::Access(Ok((changed, _))) => format!("{changed:?}"),
         ControlReply::Access(Err(refusal)) | ControlReply::Recovered(Err(refusal)) => refused(refusal),
         ControlReply::Done(result) => match result {

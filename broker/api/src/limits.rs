@@ -78,6 +78,15 @@ pub const TOKEN_MS: u64 = 60 * 60 * 1000;
 /// How far the clock of an OpenID provider may differ from the cluster's time.
 pub const OIDC_LEEWAY_MS: i64 = 30_000;
 
+/// The longest remaining lifetime of a token that is signed with a user's key. Google's clients use one hour.
+pub const KEY_TOKEN_MS_MAX: i64 = 12 * 60 * 60 * 1000;
+
+/// The size of a user's RSA key. A larger key would make forged tokens expensive to reject.
+pub const USER_KEY_BITS: std::ops::RangeInclusive<u32> = 2048..=4096;
+
+/// The encoding of such a key, which is checked before it is parsed.
+pub const USER_KEY_BYTES_MAX: usize = 1024;
+
 /// How long a token with an unknown key waits for a fetch of the provider's keys; less than [`LOGIN_MS`].
 pub const OIDC_FETCH_WAIT_MS: u64 = 8_000;
 

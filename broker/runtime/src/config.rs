@@ -18,6 +18,7 @@ mod file;
 mod host;
 mod kafka_hints;
 mod keys;
+mod push;
 mod reference;
 mod security;
 mod settings;
@@ -29,6 +30,7 @@ mod values;
 pub use caudal_display::units::{parse_duration, parse_size, plain_topic_value};
 pub use console::{Console, ConsoleMode};
 pub use error::ConfigError;
+pub use push::{PushDestination, PushHost};
 pub use reference::reference;
 pub use security::{KeySource, Oidc, Security};
 pub use settings::{Setting, Source};
@@ -58,6 +60,8 @@ pub struct Config {
     pub kafka_auto_create_topics: bool,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
     pub kafka_partitions: i32,
+    /// `pubsub.push.allow`: where push subscriptions may deliver; empty if push is off.
+    pub push_allow: Vec<PushDestination>,
     /// `http.listen`: metrics, health and the console.
     pub http_listen: SocketAddr,
     /// `http.hosts`: further host names under which the console is served without a login.
@@ -241,6 +245,7 @@ impl Draft {
             kafka_advertise: Vec::new(),
             kafka_auto_create_topics: true,
             kafka_partitions: 0,
+            push_allow: Vec::new(),
             http_listen: nowhere,
             http_hosts: Vec::new(),
             console: Console::default(),

@@ -2,6 +2,7 @@
 //!
 //! Ids, salts and keys are drawn and derived by the caller, and travel in the command. No password is ever here.
 
+mod keys;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -16,8 +17,10 @@ use std::sync::Arc;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, ResourceType, Right, UserId};
 
+pub use self::keys::{KeyKind, UserKey};
 pub use self::rules::{EVERY, Rule, Rules};
 pub use self::user::{Credential, NewCredential, Password, Quota, SubjectKind, User, UserChange};
+use crate::level::{ACCESS_LEVEL, USER_KEYS_LEVEL};
 use crate::limits::{ACCESS_NAME_BYTES_MAX, RULES_MAX, RULES_PER_REQUEST_MAX, USERS_MAX};
 
 /// The topic of the audit trail.
@@ -29,6 +32,7 @@ pub struct Access {
     users: BTreeMap<UserId, Arc<User>>,
     by_name: BTreeMap<Arc<str>, UserId>,
     by_subject: BTreeMap<(SubjectKind, Arc<str>), UserId>,
+    by_key: BTreeMap<Arc<str>, UserId>,
     rules: Rules,
     /// It comes with the first user.
     salt_key: Option<SaltKey>,
@@ -51,6 +55,20 @@ pub enum AccessChange {
     AlterUser { name: String, change: UserChange },
     DeleteUser { name: String },
     AlterRules { remove: Vec<Rule>, add: Vec<Rule> },
+    AddKey { name: String, key: UserKey },
+    RevokeKey { name: String, id: String },
+}
+
+impl AccessChange {
+    pub(super) fn level(&self) -> u32 {
+        match self {
+            AccessChange::AddKey { .. } | AccessChange::RevokeKey { .. } => USER_KEYS_LEVEL,
+            AccessChange::CreateUser { .. }
+            | AccessChange::AlterUser { .. }
+            | AccessChange::DeleteUser { .. }
+            | AccessChange::AlterRules { .. } => ACCESS_LEVEL,
+        }
+    }
 }
 
 /// What a change has done.
@@ -179,6 +197,8 @@ impl Access {
                 after.rules.remove_user(&name);
             }
             AccessChange::AlterRules { remove, add } => changed = after.alter_rules(&remove, add)?,
+            AccessChange::AddKey { name, key } => changed.user = Some(after.add_key(&name, key)?),
+            AccessChange::RevokeKey { name, id } => changed.user = Some(after.revoke_key(&name, &id)?),
         }
         Ok((after, changed))
     }
@@ -219,7 +239,7 @@ impl Access {
         Ok(changed)
     }
 
-    /// Errors: its id, its name or one of its subjects is another user's.
+    /// Errors: its id, its name or one of its subjects or keys is another user's.
     fn put(&mut self, user: User) -> Result<Arc<User>, Refusal> {
         for subject in &user.subjects {
             if let Some(other) = self.by_subject.insert(subject.clone(), user.id).and_then(|id| self.user(id))
@@ -228,6 +248,11 @@ impl Access {
                     "subjects",
                     format!("{:?} is already mapped to user {:?}", subject.1, other.name),
                 ));
+            }
+        }
+        for key in &user.keys {
+            if self.by_key.insert(Arc::clone(&key.id), user.id).is_some() {
+                return Err(invalid("key", "it belongs to another user: generate a new one"));
             }
         }
         let user = Arc::new(user);
@@ -245,6 +270,9 @@ impl Access {
         self.by_name.remove(name);
         for subject in &user.subjects {
             self.by_subject.remove(subject);
+        }
+        for key in &user.keys {
+            self.by_key.remove(&key.id);
         }
         Ok(user)
     }

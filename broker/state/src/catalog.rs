@@ -6,6 +6,7 @@
 //! * `plan.rs`: checks a request, and turns it into a command or an answer (`items.rs`: for several topics; `bounds.rs`:
 //!   limits);
 //! * `apply.rs`: applies a command (`cluster.rs`: brokers, and the placement of replicas);
+//! * `annotations.rs`: named values that are stored with topics;
 //! * `groups.rs`: the topic that holds consumer groups;
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
 //! * `levels.rs`: the command level that the cluster uses;
@@ -25,6 +26,7 @@ use super::level::FIRST_LEVEL;
 use super::member::Member;
 use super::topic::Topic;
 
+mod annotations;
 mod apply;
 mod bounds;
 mod cluster;
@@ -40,6 +42,7 @@ mod survivors;
 #[cfg(test)]
 mod tests;
 
+pub use annotations::{Annotated, AnnotationChange, Annotations};
 pub use bounds::{ReplicaLimit, Takers};
 pub use snapshot::SnapshotError;
 
@@ -61,6 +64,7 @@ pub struct Catalog {
     /// The number of partitions and of replicas, over all topics.
     partitions: u64,
     replicas: u64,
+    annotation_bytes: u64,
     next_node: NodeId,
     next_replica: ReplicaId,
     next_producer: i64,
@@ -80,7 +84,7 @@ pub enum Delta {
         /// The first new partition.
         first: i32,
     },
-    /// A topic's configuration was changed.
+    /// A topic's configuration or annotations were changed.
     Configured(Arc<Topic>),
     /// A topic was deleted; its id is never used again.
     Deleted(Arc<Topic>),
@@ -114,6 +118,7 @@ impl Default for Catalog {
             members: Arc::default(),
             partitions: 0,
             replicas: 0,
+            annotation_bytes: 0,
             next_node: FIRST_NODE,
             next_replica: FIRST_CONTROL_REPLICA,
             next_producer: 1,
@@ -202,5 +207,6 @@ impl Catalog {
         let replicas: usize = topic.partitions.iter().map(|partition| partition.all().count()).sum();
         self.partitions = change(self.partitions, topic.partitions.len() as u64);
         self.replicas = change(self.replicas, replicas as u64);
+        self.annotation_bytes = change(self.annotation_bytes, annotations::size(&topic.annotations));
     }
 }

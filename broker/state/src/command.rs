@@ -6,8 +6,9 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::access::AccessChange;
+use super::catalog::AnnotationChange;
 use super::level::{
-    ACCESS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
+    ANNOTATIONS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
 };
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
@@ -35,6 +36,8 @@ pub enum Command {
     AlterTopics { topics: Vec<Alteration> },
     /// Adds partitions to a topic.
     AddPartitions(Growth),
+    /// Changes a topic's annotations.
+    Annotate(Box<AnnotationChange>),
     /// Assigns a producer id.
     InitProducer,
     /// Adds the founders of the cluster, in the order of their numbers. Has no effect if there is a broker.
@@ -159,7 +162,8 @@ impl Command {
             // An older release would ignore the condition.
             Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
             Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,
-            Command::Access(_) => ACCESS_LEVEL,
+            Command::Access(change) => change.level(),
+            Command::Annotate(_) => ANNOTATIONS_LEVEL,
             Command::DeleteTopics { .. }
             | Command::AddPartitions(_)
             | Command::InitProducer

@@ -36,6 +36,15 @@ pub(super) const IMPORT_LEVEL: u32 = 3;
 /// From this level on, a move can have its own rate limit.
 pub const MOVE_RATE_LEVEL: u32 = 3;
 
+/// From this level on, there are queues.
+pub const QUEUES_LEVEL: u32 = 3;
+
+/// From this level on, topics can have annotations.
+pub const ANNOTATIONS_LEVEL: u32 = 3;
+
+/// From this level on, users can have keys.
+pub const USER_KEYS_LEVEL: u32 = 3;
+
 /// The newest level that this release supports, for commands, rounds and snapshots. Each is written with the lowest level that
 /// supports all of it. A higher level than this stops the partition.
 pub const LEVEL: u32 = 3;

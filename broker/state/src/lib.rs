@@ -44,10 +44,13 @@ mod topic_wire;
 mod transactions;
 
 pub use access::{
-    AUDIT_TOPIC, Access, AccessChange, AccessChanged, Credential, Decision, EVERY, NewCredential, Password,
-    Quota, Rule, Rules, SaltKey, SubjectKind, User, UserChange,
+    AUDIT_TOPIC, Access, AccessChange, AccessChanged, Credential, Decision, EVERY, KeyKind, NewCredential,
+    Password, Quota, Rule, Rules, SaltKey, SubjectKind, User, UserChange, UserKey,
 };
-pub use catalog::{Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE, ReplicaLimit, SnapshotError, Takers};
+pub use catalog::{
+    Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
+    ReplicaLimit, SnapshotError, Takers,
+};
 pub use command::{Alteration, Command, CommandError, Growth, NewPartitions, TopicSpec};
 pub use groups::{
     Assignment, Assignor, Beat, CONSUMER, ClassicPhase, ClassicRequest, ClassicView, Commit, CommittedOffset,
@@ -57,8 +60,8 @@ pub use groups::{
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
 pub use level::{
-    ACCESS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
-    PLACEMENT_CHOSEN_LEVEL, TRANSACTIONS_LEVEL,
+    ACCESS_LEVEL, ANNOTATIONS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL,
+    MOVE_RATE_LEVEL, PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL, TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

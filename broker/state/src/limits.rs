@@ -54,6 +54,24 @@ pub const SUBJECT_BYTES_MAX: usize = 512;
 /// Salts that Kafka's tools bring; librdkafka's have 64 bytes.
 pub const SALT_BYTES_MAX: usize = 128;
 
+/// Keys of one user: as many as a Google service account can have.
+pub const KEYS_PER_USER_MAX: usize = 10;
+
+/// Keys of all users. Each takes up to 600 bytes in every snapshot of the catalog.
+pub const KEYS_MAX: usize = 20_000;
+
+/// The name of a topic's annotation: a prefix, and the name of a label or tag.
+pub const ANNOTATION_NAME_BYTES_MAX: usize = 256;
+
+/// What an annotation counts in addition to its name and value, so that the limits also bound the memory of tiny ones.
+pub const ANNOTATION_OVERHEAD_BYTES: u64 = 32;
+
+/// The annotations of one topic, which each change copies.
+pub const TOPIC_ANNOTATIONS_BYTES_MAX: u64 = 64 * 1024;
+
+/// The annotations of all topics: a snapshot of the catalog must fit into one frame between brokers.
+pub const ANNOTATIONS_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
 /// Groups of one coordinator partition.
 pub const GROUPS_MAX: usize = 50_000;
 

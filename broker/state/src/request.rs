@@ -6,6 +6,7 @@ use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 
 use super::access::{AccessChange, AccessChanged};
+use super::catalog::{Annotated, AnnotationChange};
 use super::command::{Command, NewPartitions};
 use super::member::NewMember;
 use super::recovery::Recovery;
@@ -44,6 +45,8 @@ pub enum Request {
         /// Checks the request without changing anything.
         validate_only: bool,
     },
+    /// Changes a topic's annotations.
+    Annotate(Box<AnnotationChange>),
     /// Gives an id to an idempotent producer.
     InitProducer {
         /// The id and epoch to continue from; `None` for a new id.
@@ -93,6 +96,7 @@ impl Request {
             | Request::MovePartition { .. } => true,
             Request::DeleteTopics { .. }
             | Request::AlterTopics { .. }
+            | Request::Annotate(_)
             | Request::RegisterNode(_)
             | Request::ReplaceControl { .. }
             | Request::Access(_)
@@ -138,6 +142,7 @@ pub enum Reply {
     AlterTopics(Vec<(String, Result<Vec<ConfigChange>, Refusal>)>),
     /// The number of partitions after the change.
     AddPartitions(Result<i32, Refusal>),
+    Annotated(Result<Annotated, Refusal>),
     /// The producer's id and epoch.
     InitProducer(Result<(i64, i16), Refusal>),
     RegisterNode(Registered),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
+use super::catalog::Annotations;
 use super::recovery::SuccessorReplica;
 use super::topic_config::{ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KEYS, TopicConfig, Values};
 
@@ -22,6 +23,7 @@ pub struct Topic {
     pub values: Values,
     /// Whether it is internal.
     pub internal: bool,
+    pub annotations: Arc<Annotations>,
 }
 
 /// The replicas of a partition.

@@ -1,6 +1,6 @@
 //! `caudal user list`, and how the other commands show a user.
 
-use caudal_client::{Quota, User};
+use caudal_client::{Quota, User, UserKey};
 use serde_json::{Value, json};
 
 use crate::context::Context;
@@ -9,18 +9,19 @@ use crate::table::Table;
 use crate::values::{show_size, show_time};
 
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
-    let users = context.connect().await?.admin().list_users().await?;
+    let admin = context.connect().await?.admin();
+    let users = admin.list_users().await?;
     if context.json {
         return context.print_json(&json!({"users": users.iter().map(document).collect::<Vec<_>>()}));
     }
-    context.print_table(&table(&users))
+    context.print_table(&table(&users, &admin.list_user_keys().await?))
 }
 
 pub(super) fn show_one(context: &Context, user: User) -> Result<(), Failure> {
     if context.json {
         return context.print_json(&json!({"user": document(&user)}));
     }
-    context.print_table(&table(&[user]))
+    context.print_table(&table(&[user], &[]))
 }
 
 pub(super) fn document(user: &User) -> Value {
@@ -47,15 +48,18 @@ fn limit(user: &User, wanted: Quota) -> Option<u64> {
     user.quotas.iter().find(|(quota, _)| *quota == wanted).map(|(_, limit)| *limit)
 }
 
-fn table(users: &[User]) -> Table {
+/// `keys` are sorted by user.
+fn table(users: &[User], keys: &[UserKey]) -> Table {
     let mut table =
         Table::new(&["user", "admin", "produce/s", "fetch/s", "requests/s", "connections", "credentials"])
             .right(&[2, 3, 4, 5]);
     for user in users {
+        let keys = keys[keys.partition_point(|key| key.user < user.name)..].iter();
         let logins = (!user.mechanisms.is_empty())
             .then(|| "password".to_owned())
             .into_iter()
             .chain(old_password(user))
+            .chain(keys.take_while(|key| key.user == user.name).map(|key| format!("{} key", key.kind)))
             .chain(user.certificate_subjects.iter().map(|subject| format!("certificate {subject}")))
             .chain(user.oidc_subjects.iter().map(|subject| format!("token {subject}")));
         let cells = [

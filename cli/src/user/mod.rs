@@ -1,8 +1,9 @@
-//! `caudal user`: create, list, alter, password, delete, certificate.
+//! `caudal user`: create, list, alter, password, delete, certificate, key, keys, revoke-key.
 
 mod broker_ca;
 mod certificate;
 mod clients;
+mod keys;
 mod list;
 mod login;
 mod password;
@@ -88,6 +89,24 @@ enum Verb {
         yes: bool,
     },
     Certificate(certificate::Args),
+    Key(keys::Args),
+    /// List the keys of users
+    #[command(after_help = "Examples:\n  caudal user keys\n  caudal user keys billing")]
+    Keys {
+        /// Only the keys of this user
+        name: Option<String>,
+    },
+    /// Revoke a user's key, and end the streams that use it
+    #[command(after_help = "Examples:\n  caudal user revoke-key billing KEY_ID")]
+    RevokeKey {
+        /// The user
+        name: String,
+        /// The key's id, from `caudal user keys`
+        id: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
 }
 
 /// Runs one of the commands.
@@ -126,5 +145,8 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             if context.json { context.print_json(&json!({"deleted": name})) } else { Ok(()) }
         }
         Verb::Certificate(args) => certificate::run(context, args).await,
+        Verb::Key(args) => keys::create(context, args).await,
+        Verb::Keys { name } => keys::list(context, name).await,
+        Verb::RevokeKey { name, id, yes } => keys::revoke(context, &name, &id, yes).await,
     }
 }

@@ -1,10 +1,13 @@
 //! Administration of users: their passwords, subjects and quotas.
 
+mod keys;
+
 use std::fmt;
 use std::time::Duration;
 
 use caudal_proto::v1 as wire;
 
+pub use self::keys::UserKey;
 use super::security::access;
 use super::{Admin, Credential};
 use crate::client::Repeat;

@@ -53,6 +53,11 @@ pub(super) enum ProvenBy {
         subject: (SubjectKind, Arc<str>),
         until_ms: Option<i64>,
     },
+    /// A token that is signed with one of the user's keys.
+    Key {
+        id: String,
+        until_ms: i64,
+    },
     /// A certificate with the user's id, or the broker that forwards its request.
     ClusterKey,
 }
@@ -112,6 +117,8 @@ impl Login {
             }
             ProvenBy::Subject { subject, until_ms } if user.subjects.contains(subject) => *until_ms,
             ProvenBy::Subject { .. } => return Err(ended("this subject is no longer mapped to the user")),
+            ProvenBy::Key { id, until_ms } if user.key(id).is_some() => Some(*until_ms),
+            ProvenBy::Key { .. } => return Err(ended("the key was revoked")),
             ProvenBy::ClusterKey => None,
         };
         Ok((user, until_ms))

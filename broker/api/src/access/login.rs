@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::caller::{Caller, Identity, ProvenBy};
 use super::tokens::Claims;
-use super::{Security, random};
+use super::{Security, random, service_account};
 use crate::errors::{check_count, shown};
 use crate::limits::{SALT_BYTES, SCRAM_MESSAGE_BYTES_MAX, TOKEN_MS};
 
@@ -67,7 +67,9 @@ impl Security {
             str::from_utf8(header).ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
         let value = value.trim();
         if scheme.eq_ignore_ascii_case("bearer") {
-            return if value.contains('.') {
+            return if let Some(token) = service_account::Token::parse(value) {
+                Ok((self.by_key(caller, &token)?, u64::MAX))
+            } else if value.contains('.') {
                 Ok((self.by_oidc(caller, value).await?, u64::MAX))
             } else {
                 self.by_token(value)
@@ -157,6 +159,15 @@ impl Security {
         let identity = identity
             .ok_or_else(|| self.failed(caller, "", "the subject of this token is not mapped to a user"))?;
         self.audit_login(caller, &identity, "OIDC");
+        Ok(identity)
+    }
+
+    fn by_key(&self, caller: &Caller, token: &service_account::Token<'_>) -> Result<Identity, Refusal> {
+        let verified = token.verify(self.views.catalog().access(), self.clock.now().wall_ms);
+        let (user, id, until_ms) = verified.map_err(|why| self.failed(caller, "", why))?;
+        let method = format!("key {id}");
+        let identity = self.identity(user, ProvenBy::Key { id, until_ms });
+        self.audit_login(caller, &identity, &method);
         Ok(identity)
     }
 

@@ -57,9 +57,9 @@ enum Key {
 }
 
 #[derive(Deserialize)]
-struct Header {
-    kid: Option<String>,
-    alg: Option<String>,
+pub(super) struct Header {
+    pub(super) kid: Option<String>,
+    pub(super) alg: Option<String>,
     /// Extensions that a verifier must understand.
     crit: Option<serde::de::IgnoredAny>,
 }
@@ -218,12 +218,12 @@ impl Provider {
     }
 }
 
-fn header(token: &str) -> Option<Header> {
+pub(super) fn header(token: &str) -> Option<Header> {
     let header: Header = serde_json::from_slice(&decode(token.split_once('.')?.0)?).ok()?;
     header.crit.is_none().then_some(header)
 }
 
-fn decode(text: &str) -> Option<Vec<u8>> {
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text).ok()
 }
 

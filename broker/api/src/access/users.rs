@@ -2,9 +2,7 @@
 //! A password never leaves the broker that got it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::tls::Mode;
@@ -15,8 +13,6 @@ use caudal_broker_state::{
 use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
 use caudal_proto::v1;
-use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
 use super::check::Allowed;
 use super::random;
@@ -24,10 +20,7 @@ use crate::RequestContext;
 use crate::cluster::control;
 use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
-use crate::limits::{ACCESS_APPLIED_WAIT_MS, PASSWORD_BYTES_MAX, SALT_BYTES};
-
-/// The pause before a broker is asked again whether it has applied a change.
-const ASK_AGAIN: Duration = Duration::from_millis(10);
+use crate::limits::{PASSWORD_BYTES_MAX, SALT_BYTES};
 
 impl RequestContext {
     /// All users and rules.
@@ -159,27 +152,9 @@ pub(super) async fn decide(
     else {
         return Err(mismatched_reply());
     };
-    let ((changed, revision), catalog) = (decided?, context.views.catalog());
-    let waiting: JoinSet<()> =
-        catalog.members().map(|member| applied(context.clone(), member.id, revision)).collect();
-    // A slow broker gets it later; the change is made all the same.
-    let _ = timeout(Duration::from_millis(ACCESS_APPLIED_WAIT_MS), waiting.join_all()).await;
+    let (changed, revision) = decided?;
+    control::wait_for_brokers(context, revision).await;
     Ok(changed)
-}
-
-async fn applied(context: RequestContext, node: NodeId, revision: u64) {
-    while context.views.is_up(node) && revision_at(&context, node).await.is_some_and(|there| there < revision)
-    {
-        sleep(ASK_AGAIN).await;
-    }
-}
-
-async fn revision_at(context: &RequestContext, node: NodeId) -> Option<u64> {
-    if Some(node) == context.views.node() {
-        return Some(context.views.catalog().revision());
-    }
-    let mut other = forward::access(context.channel(node).ok()?);
-    Some(other.describe_security(v1::DescribeSecurityRequest {}).await.ok()?.get_ref().revision)
 }
 
 /// Replaces the password of a change by what SCRAM keeps of it.

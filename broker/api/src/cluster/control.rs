@@ -3,13 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{AccessChange, Quota, Reply, Request, SubjectKind, UserChange};
-use tokio::time::timeout;
+use caudal_proto::v1;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
+use super::forward;
 use crate::RequestContext;
 use crate::access::check::Allowed;
-use crate::limits::LEVEL_WAIT_MS;
+use crate::limits::{ACCESS_APPLIED_WAIT_MS, LEVEL_WAIT_MS};
+
+/// The pause before a broker is asked again whether it has applied a change.
+const ASK_AGAIN: Duration = Duration::from_millis(10);
 
 /// If the request needs a newer command level than the cluster uses, the cluster begins to use that level, and the request is
 /// sent again.
@@ -46,6 +53,30 @@ async fn at_its_level(context: &RequestContext, allowed: Allowed, asked: &Reques
     }
 }
 
+/// Waits until the live brokers have applied this revision of the catalog, so that a client sees its change on each of them.
+pub(crate) async fn wait_for_brokers(context: &RequestContext, revision: u64) {
+    let catalog = context.views.catalog();
+    let waiting: JoinSet<()> =
+        catalog.members().map(|member| applied(context.clone(), member.id, revision)).collect();
+    // A slow broker gets it later; the change is made all the same.
+    let _ = timeout(Duration::from_millis(ACCESS_APPLIED_WAIT_MS), waiting.join_all()).await;
+}
+
+async fn applied(context: RequestContext, node: NodeId, revision: u64) {
+    while context.views.is_up(node) && revision_at(&context, node).await.is_some_and(|there| there < revision)
+    {
+        sleep(ASK_AGAIN).await;
+    }
+}
+
+async fn revision_at(context: &RequestContext, node: NodeId) -> Option<u64> {
+    if Some(node) == context.views.node() {
+        return Some(context.views.catalog().revision());
+    }
+    let mut other = forward::access(context.channel(node).ok()?);
+    Some(other.describe_security(v1::DescribeSecurityRequest {}).await.ok()?.get_ref().revision)
+}
+
 /// A sentence for each thing that a request has changed.
 fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
     match (asked, reply) {
@@ -63,6 +94,11 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
             .collect(),
         (Request::AddPartitions { name, count, validate_only: false, .. }, Reply::AddPartitions(Ok(_))) => {
             vec![format!("added {count} partitions to topic {name:?}")]
+        }
+        (Request::Annotate(change), Reply::Annotated(Ok(result)))
+            if result.applied && !change.set.is_empty() =>
+        {
+            vec![format!("changed annotations of topic {:?}: {:?}", change.name, change.set.keys())]
         }
         (Request::MovePartition { topic, partition, validate_only: false, .. }, Reply::Done(Ok(()))) => {
             vec![format!("began to move {topic}:{partition}")]
@@ -84,6 +120,8 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
                 vec![format!("altered user {name:?}: {}", of_user(change))]
             }
             AccessChange::DeleteUser { name } => vec![format!("deleted user {name:?}")],
+            AccessChange::AddKey { name, key } => vec![format!("added key {} to user {name:?}", key.id)],
+            AccessChange::RevokeKey { name, id } => vec![format!("revoked key {id} of user {name:?}")],
             AccessChange::AlterRules { remove, add } => {
                 let removed = remove.iter().map(|rule| format!("removed rule: {rule}"));
                 removed.chain(add.iter().map(|rule| format!("added rule: {rule}"))).collect()

@@ -1,6 +1,7 @@
 //! Finds, describes and changes topics. A topic is found only for a caller with the permission that its request needs.
 
 mod admin;
+mod annotations;
 mod describe;
 mod expected_id;
 mod leaders;

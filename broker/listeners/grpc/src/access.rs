@@ -53,6 +53,30 @@ impl AccessService for Access {
         reply(context.list_users())
     }
 
+    async fn create_user_key(
+        &self,
+        request: Request<v1::CreateUserKeyRequest>,
+    ) -> Reply<v1::CreateUserKeyResponse> {
+        let (context, request) = split(request);
+        reply(context.create_user_key(request).await)
+    }
+
+    async fn list_user_keys(
+        &self,
+        request: Request<v1::ListUserKeysRequest>,
+    ) -> Reply<v1::ListUserKeysResponse> {
+        let (context, _) = split(request);
+        reply(context.list_user_keys())
+    }
+
+    async fn revoke_user_key(
+        &self,
+        request: Request<v1::RevokeUserKeyRequest>,
+    ) -> Reply<v1::RevokeUserKeyResponse> {
+        let (context, request) = split(request);
+        reply(context.revoke_user_key(request).await)
+    }
+
     async fn alter_rules(&self, request: Request<v1::AlterRulesRequest>) -> Reply<v1::AlterRulesResponse> {
         let (context, request) = split(request);
         reply(context.alter_rules(request).await)

@@ -52,6 +52,22 @@ impl TopicService for Topics {
         reply(context.add_partitions(request).await)
     }
 
+    async fn get_topic_annotations(
+        &self,
+        request: Request<v1::GetTopicAnnotationsRequest>,
+    ) -> Reply<v1::GetTopicAnnotationsResponse> {
+        let (context, request) = split(request);
+        reply(context.topic_annotations(&request.names))
+    }
+
+    async fn annotate_topic(
+        &self,
+        request: Request<v1::AnnotateTopicRequest>,
+    ) -> Reply<v1::AnnotateTopicResponse> {
+        let (context, request) = split(request);
+        reply(context.annotate_topic(request).await)
+    }
+
     async fn trim_topic(&self, request: Request<v1::TrimTopicRequest>) -> Reply<v1::TrimTopicResponse> {
         let (context, request) = split(request);
         reply(context.trim_topic(request).await)

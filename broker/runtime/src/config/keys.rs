@@ -9,6 +9,7 @@ use super::error::unknown;
 use super::values::{boolean, host, host_and_port, listen, not_blank, one_of, path, seed};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
+    push,
 };
 
 /// A key of the configuration.
@@ -147,6 +148,16 @@ pub(super) const KEYS: &[Key] = &[
             }
             _ => Err("expected an integer greater than 0".to_owned()),
         },
+    },
+    Key {
+        name: "pubsub.push.allow",
+        kind: Kind::List,
+        default: None,
+        example: "hooks.example.com:443,10.1.0.0/16:*",
+        doc: "The destinations of Pub/Sub push subscriptions: HOST:PORT or NETWORK:PORT, where PORT may be \
+              *. Private and loopback addresses must be listed as addresses or networks, not by name. Push \
+              is off unless this is set. Use the same list on all brokers.",
+        set: |config, text| push::destinations(text).map(|list| config.push_allow = list),
     },
     Key {
         name: "http.listen",

@@ -103,6 +103,7 @@ const ALL_KEYS: &str = r#"
 shards = 2
 poll_us = 7
 stall_timeout_ms = 5000
+pubsub.push.allow = ["A.example.org.:443"]
 [data]
 dir = "/var/lib/caudal"
 [grpc]
@@ -166,6 +167,7 @@ fn every_key_reaches_its_place() {
         kafka_advertise: vec!["b1:4".into()],
         kafka_auto_create_topics: false,
         kafka_partitions: 3,
+        push_allow: vec![PushDestination { host: PushHost::Name("a.example.org".into()), port: Some(443) }],
         http_listen: "127.0.0.1:3".parse().unwrap(),
         http_hosts: vec!["a.example.org".into(), "b".into()],
         console: Console { mode: Some(ConsoleMode::ReadOnly), path: "/tools/caudal".into() },

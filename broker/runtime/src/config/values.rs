@@ -86,7 +86,7 @@ pub(super) fn seed(text: &str) -> Result<String, String> {
 }
 
 /// A DNS name or an IPv4 address that one can connect to.
-fn is_host_name(host: &str) -> bool {
+pub(super) fn is_host_name(host: &str) -> bool {
     let label = |label: &str| {
         !label.is_empty()
             && label.len() <= 63

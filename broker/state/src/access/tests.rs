@@ -26,7 +26,7 @@ fn add(rule: Rule) -> AccessChange {
     AccessChange::AlterRules { remove: Vec::new(), add: vec![rule] }
 }
 
-fn two_users() -> Catalog {
+pub(super) fn two_users() -> Catalog {
     let mut catalog = Catalog::default();
     apply(&mut catalog, create("ann", 1, UserChange::default())).unwrap();
     apply(&mut catalog, create("bob", 2, UserChange::default())).unwrap();

@@ -7,7 +7,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::UserId;
 use caudal_proto::scram::{ITERATIONS, ITERATIONS_MAX, Keys, Mechanism};
 
-use super::{EVERY, check_text, invalid};
+use super::{EVERY, UserKey, check_text, invalid};
 use crate::limits::{ACCESS_NAME_BYTES_MAX, SALT_BYTES_MAX, SUBJECT_BYTES_MAX, SUBJECTS_PER_USER_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +17,8 @@ pub struct User {
     pub admin: bool,
     pub credentials: BTreeMap<Mechanism, Credential>,
     pub subjects: BTreeSet<(SubjectKind, Arc<str>)>,
+    /// In the order in which they were added.
+    pub keys: Vec<UserKey>,
     /// A quota that is absent is no limit.
     pub quotas: BTreeMap<Quota, u64>,
     /// The newest [`Password::generation`].
@@ -95,8 +97,8 @@ impl User {
             let why = "it must not contain \":\", start with \"(\", start or end with a space, or be \"*\"";
             return Err(invalid("name", format!("invalid user name {name:?}: {why}")));
         }
-        let (credentials, subjects, quotas) = Default::default();
-        Ok(User { id, name: name.into(), admin: false, credentials, subjects, quotas, generation: 0 })
+        let (credentials, subjects, keys, quotas) = Default::default();
+        Ok(User { id, name: name.into(), admin: false, credentials, subjects, keys, quotas, generation: 0 })
     }
 
     /// Its passwords of all mechanisms, also those whose time is over.

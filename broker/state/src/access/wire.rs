@@ -9,8 +9,8 @@ use caudal_proto::scram::{Keys, Mechanism};
 use prost::Message;
 
 use super::{
-    Access, AccessChange, Credential, NewCredential, Password, Quota, Rule, SaltKey, SubjectKind, User,
-    UserChange,
+    Access, AccessChange, Credential, KeyKind, NewCredential, Password, Quota, Rule, SaltKey, SubjectKind,
+    User, UserChange, UserKey,
 };
 
 #[derive(Clone, PartialEq, Message)]
@@ -37,12 +37,16 @@ pub(crate) struct WireAccessChange {
     remove: Vec<WireRule>,
     #[prost(message, repeated, tag = "6")]
     add: Vec<WireRule>,
+    #[prost(message, optional, tag = "7")]
+    key: Option<WireKey>,
 }
 
 const CREATE_USER: u32 = 1;
 const ALTER_USER: u32 = 2;
 const DELETE_USER: u32 = 3;
 const ALTER_RULES: u32 = 4;
+const ADD_KEY: u32 = 5;
+const REVOKE_KEY: u32 = 6;
 
 /// A user, or a change of one.
 #[derive(Clone, PartialEq, Message)]
@@ -61,7 +65,24 @@ struct WireUser {
     quotas: BTreeMap<u32, u64>,
     #[prost(uint64, tag = "7")]
     generation: u64,
+    #[prost(message, repeated, tag = "8")]
+    keys: Vec<WireKey>,
 }
+
+/// A revocation has only the id.
+#[derive(Clone, PartialEq, Message)]
+struct WireKey {
+    #[prost(string, tag = "1")]
+    id: String,
+    #[prost(uint32, tag = "2")]
+    kind: u32,
+    #[prost(bytes = "vec", tag = "3")]
+    public_key: Vec<u8>,
+    #[prost(int64, tag = "4")]
+    created_ms: i64,
+}
+
+const PUBSUB_KEY: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
 struct WireSubjects {
@@ -141,12 +162,20 @@ impl WireAccessChange {
             old_until_ms: change.old_until_ms,
             ..WireAccessChange::default()
         };
+        let of_key = |kind, name, key| WireAccessChange {
+            key: Some(key),
+            ..of_user(kind, 0, name, &UserChange::default())
+        };
         match change {
             AccessChange::CreateUser { name, id, salt_key, change } => {
                 WireAccessChange { salt_key: salt_key.0.to_vec(), ..of_user(CREATE_USER, id.0, name, change) }
             }
             AccessChange::AlterUser { name, change } => of_user(ALTER_USER, 0, name, change),
             AccessChange::DeleteUser { name } => of_user(DELETE_USER, 0, name, &UserChange::default()),
+            AccessChange::AddKey { name, key } => of_key(ADD_KEY, name, write_key(key)),
+            AccessChange::RevokeKey { name, id } => {
+                of_key(REVOKE_KEY, name, WireKey { id: id.clone(), ..WireKey::default() })
+            }
             AccessChange::AlterRules { remove, add } => WireAccessChange {
                 kind: ALTER_RULES,
                 remove: remove.iter().map(write_rule).collect(),
@@ -170,6 +199,8 @@ impl WireAccessChange {
             ALTER_USER => AccessChange::AlterUser { name, change },
             DELETE_USER => AccessChange::DeleteUser { name },
             ALTER_RULES => AccessChange::AlterRules { remove: rules(self.remove)?, add: rules(self.add)? },
+            ADD_KEY => AccessChange::AddKey { name, key: read_key(self.key?)? },
+            REVOKE_KEY => AccessChange::RevokeKey { name, id: self.key?.id },
             _ => return None,
         })
     }
@@ -188,6 +219,7 @@ fn write_user(user: &User) -> WireUser {
         name: user.name.to_string(),
         credentials: user.credentials.clone().into_iter().map(write_credential).collect(),
         generation: user.generation,
+        keys: user.keys.iter().map(write_key).collect(),
         ..write_change(rest)
     }
 }
@@ -195,9 +227,24 @@ fn write_user(user: &User) -> WireUser {
 fn read_user(mut wire: WireUser) -> Option<User> {
     let credentials =
         std::mem::take(&mut wire.credentials).into_iter().map(read_credential).collect::<Option<_>>()?;
-    let user =
-        User { credentials, generation: wire.generation, ..User::new(UserId(wire.id), &wire.name).ok()? };
+    let keys = wire.keys.drain(..).map(read_key).collect::<Option<_>>()?;
+    let user = User {
+        credentials,
+        keys,
+        generation: wire.generation,
+        ..User::new(UserId(wire.id), &wire.name).ok()?
+    };
     user.changed(read_change(wire)?).ok()
+}
+
+fn write_key(key: &UserKey) -> WireKey {
+    let KeyKind::PubSub { public_key } = key.kind.clone();
+    WireKey { id: key.id.to_string(), kind: PUBSUB_KEY, public_key, created_ms: key.created_ms }
+}
+
+fn read_key(WireKey { id, kind, public_key, created_ms }: WireKey) -> Option<UserKey> {
+    let kind = (kind == PUBSUB_KEY).then_some(KeyKind::PubSub { public_key })?;
+    Some(UserKey { id: id.into(), kind, created_ms })
 }
 
 fn write_change(change: UserChange) -> WireUser {

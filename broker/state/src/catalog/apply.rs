@@ -30,6 +30,7 @@ impl Catalog {
                 (alteration.name.clone(), self.alter(alteration, &mut deltas))
             })),
             Command::AddPartitions(growth) => Reply::AddPartitions(self.grow(growth, &mut deltas)),
+            Command::Annotate(change) => Reply::Annotated(self.annotate(&change, &mut deltas)),
             Command::InitProducer => {
                 self.next_producer += 1;
                 Reply::InitProducer(Ok((before, 0)))
@@ -105,6 +106,7 @@ impl Catalog {
             config,
             values: spec.values,
             internal,
+            annotations: Arc::default(),
         });
         self.put(Arc::clone(&topic));
         let created = existing(&topic, true).map(|topic| CreatedTopic { existed: false, ..topic });
@@ -156,7 +158,7 @@ impl Catalog {
     }
 
     /// The topic, if it still has this name and id.
-    fn still(&self, name: &str, id: TopicId) -> Result<Arc<Topic>, Refusal> {
+    pub(super) fn still(&self, name: &str, id: TopicId) -> Result<Arc<Topic>, Refusal> {
         match self.topic_by_id(id) {
             Some(topic) if topic.internal => Err(Refusal::InternalTopic { name: name.to_owned() }),
             Some(topic) => Ok(Arc::clone(topic)),

@@ -75,6 +75,7 @@ impl Catalog {
             config: Arc::default(),
             values: Values::new(),
             internal: true,
+            annotations: Arc::default(),
         }
     }
 

@@ -44,6 +44,7 @@ impl Catalog {
                     checked => Plan::Answer(Reply::AddPartitions(checked.map(|(_, sum)| sum))),
                 }
             }
+            Request::Annotate(change) => self.plan_annotation(*change),
             Request::InitProducer { continue_from } => self.plan_producer(continue_from),
             Request::Access(change) => match self.access.changed((*change).clone()) {
                 Ok(_) => propose(Command::Access(change)),

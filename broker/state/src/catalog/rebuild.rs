@@ -85,6 +85,7 @@ impl Catalog {
             config: Arc::default(),
             values: Values::new(),
             internal,
+            annotations: Arc::default(),
         }
     }
 }

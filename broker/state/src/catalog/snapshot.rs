@@ -6,7 +6,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, Offset, ReplicaId, Term, TopicId};
 use prost::Message;
 
-use super::Catalog;
+use super::{Annotations, Catalog};
 use crate::access::wire::WireAccess;
 use crate::level::{FIRST_LEVEL, LEVEL};
 use crate::member::Member;
@@ -93,6 +93,8 @@ struct WireTopic {
     values: Vec<WireValue>,
     #[prost(bool, tag = "5")]
     internal: bool,
+    #[prost(btree_map = "string, string", tag = "6")]
+    annotations: Annotations,
 }
 
 /// Nodes and replicas have the same order.
@@ -237,6 +239,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         partitions: topic.partitions.iter().map(write).collect(),
         values: write_values(&topic.values),
         internal: topic.internal,
+        annotations: Annotations::clone(&topic.annotations),
     }
 }
 
@@ -269,5 +272,6 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
         config: Arc::new(TopicConfig::from_values(&values).ok()?),
         values,
         internal: wire.internal,
+        annotations: Arc::new(wire.annotations),
     })
 }

@@ -14,6 +14,7 @@ use crate::request::{
 };
 use crate::topic_defaults::TopicDefaults;
 
+mod annotations;
 mod bad_input;
 mod cluster;
 mod configuration;

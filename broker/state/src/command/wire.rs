@@ -6,6 +6,7 @@ use prost::Message;
 
 use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, TopicSpec};
 use crate::access::wire::WireAccessChange;
+use crate::catalog::{AnnotationChange, Annotations};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
 use crate::topic_wire::{
@@ -16,7 +17,7 @@ use crate::topic_wire::{
 struct WireCommand {
     #[prost(uint32, tag = "1")]
     level: u32,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
     kind: Option<WireKind>,
 }
 
@@ -54,6 +55,20 @@ enum WireKind {
     Recover(WireRecover),
     #[prost(message, tag = "17")]
     Access(WireAccessChange),
+    #[prost(message, tag = "18")]
+    Annotate(WireAnnotate),
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct WireAnnotate {
+    #[prost(bytes = "vec", tag = "1")]
+    id: Vec<u8>,
+    #[prost(string, tag = "2")]
+    name: String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    set: Annotations,
+    #[prost(btree_map = "string, string", tag = "4")]
+    expected: Annotations,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -190,6 +205,10 @@ pub(super) fn encode(command: &Command) -> Bytes {
             values: Vec::new(),
             from: growth.from,
         }),
+        Command::Annotate(change) => {
+            let AnnotationChange { id, name, set, expected } = AnnotationChange::clone(change);
+            WireKind::Annotate(WireAnnotate { id: write_id(id), name, set, expected })
+        }
         Command::InitProducer => WireKind::InitProducer(WireInitProducer {}),
         Command::RegisterNode(member) => WireKind::RegisterNode(write_member(member)),
         Command::Found { members } => {
@@ -240,6 +259,9 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
             partitions: read_placed(topic.partitions)?,
             from: topic.from,
         }),
+        WireKind::Annotate(WireAnnotate { id, name, set, expected }) => {
+            Command::Annotate(Box::new(AnnotationChange { id: read_id(&id).ok_or(ID)?, name, set, expected }))
+        }
         WireKind::InitProducer(WireInitProducer {}) => Command::InitProducer,
         WireKind::RegisterNode(member) => Command::RegisterNode(read_member(member)?),
         WireKind::Found(WireFound { level, .. }) if level > 0 => Command::UseLevel(level),

@@ -1,0 +1,88 @@
+//! Reads and changes the annotations of topics. The controller decides a change, whichever broker receives it.
+
+use std::collections::{BTreeSet, HashMap};
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_state::{ANNOTATIONS_LEVEL, AnnotationChange, Annotations, Reply, Request};
+use caudal_proto::v1;
+
+use super::locate;
+use crate::RequestContext;
+use crate::access::Needs;
+use crate::cluster::control;
+use crate::cluster::forward::{self, answered};
+use crate::errors::{Failed, check_count, mismatched_reply};
+use crate::limits::TOPICS_PER_REQUEST_MAX;
+
+impl RequestContext {
+    /// The topics that have annotations: among those named, or else among all that the caller may describe.
+    ///
+    /// # Errors
+    /// A named topic does not exist, or the caller may not describe it.
+    pub fn topic_annotations(&self, names: &[String]) -> Result<v1::GetTopicAnnotationsResponse, Refusal> {
+        check_count("names", names.len(), TOPICS_PER_REQUEST_MAX)?;
+        let context = self.needing(Needs::Topic(Operation::Describe));
+        let named = BTreeSet::from_iter(names).into_iter().map(|name| context.topic_by_name(name));
+        let topics =
+            if names.is_empty() { context.topics(false) } else { named.collect::<Result<_, _>>()? };
+        let topics = topics.iter().filter(|topic| !topic.annotations.is_empty());
+        let topics = topics.map(|topic| v1::TopicAnnotations {
+            name: topic.name.to_string(),
+            annotations: message(&topic.annotations),
+        });
+        Ok(v1::GetTopicAnnotationsResponse { topics: topics.collect() })
+    }
+
+    /// Sets annotations if the expected ones match, and waits until the live brokers have the result.
+    ///
+    /// # Errors
+    /// The caller may not alter the topic's configuration, a limit is exceeded, or there is no controller.
+    pub async fn annotate_topic(
+        &self,
+        request: v1::AnnotateTopicRequest,
+    ) -> Result<v1::AnnotateTopicResponse, Failed> {
+        let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
+        let allowed = context.on_topic(&request.name)?;
+        context.views.catalog().check_level(ANNOTATIONS_LEVEL)?;
+        if let Some(leader) = context.decider_elsewhere()? {
+            return answered(forward::topics(leader).annotate_topic(context.forward(request))).await;
+        }
+        let v1::AnnotateTopicRequest { name, topic_id, set, expected } = request;
+        let id = context.topic_by_name(&name)?.id;
+        context.check_topic_id(Some(id))?;
+        if !topic_id.is_empty() && topic_id != locate::topic_id(id) {
+            context.with_topic_id(&name, &topic_id)?.check_topic_id(Some(id))?;
+        }
+        let (set, expected) = (set.into_iter().collect(), expected.into_iter().collect());
+        let request = Request::Annotate(Box::new(AnnotationChange { id, name, set, expected }));
+        let Reply::Annotated(result) = control::decide(context, allowed, request).await? else {
+            return Err(mismatched_reply().into());
+        };
+        let result = result?;
+        control::wait_for_brokers(context, result.revision).await;
+        Ok(v1::AnnotateTopicResponse { applied: result.applied, annotations: message(&result.annotations) })
+    }
+
+    /// Sets the first annotations of a topic that the caller has just created. The permission to create it is sufficient.
+    ///
+    /// # Errors
+    /// The topic existed before; otherwise as [`RequestContext::annotate_topic`].
+    pub async fn annotate_created_topic(
+        &self,
+        created: &v1::CreateTopicResult,
+        set: HashMap<String, String>,
+    ) -> Result<(), Failed> {
+        let (name, topic_id) = (created.name.clone(), created.topic_id.clone());
+        self.check(Right::topic(Operation::Create, &name))?;
+        if created.existed || topic_id.is_empty() {
+            return Err(Refusal::TopicExists { name }.into());
+        }
+        let request = v1::AnnotateTopicRequest { name, topic_id, set, ..Default::default() };
+        self.as_broker().annotate_topic(request).await.map(drop)
+    }
+}
+
+fn message(annotations: &Annotations) -> HashMap<String, String> {
+    annotations.clone().into_iter().collect()
+}

@@ -1,0 +1,41 @@
+//! The annotations of topics: named values, such as Pub/Sub labels, that do not affect records.
+
+use std::collections::BTreeMap;
+
+use caudal_proto::v1 as wire;
+
+use super::{Admin, topics};
+use crate::client::Repeat;
+use crate::error::{Error, ErrorKind};
+
+impl Admin {
+    /// The annotations of all topics that have any and that the caller may describe, by topic name.
+    ///
+    /// # Errors
+    /// The call failed. A broker of a release without annotations returns none.
+    pub async fn topic_annotations(&self) -> Result<BTreeMap<String, BTreeMap<String, String>>, Error> {
+        let call = |channel| async move {
+            topics(channel).get_topic_annotations(wire::GetTopicAnnotationsRequest::default()).await
+        };
+        let annotated = match self.client().call(Repeat::Safe, call).await {
+            Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
+            response => response?.topics,
+        };
+        Ok(annotated.into_iter().map(|topic| (topic.name, topic.annotations.into_iter().collect())).collect())
+    }
+
+    /// Sets these annotations of a topic, and keeps its others. An empty value removes an annotation.
+    ///
+    /// # Errors
+    /// `NotFound`, `Denied`; `Invalid` if a size limit is exceeded; or the call failed.
+    pub async fn annotate_topic(
+        &self,
+        name: &str,
+        annotations: &BTreeMap<String, String>,
+    ) -> Result<(), Error> {
+        let set = annotations.clone().into_iter().collect();
+        let request = &wire::AnnotateTopicRequest { name: name.to_owned(), set, ..Default::default() };
+        let call = |channel| async move { topics(channel).annotate_topic(request.clone()).await };
+        self.client().call(Repeat::Safe, call).await.map(drop)
+    }
+}

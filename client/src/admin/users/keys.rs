@@ -1,0 +1,83 @@
+//! Administration of the keys with which Pub/Sub clients authenticate.
+
+use caudal_proto::v1 as wire;
+
+use crate::admin::Admin;
+use crate::admin::security::access;
+use crate::client::Repeat;
+use crate::error::{Error, ErrorKind};
+use crate::topic_wire::malformed;
+
+/// A user's key as the cluster stores it. It contains no secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UserKey {
+    /// The user's name.
+    pub user: String,
+    /// Unique in the cluster.
+    pub id: String,
+    /// The clients that use it: `pubsub`.
+    pub kind: String,
+    /// The RSA public key, in PKCS #1 DER.
+    pub public_key: Vec<u8>,
+    /// In ms since the epoch.
+    pub created_ms: i64,
+}
+
+impl Admin {
+    /// Adds an RSA public key (DER) to a user. Brokers then accept RS256 tokens whose `kid` is the key's id, and whose `iss` is
+    /// `USER@caudal.invalid`.
+    ///
+    /// # Errors
+    /// `NotFound`, `Denied`; `Invalid` if the key is invalid or the user has too many; or the call failed.
+    pub async fn add_pubsub_key(&self, user: &str, public_key: &[u8]) -> Result<UserKey, Error> {
+        let (user, kind, public_key) = (user.to_owned(), "pubsub".to_owned(), public_key.to_vec().into());
+        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, public_key, created_ms: None }).await
+    }
+
+    /// Adds a key from [`Admin::list_user_keys`] unless its user already has it. It keeps its id and creation time.
+    ///
+    /// # Errors
+    /// As [`Admin::add_pubsub_key`].
+    pub async fn restore_user_key(&self, key: &UserKey) -> Result<(), Error> {
+        let UserKey { user, kind, public_key, created_ms, .. } = key.clone();
+        let (public_key, created_ms) = (public_key.into(), Some(created_ms));
+        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, public_key, created_ms })
+            .await
+            .map(drop)
+    }
+
+    /// The keys of all users, sorted by user.
+    ///
+    /// # Errors
+    /// `Denied`, or the call failed. A broker of a release without keys returns none.
+    pub async fn list_user_keys(&self) -> Result<Vec<UserKey>, Error> {
+        let call =
+            |channel| async move { access(channel).list_user_keys(wire::ListUserKeysRequest {}).await };
+        match self.client().call(Repeat::Safe, call).await {
+            Err(error) if error.kind() == ErrorKind::Unsupported && error.reason().is_none() => {
+                Ok(Vec::new())
+            }
+            response => Ok(response?.keys.into_iter().map(user_key).collect()),
+        }
+    }
+
+    /// Revokes a key, and ends the streams that were opened with it.
+    ///
+    /// # Errors
+    /// `NotFound`, `Denied`; `Invalid` if the user has no such key; `UnknownOutcome` if the broker was lost during the call.
+    pub async fn revoke_user_key(&self, user: &str, id: &str) -> Result<(), Error> {
+        let request = &wire::RevokeUserKeyRequest { user: user.to_owned(), id: id.to_owned() };
+        let call = |channel| async move { access(channel).revoke_user_key(request.clone()).await };
+        self.client().call(Repeat::OnlyIfRefused, call).await.map(drop)
+    }
+
+    async fn create_user_key(&self, request: &wire::CreateUserKeyRequest) -> Result<UserKey, Error> {
+        let call = |channel| async move { access(channel).create_user_key(request.clone()).await };
+        let created = self.client().call(Repeat::Safe, call).await?.key;
+        created.map(user_key).ok_or_else(|| malformed("the key is missing"))
+    }
+}
+
+fn user_key(wire::UserKey { user, id, kind, public_key, created_ms }: wire::UserKey) -> UserKey {
+    UserKey { user, id, kind, public_key: public_key.into(), created_ms }
+}
