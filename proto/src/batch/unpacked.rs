@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::check::timestamp;
+use super::indexed::unpack;
 use super::layout::{self, RawRecord};
-use super::{Codec, Error, HEADER_BYTES, Header, Lie, compression, varint};
+use super::{Codec, Error, HEADER_BYTES, Header, compression, varint};
 
 /// A batch whose records are decompressed and known to be well formed.
 #[derive(Debug, Clone)]
@@ -32,29 +32,8 @@ impl Unpacked {
     /// # Errors
     /// Those of [`records`](super::records), except for the checksum.
     pub fn new(batch: &Bytes, inflate_max: usize) -> Result<Unpacked, Error> {
-        let header = Header::parse(batch)?;
+        let (header, body) = unpack(batch, inflate_max, |_, _| ())?;
         let codec = header.codec()?;
-        if header.count < 0 {
-            return Err(Error::Count { count: header.count, last_offset_delta: header.last_offset_delta });
-        }
-        let mut body = batch.slice(HEADER_BYTES..);
-        if codec != Codec::None {
-            body = compression::inflate(codec, &body, inflate_max)?.into();
-        }
-        let (mut rest, mut previous) = (&body[..], -1);
-        for record in 0..header.count.unsigned_abs() {
-            let malformed = |lie| Error::Record { record, lie };
-            let raw = layout::take_record(&mut rest).map_err(malformed)?;
-            if raw.offset_delta <= previous || raw.offset_delta > header.last_offset_delta {
-                return Err(malformed(Lie::OffsetDelta { found: raw.offset_delta }));
-            }
-            timestamp(&header, &raw).map_err(malformed)?;
-            previous = raw.offset_delta;
-        }
-        if !rest.is_empty() {
-            let lie = Lie::Follows { bytes: rest.len() };
-            return Err(Error::Record { record: header.count.unsigned_abs(), lie });
-        }
         Ok(Unpacked { batch: batch.clone(), header, codec, body })
     }
 
