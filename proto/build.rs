@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "access",
     "cluster",
     "error",
@@ -10,6 +10,7 @@ const FILES: [&str; 12] = [
     "group",
     "metadata",
     "produce",
+    "queue",
     "record",
     "statistics",
     "topic",

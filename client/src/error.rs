@@ -227,8 +227,9 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::UnknownNode
         | Reason::UnknownUser
         | Reason::UnknownTransactionalId
+        | Reason::UnknownQueue
         | Reason::UnknownGroup => ErrorKind::NotFound,
-        Reason::TopicExists | Reason::UserExists => ErrorKind::Exists,
+        Reason::TopicExists | Reason::UserExists | Reason::QueueExists => ErrorKind::Exists,
         Reason::TlsRequired | Reason::NotAuthenticated | Reason::NotAllowed => ErrorKind::Denied,
         Reason::ProducerUnknown
         | Reason::ProducerFenced

@@ -93,6 +93,10 @@ fn of_group(refusal: &GroupRefusal) -> (Reason, Advice) {
         GroupRefusal::Transaction(refusal) => of_transaction(refusal),
         GroupRefusal::InvalidName { .. } => (Reason::InvalidGroupId, Wrong),
         GroupRefusal::Unknown { .. } => (Reason::UnknownGroup, Wrong),
+        GroupRefusal::UnknownQueue { .. } => (Reason::UnknownQueue, Wrong),
+        GroupRefusal::QueueExists { .. } => (Reason::QueueExists, Wrong),
+        GroupRefusal::IsQueue { .. } | GroupRefusal::IsGroup { .. } => (Reason::InconsistentGroup, Wrong),
+        GroupRefusal::UnknownSetting { .. } => (Reason::UnknownConfig, Wrong),
         GroupRefusal::UnknownMember { .. } => (Reason::UnknownMember, Wrong),
         GroupRefusal::FencedEpoch { .. } => (Reason::FencedMemberEpoch, Wrong),
         GroupRefusal::FencedInstance { .. } => (Reason::FencedInstance, Wrong),
@@ -249,7 +253,12 @@ fn about_group(refusal: &GroupRefusal) -> BTreeMap<&'static str, String> {
     match refusal {
         GroupRefusal::Transaction(TransactionRefusal::Full { limit, .. }) => values([("limit", limit)]),
         GroupRefusal::Transaction(_) => BTreeMap::new(),
+        GroupRefusal::UnknownQueue { queue } | GroupRefusal::QueueExists { queue } => {
+            values([("queue", queue)])
+        }
         GroupRefusal::InvalidName { group, .. }
+        | GroupRefusal::IsQueue { group }
+        | GroupRefusal::IsGroup { group }
         | GroupRefusal::Unknown { group }
         | GroupRefusal::Inconsistent { group, .. }
         | GroupRefusal::Rebalancing { group } => values([("group", group)]),
@@ -272,6 +281,7 @@ fn about_group(refusal: &GroupRefusal) -> BTreeMap<&'static str, String> {
             values([("partitions", partitions), ("limit", limit)])
         }
         GroupRefusal::Full { what, limit } => values([("what", what as &dyn ToString), ("limit", limit)]),
+        GroupRefusal::UnknownSetting { key, .. } => values([("key", key)]),
         GroupRefusal::UnknownAssignor { name } => values([("name", name)]),
         GroupRefusal::Invalid { field, .. } => values([("field", field)]),
         GroupRefusal::NotCoordinator { leader, address } => {

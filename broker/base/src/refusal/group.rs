@@ -22,6 +22,16 @@ pub enum GroupRefusal {
         /// The name.
         group: String,
     },
+    #[error("queue {queue:?} does not exist: create it with `caudal queue create`")]
+    UnknownQueue { queue: String },
+    #[error("queue {queue:?} already exists")]
+    QueueExists { queue: String },
+    #[error("{group:?} is a queue, not a consumer group: use `caudal queue`, or choose another name")]
+    IsQueue { group: String },
+    #[error("{group:?} is a consumer group, not a queue: use `caudal group`, or choose another name")]
+    IsGroup { group: String },
+    #[error("unknown queue setting {key:?}; did you mean {nearest}?")]
+    UnknownSetting { key: String, nearest: &'static str },
     /// No member has this id.
     #[error(
         "group {group:?} has no member {member}: its session expired, or it never joined; join the group again"

@@ -69,6 +69,8 @@ fn code(reason: Reason) -> Code {
         Reason::ProducerIdMismatch | Reason::InvalidTransactionState => Code::FailedPrecondition,
         Reason::TransactionInProgress => Code::Unavailable,
         Reason::TransactionFull => Code::ResourceExhausted,
+        Reason::UnknownQueue => Code::NotFound,
+        Reason::QueueExists => Code::AlreadyExists,
         Reason::TransactionsUnsupported => Code::Unimplemented,
         Reason::OffsetOutOfRange => Code::OutOfRange,
         Reason::DataDamaged => Code::DataLoss,
