@@ -103,6 +103,7 @@ pub(crate) fn told(names: &Names, reply: &GroupReply) -> String {
         None => names.partition(*id),
     };
     match reply {
+        GroupReply::Queue(reply) => format!("{reply:?}"),
         GroupReply::Transaction(reply) => format!("{reply:?}"),
         GroupReply::Member(view) => {
             let has: Vec<String> = view.partitions.iter().map(offset).collect();

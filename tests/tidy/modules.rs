@@ -34,6 +34,7 @@ const BYTES: &[&str] = &[
 const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/base/src/", PURE),
     ("broker/log/src/", BYTES),
+    ("broker/queues/src/", PURE),
     ("broker/state/src/", PURE),
     ("broker/node/src/", PURE),
     ("broker/node/src/consensus/", &["caudal_broker_state"]),

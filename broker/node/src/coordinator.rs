@@ -6,6 +6,7 @@
 //! coordinator to its partition.
 //!
 //! The same leader coordinates transactions (`transactions.rs`), and takes part in them with its groups' offsets (`participant.rs`).
+//! It also coordinates queues (`queues.rs`).
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ use crate::limits::{COMMAND_BYTES_MAX, FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTE
 #[cfg(test)]
 mod instance_tests;
 mod participant;
+mod queues;
 mod rounds;
 mod sessions;
 mod transactions;
@@ -70,6 +72,7 @@ pub(super) struct Coordinator {
     wanted_level: u32,
     transactions: transactions::TransactionWork,
     joining: participant::JoiningOffsets,
+    queues: queues::QueueWork,
     /// Messages about transactions to be sent.
     messages: Vec<peer::Transaction>,
 }
@@ -104,6 +107,7 @@ impl Coordinator {
             wanted_level: 0,
             transactions: transactions::TransactionWork::default(),
             joining: participant::JoiningOffsets::default(),
+            queues: queues::QueueWork::default(),
             messages: Vec::new(),
         }
     }
@@ -162,7 +166,11 @@ impl Coordinator {
         context: &GroupsContext<'_>,
         tick: u64,
     ) {
+        if let Err(refusal) = self.groups.check_not_queue(&request) {
+            return self.answer(ticket, Err(refusal));
+        }
         match request {
+            GroupRequest::Queue(request) => self.queue_request(ticket, *request, context.topics, tick),
             GroupRequest::Watch { group, member, epoch } => match self.groups.view(&group, &member) {
                 Ok(view) if view.epoch <= epoch => {
                     let ended = self.sessions.watch(&group, &member, ticket);
@@ -310,7 +318,7 @@ impl Coordinator {
         context: &GroupsContext<'_>,
         tick: u64,
     ) -> Result<(), String> {
-        let Some(GroupsApplied { replies, changed, transactions }) = self.groups.apply(entry)? else {
+        let Some(GroupsApplied { replies, changed, transactions, queues }) = self.groups.apply(entry)? else {
             return Ok(());
         };
         let Leads::Yes(_) = self.leads else { return Ok(()) };
@@ -336,10 +344,12 @@ impl Coordinator {
         for (ticket, reply) in changes.into_iter().zip(replies) {
             if let Some(ticket) = ticket
                 && let Some(reply) = reply.map(|reply| self.hold_reply(ticket, reply, tick)).transpose()
+                && let Some(reply) = reply.map(|reply| self.hold_lease(ticket, reply, tick)).transpose()
             {
                 self.answer(ticket, reply);
             }
         }
+        queues.iter().for_each(|queue| self.queue_changed(queue, context.topics, tick));
         if self.doubts.is_some_and(|before| entry.index > before) {
             self.doubts = None;
         }
@@ -378,6 +388,7 @@ impl Coordinator {
         {
             self.leads = Leads::Yes(term);
             self.resume_transactions(mono_ms, tick);
+            self.queues = queues::QueueWork::new(self.groups.queues().clock_ms(), tick);
             // Members get a full session here, since only the previous coordinator knows when it last heard from them.
             for known in self.groups.members() {
                 self.sessions.note(&known, tick + FAILOVER_GRACE_TICKS);
@@ -410,6 +421,7 @@ impl Coordinator {
         }
         self.tick_transactions(context.topics, tick);
         self.tick_joins(tick);
+        self.tick_queues(context.topics, tick);
         for command in self.sessions.expired(tick) {
             self.gather_own(command, context.topics);
         }
@@ -429,8 +441,13 @@ impl Coordinator {
 
     /// The requests that wait for something other than an entry.
     fn take_waiting(&mut self) -> Vec<Ticket> {
-        [self.sessions.take_all_watches(), self.transactions.take_tickets(), self.joining.take_tickets()]
-            .concat()
+        [
+            self.sessions.take_all_watches(),
+            self.transactions.take_tickets(),
+            self.joining.take_tickets(),
+            self.queues.take_tickets(),
+        ]
+        .concat()
     }
 
     /// Sends the answers and the messages.
@@ -441,7 +458,7 @@ impl Coordinator {
 
     /// Takes the answers to be sent, as outputs.
     pub(super) fn take_answers(&mut self) -> impl Iterator<Item = Output> {
-        let answers = self.answers.drain(..);
+        let answers = self.answers.drain(..).inspect(|(ticket, _)| self.queues.finished(*ticket));
         answers.map(|(ticket, answer)| Output::Effect(Effect::Reply { ticket, reply: Reply::Group(answer) }))
     }
 }

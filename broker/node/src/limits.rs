@@ -146,3 +146,12 @@ pub const OPEN_TRANSACTIONS_MAX: usize = 10_000;
 
 /// The highest end of an imported log. Half of all offsets remain for producers, so that no sum overflows.
 pub const IMPORTED_OFFSET_MAX: i64 = 1 << 62;
+
+/// How far the queue clock in the log may be behind while a record has a deadline. A failover adds this much to the deadlines.
+pub const QUEUE_CLOCK_MS: u64 = 5_000;
+
+/// How long a coordinator keeps a request for a lease. Its broker then repeats it, which shows that it still exists.
+pub const QUEUE_WAIT_MS_MAX: u32 = 5_000;
+
+/// Ticks after which an idle queue looks for new partitions and new leaders.
+pub const QUEUE_DEMAND_TICKS: u64 = 20;

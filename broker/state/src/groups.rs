@@ -7,7 +7,7 @@
 //! * `plan.rs`: checks a request, and turns it into a command or an answer; `subscription.rs`: resolves subscriptions;
 //! * `identity.rs`: the additional checks of Kafka's protocol on members and instance ids;
 //! * `apply.rs`: applies a round; `roster.rs`: joining, heartbeats and leaving; `offsets.rs`: committed offsets;
-//! * `pending.rs`: offsets that are committed in transactions;
+//! * `pending.rs`: offsets that are committed in transactions; `queues.rs`: the queues of the same partition;
 //! * `round_end.rs`: the end of a round, when partitions change members; `assign.rs`: the assignors;
 //! * `group.rs`, `membership.rs`: one group, and one member; `room.rs`: limits;
 //! * `group_scan.rs`: changes that follow from the catalog, or from time passing;
@@ -20,9 +20,10 @@
 //! has left. A member that must release a partition gets a view with a higher epoch, in which the partition is missing. Only a
 //! heartbeat with at least that epoch frees it. So a late or repeated message can never give two members the same partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_queues::Queues;
 use caudal_proto::name::GroupName;
 
 use super::catalog::Catalog;
@@ -43,6 +44,7 @@ mod membership;
 mod offsets;
 mod pending;
 mod plan;
+mod queues;
 mod request;
 mod room;
 mod roster;
@@ -82,6 +84,7 @@ pub struct Groups {
     pending: PendingOffsets,
     /// The transactional ids that this partition coordinates.
     transactions: Transactions,
+    queues: Queues,
     /// Only used by the leader; not part of the state.
     scan: GroupScan,
 }
@@ -91,6 +94,7 @@ impl PartialEq for Groups {
         (&self.groups, self.level(), self.past_epoch, self.bytes)
             == (&other.groups, other.level(), other.past_epoch, other.bytes)
             && (&self.pending, &self.transactions) == (&other.pending, &other.transactions)
+            && self.queues == other.queues
     }
 }
 
@@ -126,6 +130,8 @@ pub struct GroupsApplied {
     pub changed: Vec<(GroupName, Arc<str>)>,
     /// What happened to transactions, in order.
     pub transactions: Vec<TransactionEvent>,
+    /// The queues that had commands.
+    pub queues: BTreeSet<String>,
 }
 
 impl Groups {

@@ -215,6 +215,7 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
     };
     match command {
         GroupCommand::Commit(commit) => offsets(&commit.offsets),
+        GroupCommand::Queue(command) => command.request.bytes(),
         GroupCommand::Transaction(command) => {
             command.id().len()
                 + match &**command {
@@ -253,6 +254,7 @@ fn bytes_of_request(request: &GroupRequest) -> usize {
     match request {
         GroupRequest::Commit(commit) => offsets(&commit.offsets),
         GroupRequest::Import { offsets: new, .. } => offsets(new),
+        GroupRequest::Queue(request) => request.bytes(),
         GroupRequest::AsMember { request, .. } => bytes_of_request(request),
         GroupRequest::Beat(beat) | GroupRequest::KafkaBeat { beat, .. } => {
             beat.subscription.as_ref().map_or(0, subscription) + beat.owned.as_deref().map_or(0, partitions)

@@ -51,6 +51,11 @@ impl Groups {
     pub fn apply(&mut self, round: GroupRound) -> GroupsApplied {
         self.level = self.level.max(round.level());
         let GroupRound { time_ms, commands } = round;
+        let queues = commands.iter().filter_map(|command| match command {
+            GroupCommand::Queue(command) => Some(command.request.queue.clone()),
+            _ => None,
+        });
+        let queues = queues.collect();
         let (mut changes, mut transactions) = (Changes::new(), Vec::new());
         let carry_out = |command| self.carry_out(command, time_ms, &mut changes, &mut transactions);
         let outcomes: Vec<Outcome> = commands.into_iter().map(carry_out).collect();
@@ -66,7 +71,7 @@ impl Groups {
                 self.classic_view(&group, &member).map(|view| GroupReply::Classic(Box::new(view)))
             }
         };
-        GroupsApplied { replies: outcomes.into_iter().map(reply).collect(), changed, transactions }
+        GroupsApplied { replies: outcomes.into_iter().map(reply).collect(), changed, transactions, queues }
     }
 
     fn carry_out(
@@ -132,6 +137,7 @@ impl Groups {
                 self.forget(&group, idle_since_ms);
                 done(Ok(()))
             }
+            GroupCommand::Queue(command) => self.apply_to_queue(*command).into(),
             GroupCommand::Transaction(command) => self.apply_transaction(*command, time_ms, events).into(),
         }
     }

@@ -12,7 +12,7 @@ use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, New
 use super::subscription::Resolution;
 use super::wire;
 use crate::level::{
-    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, TRANSACTIONS_LEVEL,
+    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, QUEUES_LEVEL, TRANSACTIONS_LEVEL,
 };
 use crate::transactions::TransactionCommand;
 
@@ -101,6 +101,7 @@ pub enum GroupCommand {
         idle_since_ms: i64,
     },
     Transaction(Box<TransactionCommand>),
+    Queue(Box<caudal_broker_queues::Command>),
 }
 
 /// The changes that a member's heartbeat makes. `None` means no change.
@@ -164,6 +165,7 @@ impl GroupCommand {
         match self {
             GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Transaction(_) => TRANSACTIONS_LEVEL,
+            GroupCommand::Queue(_) => QUEUES_LEVEL,
             GroupCommand::Import { .. } => IMPORT_LEVEL,
             GroupCommand::Convert { .. } => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Beat(update)

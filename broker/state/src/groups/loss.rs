@@ -14,5 +14,6 @@ impl Groups {
         // A marker that was confirmed is not sent again, so these offsets could stay pending forever.
         self.pending = PendingOffsets::default();
         self.transactions.after_loss(partition, time_ms);
+        self.queues.after_loss(time_ms);
     }
 }

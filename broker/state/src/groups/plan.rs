@@ -64,6 +64,7 @@ impl Groups {
                 Ok(answer(GroupReply::Transaction(self.stable_offsets(&group, &partitions))))
             }
             GroupRequest::Transaction(_) => Ok(answer(GroupReply::Done)),
+            GroupRequest::Queue(request) => self.query_queue(&request).map(answer),
             GroupRequest::List => Ok(answer(GroupReply::Groups(self.list()))),
             GroupRequest::Describe(group) => {
                 self.describe(&group).map(|told| answer(GroupReply::Group(Box::new(told))))

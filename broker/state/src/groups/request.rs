@@ -82,6 +82,8 @@ pub enum GroupRequest {
     Describe(GroupName),
     /// Only `StableOffsets` is planned here; the leader handles the others itself.
     Transaction(TransactionRequest),
+    /// Only reads are planned here; the leader proposes changes itself.
+    Queue(Box<caudal_broker_queues::Request>),
 }
 
 impl GroupRequest {
@@ -346,6 +348,7 @@ pub enum GroupReply {
     Groups(Vec<GroupSummary>),
     Group(Box<GroupDescription>),
     Transaction(TransactionReply),
+    Queue(Box<caudal_broker_queues::Response>),
 }
 
 /// The current assignment of a member.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_queues::{Queues, Snapshot};
 use caudal_proto::name::GroupName;
 use prost::Message;
 
@@ -39,6 +40,8 @@ struct WireGroups {
     pending: Option<WirePending>,
     #[prost(message, optional, tag = "5")]
     transactions: Option<WireTransactions>,
+    #[prost(message, optional, tag = "6")]
+    queues: Option<Snapshot>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -156,7 +159,8 @@ impl Groups {
     pub fn snapshot(&self) -> Bytes {
         let groups = self.groups.iter().map(|(name, group)| write_group(name, group)).collect();
         let (pending, transactions) = (self.pending.to_wire(), self.transactions.to_wire());
-        WireGroups { level: self.level(), past_epoch: self.past_epoch, groups, pending, transactions }
+        let queues = self.queues.snapshot();
+        WireGroups { level: self.level(), past_epoch: self.past_epoch, groups, pending, transactions, queues }
             .encode_to_vec()
             .into()
     }
@@ -174,6 +178,7 @@ impl Groups {
                 .ok_or(field("pending offset"))?,
             transactions: Transactions::from_wire(wire.transactions.unwrap_or_default())
                 .ok_or(field("transaction"))?,
+            queues: Queues::restore(wire.queues.unwrap_or_default()).ok_or(field("queue"))?,
             ..Groups::default()
         };
         for wire in wire.groups {

@@ -35,7 +35,7 @@ struct WireRound {
 struct WireCommand {
     #[prost(string, tag = "1")]
     group: String,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     kind: Option<WireKind>,
 }
 
@@ -70,6 +70,9 @@ enum WireKind {
     Transaction(Box<WireTransactionCommand>),
     #[prost(message, tag = "15")]
     Import(WireCommit),
+    /// It names its queue itself.
+    #[prost(message, boxed, tag = "16")]
+    Queue(Box<caudal_broker_queues::Command>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -197,6 +200,9 @@ fn write_command(command: &GroupCommand) -> WireCommand {
             let kind = WireKind::Transaction(Box::new(transactions::write_command(command)));
             return WireCommand { group: command.id().to_string(), kind: Some(kind) };
         }
+        GroupCommand::Queue(command) => {
+            return WireCommand { group: String::new(), kind: Some(WireKind::Queue(command.clone())) };
+        }
         GroupCommand::Beat(update) => (&update.group, WireKind::Beat(Box::new(write_update(update)))),
         GroupCommand::Leave { group, member, returns } => {
             (group, WireKind::Leave(WireLeave { member: member.to_string(), returns: *returns }))
@@ -244,9 +250,17 @@ fn read_command(wire: WireCommand) -> Result<GroupCommand, GroupsError> {
         let command = transactions::read_command(&wire.group, *command).ok_or(field("transaction"))?;
         return Ok(GroupCommand::Transaction(Box::new(command)));
     }
+    if let Some(WireKind::Queue(command)) = wire.kind {
+        return command
+            .request
+            .action
+            .is_some()
+            .then_some(GroupCommand::Queue(command))
+            .ok_or(GroupsError::UnknownKind);
+    }
     let group = GroupName::new(&wire.group).map_err(|_| field("group"))?;
     Ok(match wire.kind.ok_or(GroupsError::UnknownKind)? {
-        WireKind::Transaction(_) => return Err(GroupsError::UnknownKind),
+        WireKind::Transaction(_) | WireKind::Queue(_) => return Err(GroupsError::UnknownKind),
         WireKind::Beat(update) => GroupCommand::Beat(Box::new(read_update(group, *update)?)),
         WireKind::Leave(WireLeave { member, returns }) => {
             GroupCommand::Leave { group, member: member.into(), returns }

@@ -1,0 +1,139 @@
+//! Which scans a queue needs, and how their records become open. A scan may arrive late, twice, or overlap another.
+
+use std::collections::BTreeSet;
+
+use crate::limits::{
+    ITEM_BYTES, LEASE_RECORDS_MAX, OPEN_BYTES_SHARED, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX,
+    READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
+};
+use crate::queue::Queue;
+use crate::window::{Editor, NO_KEY, Record, State, Window};
+use crate::{Admit, Demand, Partition, Queues, Scan, TopicKey, WantedScan};
+
+impl Queues {
+    /// The scans that a queue needs. `partitions` returns the number of a topic's partitions.
+    pub fn demand(&self, name: &str, partitions: impl Fn(TopicKey) -> i32) -> Option<Demand> {
+        let queue = self.queues.get(name)?;
+        let mut demand = Demand { revision: queue.definition.revision, mark: queue.mark, scans: Vec::new() };
+        let space = self.space_of(queue);
+        if space == 0 {
+            return Some(demand);
+        }
+        let topics = queue.definition.topics.iter().map(|topic| topic.id);
+        let all =
+            topics.flat_map(|topic| (0..partitions(topic)).map(move |number| Partition { topic, number }));
+        let (all, unread) = (all.collect::<Vec<_>>(), Window::default());
+        let shares = 2 * all.len() as u64;
+        for partition in all {
+            let window = queue.windows.get(&partition).unwrap_or(&unread);
+            // Rounded, so that the demand does not change with every record that is finished.
+            let records = (READ_AHEAD_RECORDS / shares).max(LEASE_RECORDS_MAX.into()).min(1 << space.ilog2());
+            let has_space = |key: &u64| {
+                let open = window.keys.get(key).map_or(0, |key| key.offsets.len());
+                open <= queue.definition.rules.key_records_max as usize / 2
+            };
+            let parked = window.parked.iter().filter(|(key, _)| has_space(key)).map(|(_, at)| *at).min();
+            let is_low = window.ready_records <= READ_AHEAD_RECORDS / shares
+                && window.ready_bytes <= READ_AHEAD_BYTES / shares;
+            let continues =
+                (is_low || window.leasable.is_empty()) && queue.ledger.counts.parked_keys < PARKED_KEYS_MAX;
+            let starts = parked.into_iter().chain(continues.then_some(window.next));
+            demand.scans.extend(starts.map(|from| WantedScan { partition, from, records }));
+        }
+        Some(demand)
+    }
+
+    pub(crate) fn space_of(&self, queue: &Queue) -> u64 {
+        queue.space(self.usage.open_bytes - queue.usage().open_bytes)
+    }
+}
+
+impl Queue {
+    /// How many more records may be open, if the other queues use this many bytes.
+    fn space(&self, others_bytes: u64) -> u64 {
+        let open = self.ledger.open_records();
+        let shared = OPEN_BYTES_SHARED.saturating_sub(others_bytes + self.usage().open_bytes) / ITEM_BYTES;
+        let own = u64::from(self.definition.rules.open_records_max).saturating_sub(open);
+        shared.max(OPEN_RECORDS_RESERVED.saturating_sub(open)).min(own)
+    }
+
+    pub(crate) fn admit(&mut self, admit: Admit, others_bytes: u64) {
+        if admit.mark != self.mark {
+            return;
+        }
+        for scan in admit.scans {
+            if self.definition.topic(scan.partition.topic).is_none() {
+                continue;
+            }
+            let next = self.windows.entry(scan.partition).or_default().next;
+            if (0..=next).contains(&scan.from) && scan.from < scan.to {
+                let space = self.space(others_bytes);
+                self.edit(scan.partition, |editor| editor.admit(&scan, space));
+            }
+        }
+    }
+}
+
+impl Editor<'_> {
+    fn admit(&mut self, scan: &Scan, space: u64) {
+        let (parked_before, mut from) = (self.window.parked.len() as u64, scan.from);
+        if scan.removed {
+            let removed = (scan.to - self.window.admitted_to()).max(0).unsigned_abs();
+            self.ledger.totals.removed = self.ledger.totals.removed.saturating_add(removed);
+            from = 0;
+        }
+        let mut full_keys = BTreeSet::new();
+        let to = self.admit_records(scan, space, &mut full_keys);
+        let window = &mut *self.window;
+        window.next = window.next.max(to);
+        window.parked.retain(|key, at| {
+            if (from..=to).contains(at) && !full_keys.contains(key) {
+                *at = to;
+                return to < window.next;
+            }
+            true
+        });
+        self.ledger.counts.parked_keys =
+            self.ledger.counts.parked_keys - parked_before + window.parked.len() as u64;
+        let admitted_to = window.admitted_to();
+        while let Some(span) = window.skipped.first_entry().filter(|span| *span.get() < admitted_to) {
+            span.remove();
+            self.ledger.skipped_spans -= 1;
+        }
+    }
+
+    /// Returns the offset up to which the scan was used. `full_keys` gets the keys that are parked within it.
+    fn admit_records(&mut self, scan: &Scan, mut space: u64, full_keys: &mut BTreeSet<u64>) -> i64 {
+        let mut parkable = PARKED_KEYS_MAX.saturating_sub(self.ledger.counts.parked_keys);
+        let mut offset = scan.from;
+        for (at, (step, bytes)) in scan.steps.iter().zip(&scan.sizes).enumerate() {
+            offset = offset.saturating_add_unsigned(*step);
+            let (key, window) = (scan.keys.get(at).copied().unwrap_or(NO_KEY), &mut *self.window);
+            let is_wanted = match window.parked.get(&key) {
+                Some(at) => (scan.from..=offset).contains(at) && !full_keys.contains(&key),
+                None => offset >= window.next,
+            };
+            let is_skipped =
+                window.skipped.range(..=offset).next_back().is_some_and(|(_, last)| offset <= *last);
+            if !is_wanted || is_skipped || offset >= scan.to || window.open.contains_key(&offset) {
+                continue;
+            }
+            if space == 0 {
+                return offset;
+            }
+            if window.keys.get(&key).is_none_or(|key| key.offsets.len() < self.rules.key_records_max as usize)
+            {
+                space -= 1;
+                self.insert(offset, Record { state: State::Ready, key, bytes: *bytes, deliveries: 0 });
+                continue;
+            }
+            if !window.parked.contains_key(&key) {
+                let Some(left) = parkable.checked_sub(1) else { return offset };
+                parkable = left;
+            }
+            window.parked.insert(key, offset);
+            full_keys.insert(key);
+        }
+        scan.to
+    }
+}

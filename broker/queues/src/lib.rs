@@ -1,0 +1,179 @@
+//! The queues of one coordinator partition, as a replicated state machine. `docs/internals/queues.md` has its rules.
+//!
+//! * `messages.rs`: requests and responses; `settings.rs`, `filter.rs`: what users configure;
+//! * `queue.rs`: one queue; `window.rs`: the open records of one partition; `ledger.rs`: leases and deadlines;
+//! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave;
+//! * `status.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+mod admit;
+mod filter;
+mod lease;
+mod ledger;
+pub mod limits;
+mod messages;
+mod queue;
+pub mod settings;
+mod settle;
+mod snapshot;
+mod status;
+mod window;
+
+use std::collections::BTreeMap;
+
+use caudal_broker_base::refusal::GroupRefusal;
+
+pub use self::filter::Filter;
+pub use self::lease::Supply;
+use self::limits::{FIXED_BYTES_MAX, LOST_SPANS_SHARED, OPEN_BYTES_MAX, QUEUES_MAX};
+pub use self::messages::*;
+use self::queue::{Queue, Usage};
+pub use self::snapshot::Snapshot;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Queues {
+    queues: BTreeMap<String, Queue>,
+    clock_ms: u64,
+    /// Leases, revisions and seek marks are numbered together, and no number is used twice.
+    last_id: u64,
+    /// The sum over all queues.
+    usage: Usage,
+}
+
+impl Queues {
+    pub fn contains(&self, name: &str) -> bool {
+        self.queues.contains_key(name)
+    }
+
+    pub fn definition(&self, name: &str) -> Option<&Definition> {
+        self.queues.get(name).map(|queue| &queue.definition)
+    }
+
+    pub fn clock_ms(&self) -> u64 {
+        self.clock_ms
+    }
+
+    /// The next deadline of each queue that has one.
+    pub fn deadlines(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.queues.iter().filter_map(|(name, queue)| Some((&**name, queue.ledger.timers.first()?.0)))
+    }
+
+    /// Applies a command. Whatever is due in its queue expires first.
+    ///
+    /// # Errors
+    /// The queue does not exist, exists already, or would exceed a limit.
+    pub fn apply(&mut self, Command { clock_ms, request }: Command) -> Result<Response, GroupRefusal> {
+        self.clock_ms = self.clock_ms.max(clock_ms);
+        self.last_id += 1;
+        let Some((name, mut queue)) = self.queues.remove_entry(&request.queue) else {
+            return self.create(request);
+        };
+        self.usage.subtract(queue.usage());
+        let is_current = [0, queue.definition.revision].contains(&request.revision);
+        if is_current && matches!(request.action, Some(Action::Delete(()))) {
+            return Ok(Response::default());
+        }
+        queue.advance(self.clock_ms);
+        let response = self.change(&mut queue, request, is_current);
+        let share = LOST_SPANS_SHARED.saturating_sub(self.usage.lost_spans);
+        queue.ledger.forget_above(share.min(queue.definition.rules.lost_spans_max.into()));
+        self.insert(name, queue);
+        response
+    }
+
+    fn insert(&mut self, name: String, queue: Queue) {
+        self.usage.add(queue.usage());
+        self.queues.insert(name, queue);
+    }
+
+    fn create(&mut self, request: Request) -> Result<Response, GroupRefusal> {
+        let (0, Some(Action::Configure(configure))) = (request.revision, request.action) else {
+            return Err(GroupRefusal::UnknownQueue { queue: request.queue });
+        };
+        if self.queues.len() >= QUEUES_MAX {
+            let what = "the number of queues of one coordinator partition";
+            return Err(GroupRefusal::Full { what, limit: QUEUES_MAX as u64 });
+        }
+        // The mark makes the tokens of an earlier queue of this name stale.
+        let mut queue = Queue { mark: self.last_id, last_change: request.nonce, ..Queue::default() };
+        self.check_space(&queue, &configure.definition, &configure.positions)?;
+        queue.configure(*configure, self.last_id);
+        let response = queue.defined();
+        self.insert(request.queue, queue);
+        Ok(response)
+    }
+
+    /// `queue` is taken out, so `self.usage` is that of the others.
+    fn change(
+        &self,
+        queue: &mut Queue,
+        request: Request,
+        is_current: bool,
+    ) -> Result<Response, GroupRefusal> {
+        let (Request { nonce, revision, .. }, id) = (&request, self.last_id);
+        let (nonce, creates) = (*nonce, *revision == 0);
+        match request.action {
+            Some(Action::Configure(_) | Action::Seek(_)) if nonce == queue.last_change => {
+                return Ok(queue.defined());
+            }
+            Some(Action::Configure(_)) if creates => {
+                return Err(GroupRefusal::QueueExists { queue: request.queue });
+            }
+            _ if !is_current => return Ok(Response { outdated: true, ..queue.defined() }),
+            Some(Action::Configure(configure)) => {
+                self.check_space(queue, &configure.definition, &configure.positions)?;
+                queue.configure(*configure, id);
+                queue.last_change = nonce;
+                return Ok(queue.defined());
+            }
+            Some(Action::Seek(Seek { positions })) => {
+                self.check_space(queue, &queue.definition, &positions)?;
+                queue.seek(positions, id);
+                queue.last_change = nonce;
+            }
+            Some(Action::Admit(admit)) => queue.admit(admit, self.usage.open_bytes),
+            Some(Action::Exchange(Exchange { receiver, settlements, lease })) => {
+                let failures = queue.settle(&receiver, &settlements, id);
+                let has_space = self.usage.open_bytes + queue.usage().open_bytes < OPEN_BYTES_MAX;
+                let (lease, leased) = match (lease, queue.ledger.by_nonce.get(&nonce)) {
+                    (Some(_), Some(&earlier)) => (earlier, queue.held_by(earlier)),
+                    (Some(lease), None) if has_space => (id, queue.lease(&receiver, &lease, (id, nonce))),
+                    _ => (0, Vec::new()),
+                };
+                return Ok(Response { failures, lease, leased, ..Response::default() });
+            }
+            Some(Action::Abandon(())) => queue.abandon(nonce),
+            Some(Action::DeadLettered(dead)) => queue.dead_lettered(&dead),
+            _ => {}
+        }
+        Ok(Response::default())
+    }
+
+    fn check_space(
+        &self,
+        queue: &Queue,
+        new: &Definition,
+        positions: &[Position],
+    ) -> Result<(), GroupRefusal> {
+        let growth = queue.growth(new, positions);
+        if growth > 0 && self.usage.fixed_bytes + queue.usage().fixed_bytes + growth > FIXED_BYTES_MAX {
+            let what = "the size of the queue definitions of one coordinator partition, in bytes,";
+            return Err(GroupRefusal::Full { what, limit: FIXED_BYTES_MAX });
+        }
+        Ok(())
+    }
+
+    /// Called when the latest commands may be lost: ends all leases, and skips the numbers that those commands may have used.
+    pub fn after_loss(&mut self, time_ms: i64) {
+        if self.last_id == 0 {
+            return;
+        }
+        self.last_id = (self.last_id + (1 << 32)).max(time_ms.unsigned_abs().saturating_mul(1024));
+        self.usage = Usage::default();
+        for (name, mut queue) in std::mem::take(&mut self.queues) {
+            queue.seek(Vec::new(), self.last_id);
+            self.insert(name, queue);
+        }
+    }
+}

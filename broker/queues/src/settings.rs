@@ -1,0 +1,187 @@
+//! The settings of a queue. They have Kafka's names if Kafka has them.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use caudal_broker_base::nearest::nearest;
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_proto::name::TopicName;
+
+use self::keys::{
+    ATTEMPTS, BACKOFF_MAX_MS, BACKOFF_MIN_MS, DEAD_LETTER_TOPIC, FILTER, ISOLATION, LATE_ACKS, LEASE_MS,
+    ORDER, START,
+};
+use crate::{Definition, Filter, Rules, limits};
+
+pub mod keys {
+    pub const START: &str = "share.auto.offset.reset";
+    pub const LEASE_MS: &str = "share.record.lock.duration.ms";
+    pub const ATTEMPTS: &str = "share.delivery.count.limit";
+    pub const ISOLATION: &str = "share.isolation.level";
+    pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+    pub const BACKOFF_MIN_MS: &str = "backoff.min.ms";
+    pub const BACKOFF_MAX_MS: &str = "backoff.max.ms";
+    pub const ORDER: &str = "order";
+    pub const FILTER: &str = "filter";
+    pub const LATE_ACKS: &str = "late.acks";
+}
+
+/// Each setting with its default, and with that of a share group.
+const DEFAULTS: [(&str, &str, &str); 10] = [
+    (START, "earliest", "latest"),
+    (LEASE_MS, "30000", "30000"),
+    (ATTEMPTS, "0", "5"),
+    (ISOLATION, "read_committed", "read_uncommitted"),
+    (DEAD_LETTER_TOPIC, "", ""),
+    (BACKOFF_MIN_MS, "1000", "0"),
+    (BACKOFF_MAX_MS, "60000", "0"),
+    (ORDER, "none", "none"),
+    (FILTER, "", ""),
+    (LATE_ACKS, "reject", "reject"),
+];
+
+/// Characters of a user's text that an error repeats.
+const SHOWN_CHARS: usize = 300;
+
+/// Where a queue starts in a topic that is added to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    Earliest,
+    Latest,
+    MsAgo(i64),
+}
+
+/// # Errors
+/// No setting has this name.
+pub fn check_key(key: &str) -> Result<(), Refusal> {
+    match nearest(key, DEFAULTS.map(|(key, ..)| key)).unwrap_or_default() {
+        nearest if nearest == key => Ok(()),
+        nearest => {
+            Err(GroupRefusal::UnknownSetting { key: key.chars().take(SHOWN_CHARS).collect(), nearest }.into())
+        }
+    }
+}
+
+impl Definition {
+    /// The values of the settings that are not set.
+    pub fn defaults(&self) -> BTreeMap<String, String> {
+        let unset = DEFAULTS.iter().filter(|(key, ..)| !self.settings.contains_key(*key));
+        unset.map(|(key, ..)| ((*key).to_owned(), self.value(key).to_owned())).collect()
+    }
+
+    fn value(&self, key: &str) -> &str {
+        // With a dead letter topic, a limit on attempts loses nothing.
+        let as_kafka = self.share_group || (key == ATTEMPTS && !self.value(DEAD_LETTER_TOPIC).is_empty());
+        let default =
+            DEFAULTS.iter().find(|known| known.0 == key).map(|it| if as_kafka { it.2 } else { it.1 });
+        self.settings.get(key).map(String::as_str).or(default).unwrap_or_default()
+    }
+
+    /// The rejection of a setting's value.
+    pub fn invalid(&self, key: &str, why: impl Into<String>) -> Refusal {
+        let value = self.value(key).chars().take(SHOWN_CHARS).collect();
+        Refusal::InvalidConfigValue { key: key.to_owned(), value, why: why.into() }
+    }
+
+    fn number(&self, key: &str, allowed: RangeInclusive<u32>) -> Result<u32, Refusal> {
+        let number = self.value(key).parse().ok().filter(|number| allowed.contains(number));
+        let (low, high) = allowed.into_inner();
+        number.ok_or_else(|| self.invalid(key, format!("expected a number from {low} to {high}")))
+    }
+
+    fn choice(&self, key: &str, [no, yes]: [&str; 2]) -> Result<bool, Refusal> {
+        let value = Some(self.value(key)).filter(|value| [no, yes].contains(value));
+        Ok(value.ok_or_else(|| self.invalid(key, format!("expected {no} or {yes}")))? == yes)
+    }
+
+    /// # Errors
+    /// The setting is invalid.
+    pub fn start(&self) -> Result<Start, Refusal> {
+        let ago = |text: &str| {
+            let span: jiff::Span = text.strip_prefix("by_duration:")?.parse().ok()?;
+            let duration = span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?;
+            i64::try_from(duration.as_millis()).ok().filter(|ms| *ms >= 0).map(Start::MsAgo)
+        };
+        match self.value(START) {
+            "earliest" => Ok(Start::Earliest),
+            "latest" => Ok(Start::Latest),
+            other => ago(other).ok_or_else(|| {
+                self.invalid(START, "expected earliest, latest, or a duration such as by_duration:PT1H")
+            }),
+        }
+    }
+
+    /// Checks the settings, and resolves them.
+    ///
+    /// # Errors
+    /// A setting is unknown or invalid, or contradicts another one.
+    pub fn resolve(&self) -> Result<Rules, Refusal> {
+        self.settings.keys().try_for_each(|key| check_key(key))?;
+        self.start()?;
+        let backoff_min_ms = self.number(BACKOFF_MIN_MS, 0..=limits::HOLD_MS_MAX)?;
+        let rules = Rules {
+            lease_ms: self.number(LEASE_MS, limits::LEASE_MS)?,
+            attempts: self.number(ATTEMPTS, 0..=limits::ATTEMPTS_MAX)?,
+            backoff_min_ms,
+            backoff_max_ms: self.number(BACKOFF_MAX_MS, 0..=limits::HOLD_MS_MAX)?.max(backoff_min_ms),
+            ordered: self.choice(ORDER, ["none", "key"])?,
+            late_acks: self.choice(LATE_ACKS, ["reject", "accept"])?,
+            read_uncommitted: self.choice(ISOLATION, ["read_committed", "read_uncommitted"])?,
+            filter: self.value(FILTER).to_owned(),
+            dead_letter_topic: self.value(DEAD_LETTER_TOPIC).to_owned(),
+            open_records_max: limits::OPEN_RECORDS_MAX,
+            key_records_max: limits::KEY_RECORDS_MAX,
+            lost_spans_max: limits::LOST_SPANS_MAX,
+        };
+        Filter::parse(&rules.filter).map_err(|why| self.invalid(FILTER, why))?;
+        if rules.ordered && rules.late_acks {
+            return Err(self.invalid(LATE_ACKS, "a queue with order=key cannot accept late acknowledgements"));
+        }
+        if !rules.dead_letter_topic.is_empty() {
+            TopicName::new(&rules.dead_letter_topic)
+                .map_err(|why| self.invalid(DEAD_LETTER_TOPIC, why.to_string()))?;
+        }
+        if self.topics.iter().any(|topic| topic.name == rules.dead_letter_topic) {
+            let why = "the queue reads this topic, so its dead letters would loop: choose another topic";
+            return Err(self.invalid(DEAD_LETTER_TOPIC, why));
+        }
+        Ok(rules)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(settings: &[(&str, &str)]) -> Definition {
+        let settings = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        Definition { settings, ..Definition::default() }
+    }
+
+    #[test]
+    fn only_a_share_group_drops_records_by_default() {
+        assert_eq!(with(&[]).resolve().unwrap().attempts, 0);
+        assert_eq!(with(&[(DEAD_LETTER_TOPIC, "dead")]).resolve().unwrap().attempts, 5);
+        assert_eq!(Definition { share_group: true, ..with(&[]) }.resolve().unwrap().attempts, 5);
+    }
+
+    #[test]
+    fn a_start_can_be_a_duration_as_in_kafka() {
+        assert_eq!(with(&[(START, "by_duration:P1DT1S")]).start(), Ok(Start::MsAgo(86_401_000)));
+        assert!(with(&[(START, "by_duration:-PT1S")]).start().is_err());
+    }
+
+    #[test]
+    fn an_invalid_setting_is_rejected_with_what_is_expected() {
+        for (settings, expected) in [
+            (&[("oder", "key")][..], "did you mean order"),
+            (&[(LEASE_MS, "999")], "from 1000 to 3600000"),
+            (&[(ORDER, "yes")], "none or key"),
+            (&[(ORDER, "key"), (LATE_ACKS, "accept")], "cannot accept late"),
+            (&[(DEAD_LETTER_TOPIC, "a b")], DEAD_LETTER_TOPIC),
+        ] {
+            let message = with(settings).resolve().unwrap_err().to_string();
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+}
