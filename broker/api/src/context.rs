@@ -18,12 +18,13 @@ use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
-use crate::cluster::channels::Channels;
+use crate::cluster::channels::{Channels, Lanes};
 use crate::cluster::forward::ForwardHeaders;
 use crate::cluster::outages::Outages;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
+use crate::queues::QueueMemory;
 use crate::server::About;
 use crate::statistics::sampler::Statistics;
 
@@ -48,6 +49,8 @@ pub struct RequestContext {
     pub(crate) channels: Arc<Channels>,
     /// Other connections for records, which must not delay the rest.
     pub(crate) relay_channels: Arc<Channels>,
+    pub(crate) lanes: Arc<Lanes>,
+    pub(crate) queues: Arc<QueueMemory>,
     /// Limits the long polls that are relayed at a time.
     pub(crate) polling: Arc<Permits>,
     pub(crate) outages: Arc<Outages>,
@@ -72,6 +75,7 @@ impl RequestContext {
         RequestContext {
             channels: channels(),
             relay_channels: channels(),
+            lanes: Arc::default(),
             turns: Turns::new(self.clock),
             describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
             ..self.clone()

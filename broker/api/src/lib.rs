@@ -10,6 +10,7 @@
 //! | [`topics`] | find, list, describe, create, alter, delete, trim |
 //! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
+//! | [`queues`] | create, alter, describe, seek, receive, settle |
 //! | [`access`] | authenticate, check a permission, users, ACLs |
 //! | [`transactions`] | transactional producers, their offsets, and administration |
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
@@ -35,6 +36,7 @@ pub mod groups;
 pub mod limits;
 pub mod listener;
 pub mod monitoring;
+pub mod queues;
 pub mod records;
 mod relay;
 pub mod server;

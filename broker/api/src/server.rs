@@ -37,6 +37,7 @@ use crate::limits::{
 };
 use crate::listener::Starting;
 pub use crate::monitoring::monitor::RunningBroker;
+use crate::queues::dead_letters;
 use crate::statistics::sampler::{self, Statistics};
 
 static BUILD: OnceLock<String> = OnceLock::new();
@@ -90,6 +91,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let relay_channels = Arc::new(Channels::new(Arc::clone(tls)));
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
+    let queues = Arc::default();
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
@@ -105,6 +107,8 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         about: Arc::clone(&about),
         channels: Arc::clone(&channels),
         relay_channels: Arc::clone(&relay_channels),
+        lanes: Arc::default(),
+        queues: Arc::clone(&queues),
         polling: Arc::clone(&polling),
         outages: Arc::clone(&outages),
         statistics: Arc::clone(&statistics),
@@ -118,16 +122,22 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     (0..).zip(&meters.shards).map(context).collect()
 }
 
-/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups and samples
-/// the statistics for all.
+/// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
+/// letters and samples the statistics for all.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(survey::run(context.as_broker()));
+        tasks.spawn(dead_letters::run(context.as_broker()));
         tasks.spawn(sampler::run(context.as_broker()));
     }
     tasks
+}
+
+/// A handle with the broker's own permissions, for a listener's background work.
+pub fn broker_handle(context: &RequestContext) -> RequestContext {
+    context.as_broker()
 }
 
 /// Records in the audit trail that a new broker has joined the cluster.

@@ -23,7 +23,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::RequestContext;
 use crate::groups::coordinator;
-use crate::limits::{FORWARD_CONNECT_MS, FORWARD_MS};
+use crate::limits::{FORWARD_CONNECT_MS, FORWARD_MS, RELAY_POLLS_MAX};
 
 /// One connection to each other broker.
 #[derive(Debug)]
@@ -75,6 +75,10 @@ impl Channels {
     }
 }
 
+/// Connections for calls that wait. A connection carries a limited number of calls, so more are opened as needed.
+#[derive(Debug, Default)]
+pub(crate) struct Lanes(Mutex<Vec<Arc<Channels>>>);
+
 #[derive(Clone)]
 struct Connector(Arc<Tls>, Member);
 
@@ -105,6 +109,17 @@ impl RequestContext {
     /// As [`RequestContext::channel`], for records.
     pub(crate) fn relay_channel(&self, node: NodeId) -> Result<Channel, Refusal> {
         self.relay_channels.to(self.views.catalog().member(node).ok_or(Refusal::LeaderNotReady)?)
+    }
+
+    /// A handle whose [`RequestContext::relay_channel`] has space for its call, as long as the handle lives.
+    pub(crate) fn for_long_poll(&self) -> RequestContext {
+        let mut lanes = self.lanes.0.lock();
+        let free =
+            lanes.iter().position(|lane| Arc::strong_count(lane) < RELAY_POLLS_MAX).unwrap_or_else(|| {
+                lanes.push(Arc::new(Channels::new(Arc::clone(&self.channels.tls))));
+                lanes.len() - 1
+            });
+        RequestContext { relay_channels: Arc::clone(&lanes[free]), ..self.clone() }
     }
 
     /// The connection to the leader of the control partition; `None` if this broker leads it.

@@ -13,6 +13,7 @@ use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
+use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use caudal_proto::v1::transfer_service_client::TransferServiceClient;
@@ -105,6 +106,7 @@ services! {
     groups GroupServiceClient;
     metadata MetadataServiceClient;
     produce ProduceServiceClient;
+    queues QueueServiceClient;
     topics TopicServiceClient;
     transactions TransactionServiceClient;
     transfer TransferServiceClient;

@@ -62,6 +62,21 @@ impl RequestContext {
         Ok(fetch::formatted(self, &request, results).await)
     }
 
+    /// Makes one attempt to fetch batches, so that a partition without a leader delays no other. With a wait, it returns only
+    /// the results of the leader that responds first. Each result comes with the index of its item.
+    pub(crate) async fn fetch_once(
+        &self,
+        items: Vec<v1::FetchItem>,
+        isolation: v1::Isolation,
+        max_bytes: usize,
+        (wait_ms, patience): (u32, Duration),
+    ) -> Vec<(usize, v1::FetchResult)> {
+        let call = Fetch { max_bytes, items: items.len(), isolation: isolation.into(), wait_ms };
+        let patience = patience + Duration::from_millis(wait_ms.into());
+        let relay = Relay::new(&self.needing(Needs::Topic(Operation::Read)), call, patience);
+        if wait_ms == 0 { relay.once(items).await } else { relay.first(items).await }
+    }
+
     /// [`RequestContext::list_offsets`] for any partitions.
     ///
     /// # Errors

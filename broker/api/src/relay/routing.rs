@@ -83,6 +83,13 @@ impl<C: Call> Relay<C> {
         attempts.into_iter().map(|attempt| (attempt.index, attempt.outcome)).collect()
     }
 
+    /// As [`Relay::first`], with the outcomes from all leaders.
+    pub(super) async fn once(&self, items: Vec<C::Item>) -> Vec<(usize, C::Outcome)> {
+        let (unsent, calls) = self.begin(items.into_iter().enumerate().collect()).await;
+        let attempts = calls.join_all().await.into_iter().flatten().chain(unsent);
+        attempts.map(|attempt| (attempt.index, attempt.outcome)).collect()
+    }
+
     fn time_left(&self) -> Duration {
         Duration::from_micros(self.deadline_micros.saturating_sub(self.context.clock.micros()))
     }

@@ -1,0 +1,277 @@
+//! Creates, alters and deletes queues.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_queues::settings::{check_key, keys};
+use caudal_broker_queues::{self as state, Action, Configure, Definition, Request, Response};
+use caudal_broker_state::Topic;
+use caudal_proto::v1::{self, Reason};
+use tokio::time::sleep;
+
+use super::coordinator::nonce;
+use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
+use crate::RequestContext;
+use crate::access::Needs;
+use crate::errors::{Failed, check_count, invalid, shown};
+use crate::limits::RELAY_PAUSE_MS;
+
+/// A new definition, on the basis of the revision in it.
+struct Change<'a> {
+    name: &'a str,
+    definition: Definition,
+    added: Vec<Arc<Topic>>,
+    start: Option<&'a v1::QueuePosition>,
+    /// Whether the caller becomes the owner.
+    takes_over: bool,
+    validate_only: bool,
+    /// For the audit trail.
+    what: String,
+}
+
+impl RequestContext {
+    /// # Errors
+    /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
+    pub async fn create_queue(&self, request: v1::CreateQueueRequest) -> Result<v1::Queue, Failed> {
+        let v1::CreateQueueRequest { queue: ref name, share_group, validate_only, .. } = request;
+        self.on_queue(Operation::AlterConfigs, name)?;
+        if request.topics.is_empty() && !share_group {
+            return Err(invalid("topics", "a queue needs at least one topic").into());
+        }
+        let added = self.readable_topics(&request.topics).await?.into_iter().collect::<Result<_, _>>()?;
+        let mut definition = self.definition_or_new(name, share_group).await?;
+        let exists = || GroupRefusal::QueueExists { queue: name.clone() };
+        if definition.revision != 0 {
+            return Err(Refusal::from(exists()).into());
+        }
+        definition.settings.extend(request.settings);
+        definition.annotations.extend(request.annotations);
+        let subjects: Vec<_> = definition.settings.keys().chain(definition.annotations.keys()).collect();
+        let (start, what) =
+            (request.start.as_ref(), format!("created queue {name:?}: {}", shown(&format!("{subjects:?}"))));
+        let change = Change { name, definition, added, start, takes_over: true, validate_only, what };
+        self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
+    }
+
+    /// # Errors
+    /// The queue does not exist, a topic or a setting is invalid, or the caller lacks a permission.
+    pub async fn alter_queue(&self, request: v1::AlterQueueRequest) -> Result<v1::Queue, Failed> {
+        let v1::AlterQueueRequest { queue: name, set, reset, annotations, add_topics, remove_topics, .. } =
+            &request;
+        let changed = set.len() + reset.len() + annotations.len() + add_topics.len();
+        check_count("changes", changed + remove_topics.len(), PARTITIONS_MAX)?;
+        let takes_over = changed > 0 || remove_topics.is_empty();
+        if takes_over {
+            self.on_queue(Operation::AlterConfigs, name)?;
+        }
+        for topic in remove_topics {
+            self.on_queue(Operation::Delete, name)?;
+            self.check(Right::topic(Operation::Read, topic))?;
+        }
+        reset.iter().try_for_each(|key| check_key(key))?;
+        let added: Vec<_> = self.readable_topics(add_topics).await?.into_iter().collect::<Result<_, _>>()?;
+        let subjects =
+            set.keys().chain(reset).chain(annotations.keys()).chain(add_topics).chain(remove_topics);
+        let subjects = shown(&format!("{:?}", subjects.collect::<BTreeSet<_>>()));
+        let removed: BTreeSet<&String> = remove_topics.iter().collect();
+        loop {
+            let mut definition = self.definition(name).await?;
+            definition.topics.retain(|topic| !removed.contains(&topic.name));
+            definition.settings.retain(|key, _| !reset.contains(key));
+            definition.settings.extend(set.clone());
+            definition.annotations.extend(annotations.clone());
+            let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
+            let validate_only = request.validate_only;
+            let change = Change { name, definition, added, start: None, takes_over, validate_only, what };
+            if let Some(queue) = self.configure(change).await? {
+                return Ok(queue);
+            }
+        }
+    }
+
+    /// Creates a share group if the name is free, and adds those of the topics that exist.
+    ///
+    /// # Errors
+    /// The name is a consumer group's, or the caller lacks a permission.
+    pub async fn join_share_group(&self, name: &str, topics: &[String]) -> Result<v1::Queue, Failed> {
+        self.on_queue(Operation::Read, name)?;
+        let found = self.readable_topics(topics).await?.into_iter();
+        let found = found.filter(|topic| !matches!(topic, Err(Refusal::UnknownTopic { .. })));
+        let added: Vec<_> = found.collect::<Result<_, _>>()?;
+        loop {
+            let definition = self.definition_or_new(name, true).await?;
+            if definition.revision != 0
+                && added.iter().all(|topic| definition.topic(topic.id.into()).is_some())
+            {
+                return Ok(self.shown_queue(name, &definition));
+            }
+            if !definition.share_group {
+                self.on_queue(Operation::AlterConfigs, name)?;
+            }
+            let (added, what) = (added.clone(), format!("subscribed share group {name:?} to new topics"));
+            let change = Change {
+                name,
+                definition,
+                added,
+                start: None,
+                takes_over: false,
+                validate_only: false,
+                what,
+            };
+            if let Some(queue) = self.configure(change).await? {
+                return Ok(queue);
+            }
+        }
+    }
+
+    /// # Errors
+    /// The queue does not exist, or the caller may not delete it.
+    pub async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::Queue, Failed> {
+        let name = &request.queue;
+        self.on_queue(Operation::Delete, name)?;
+        let mut definition = self.definition(name).await?;
+        let (queue, created_ms) = (self.shown_queue(name, &definition), definition.created_ms);
+        // If the response is lost, the repetition finds no queue, or a new one that it must not delete.
+        while !request.validate_only && definition.created_ms == created_ms {
+            let what = format!("deleted queue {name:?}");
+            match self.change_queue(name, definition.revision, Action::Delete(()), what).await {
+                Ok(Response { definition: Some(newer), .. }) => definition = newer,
+                Err(failed) if failed.error().reason() != Reason::UnknownQueue => return Err(failed),
+                _ => break,
+            }
+        }
+        Ok(queue)
+    }
+
+    /// A handle with the permissions of the user who last created or altered a queue.
+    ///
+    /// # Errors
+    /// The queue does not exist, or this is not a handle of the broker itself.
+    pub async fn as_queue_owner(&self, name: &str) -> Result<RequestContext, Failed> {
+        self.check_broker()?;
+        Ok(self.as_stored_caller(&self.definition(name).await?.owner)?)
+    }
+
+    async fn definition_or_new(&self, name: &str, share_group: bool) -> Result<Definition, Failed> {
+        self.definition(name).await.or_else(|failed| match failed.error().reason() {
+            Reason::UnknownQueue => {
+                let (owner, created_ms) = (self.caller.header(), self.clock.now().wall_ms);
+                Ok(Definition { share_group, owner, created_ms, ..Definition::default() })
+            }
+            _ => Err(failed),
+        })
+    }
+
+    async fn readable_topics(&self, names: &[String]) -> Result<Vec<Result<Arc<Topic>, Refusal>>, Refusal> {
+        check_count("topics", names.len(), PARTITIONS_MAX)?;
+        self.find_topics(Operation::Read, names).await
+    }
+
+    /// Waits for topics that were created a moment ago, through another broker.
+    async fn find_topics(
+        &self,
+        operation: Operation,
+        names: &[String],
+    ) -> Result<Vec<Result<Arc<Topic>, Refusal>>, Refusal> {
+        let (context, since) = (self.needing(Needs::Topic(operation)), self.clock.micros());
+        let reference =
+            |at: usize| v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(names[at].clone())) };
+        loop {
+            let found: Vec<_> = names.iter().map(|name| context.topic_by_name(name)).collect();
+            match context.confirm_missing(&found, reference).await {
+                Err(_) if Duration::from_micros(self.clock.micros() - since) < PATIENCE => {}
+                confirmed => return confirmed.map(|()| found),
+            }
+            sleep(Duration::from_millis(RELAY_PAUSE_MS)).await;
+        }
+    }
+
+    /// `None` if somebody else has changed or created the queue meanwhile.
+    async fn configure(&self, change: Change<'_>) -> Result<Option<v1::Queue>, Failed> {
+        let Change { name, mut definition, mut added, .. } = change;
+        let (before, has_records) = (definition.rules.clone(), !definition.topics.is_empty());
+        let mut known: BTreeSet<_> = definition.topics.iter().map(|topic| topic.id).collect();
+        added.retain(|topic| known.insert(topic.id.into()));
+        let names: BTreeSet<&str> = added.iter().map(|topic| &*topic.name).collect();
+        definition.topics.retain(|deleted| !names.contains(&*deleted.name));
+        definition
+            .topics
+            .extend(added.iter().map(|it| state::Topic { id: it.id.into(), name: it.name.to_string() }));
+        definition.annotations.retain(|_, value| !value.is_empty());
+        definition.rules = definition.resolve()?;
+        self.check_size(&definition, !added.is_empty())?;
+        let rules = &definition.rules;
+        let fixed =
+            [(keys::ORDER, rules.ordered != before.ordered), (keys::FILTER, rules.filter != before.filter)];
+        if let Some((key, _)) = fixed.iter().find(|(_, is_changed)| has_records && *is_changed) {
+            return Err(definition
+                .invalid(key, "this setting cannot be changed: create another queue")
+                .into());
+        }
+        if change.takes_over {
+            self.check_owner(&definition, rules.dead_letter_topic != before.dead_letter_topic).await?;
+            definition.owner = self.caller.header();
+        }
+        let positions = self.start_positions(&definition, &added, change.start).await?;
+        if change.validate_only {
+            return Ok(Some(self.shown_queue(name, &definition)));
+        }
+        let revision = definition.revision;
+        let action = Action::Configure(Box::new(Configure { definition, positions }));
+        match self.change_queue(name, revision, action, change.what).await {
+            Ok(Response { outdated: false, definition: Some(new), .. }) => {
+                Ok(Some(self.shown_queue(name, &new)))
+            }
+            Err(failed) if failed.error().reason() != Reason::QueueExists => Err(failed),
+            _ => Ok(None),
+        }
+    }
+
+    fn check_size(&self, definition: &Definition, grows: bool) -> Result<(), Refusal> {
+        let bytes: usize = definition.annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
+        if bytes > ANNOTATION_BYTES_MAX {
+            return Err(invalid(
+                "annotations",
+                format!("{bytes} bytes exceed the limit of {ANNOTATION_BYTES_MAX}"),
+            ));
+        }
+        let partitions: usize = self.live_topics(definition).iter().map(|topic| topic.partitions.len()).sum();
+        if grows && partitions > PARTITIONS_MAX {
+            let (partitions, limit) = (partitions as u64, PARTITIONS_MAX as u64);
+            return Err(GroupRefusal::SubscriptionTooLarge { partitions, limit }.into());
+        }
+        Ok(())
+    }
+
+    /// The owner decides where the records go, so it must be allowed to read them and to write them there.
+    async fn check_owner(&self, definition: &Definition, has_new_target: bool) -> Result<(), Refusal> {
+        self.check_reader(definition.topics.iter())?;
+        let target = &definition.rules.dead_letter_topic;
+        if target.is_empty() {
+            return Ok(());
+        }
+        match self.find_topics(Operation::Write, std::slice::from_ref(target)).await?.remove(0) {
+            Err(Refusal::UnknownTopic { .. }) if !has_new_target => Ok(()),
+            found => found.map(drop),
+        }
+    }
+
+    /// Makes a change, and records it in the audit trail even if the client goes away.
+    pub(super) async fn change_queue(
+        &self,
+        name: &str,
+        revision: u64,
+        action: Action,
+        what: String,
+    ) -> Result<Response, Failed> {
+        let request = Request { revision, nonce: nonce(), ..Request::new(name, action) };
+        self.audited(|context| async move {
+            let response = context.at_coordinator(request).await;
+            Ok((response.as_ref().is_ok_and(|response| !response.outdated).then_some(what), response))
+        })
+        .await?
+    }
+}

@@ -1,0 +1,195 @@
+//! Lists and describes queues, without the topics that the caller may not see.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_queues::{
+    Action, Counts, Definition, Holder, Partition, Progress, Request, Status, Totals,
+};
+use caudal_broker_state::QUEUES_LEVEL;
+use caudal_proto::v1::{self, Reason};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::findings::findings;
+use super::limits::DESCRIBE_WAIT;
+use super::positions::{END, end_of, partitions_of};
+use crate::RequestContext;
+use crate::errors::{Failed, mismatched_reply};
+use crate::groups::coordinator;
+use crate::topics::topic_id_bytes;
+
+/// The offsets of the partitions whose leaders have responded.
+type Logs = BTreeMap<Partition, v1::ListOffsetsResult>;
+
+impl RequestContext {
+    /// The definition of a queue.
+    ///
+    /// # Errors
+    /// It does not exist, or the caller may describe neither it nor its settings.
+    pub async fn queue(&self, name: &str) -> Result<v1::Queue, Failed> {
+        let by_settings = self.may(Right::group(Operation::DescribeConfigs, name));
+        self.on_queue(if by_settings { Operation::DescribeConfigs } else { Operation::Describe }, name)?;
+        Ok(self.shown_queue(name, &self.definition(name).await?))
+    }
+
+    /// # Errors
+    /// The queue does not exist, or the caller may not describe it.
+    pub async fn describe_queue(
+        &self,
+        request: v1::DescribeQueueRequest,
+    ) -> Result<v1::QueueDescription, Failed> {
+        self.on_queue(Operation::Describe, &request.queue)?;
+        let _turn = self.describing.take(self.caller.address).await;
+        let status = self.status(&request.queue, request.with_finished).await?;
+        let mut description =
+            self.queue_description(&status, &self.logs_of(std::slice::from_ref(&status)).await);
+        description.findings = findings(&status, &description);
+        Ok(description)
+    }
+
+    /// The queues that the caller may describe, and which coordinators did not respond.
+    ///
+    /// # Errors
+    /// The cluster has no coordinator partitions yet.
+    pub async fn list_queues(
+        &self,
+        request: v1::ListQueuesRequest,
+    ) -> Result<v1::ListQueuesResponse, Failed> {
+        let _turn = self.describing.take(self.caller.address).await;
+        let mut listing = JoinSet::new();
+        for home in coordinator::partitions(&self.views) {
+            let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
+            listing
+                .spawn(async move { (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await) });
+        }
+        if listing.is_empty() {
+            return Err(Refusal::LeaderNotReady.into());
+        }
+        let (mut statuses, mut errors) = (Vec::new(), Vec::new());
+        for (home, listed) in listing.join_all().await {
+            match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
+                Ok(listed) => statuses.extend(listed.statuses),
+                // An older release has no queues.
+                Err(error) if error.reason() == Reason::OldBroker => {}
+                Err(error) => {
+                    let message =
+                        format!("the queues of __groups:{} are missing: {}", home.partition, error.message);
+                    errors.push(v1::PartitionError { message, ..error });
+                }
+            }
+        }
+        Ok(v1::ListQueuesResponse { queues: self.summaries(statuses, request.with_lag).await, errors })
+    }
+
+    /// The queues that this broker coordinates and the caller may describe.
+    pub async fn local_queues(&self, with_lag: bool) -> Vec<v1::QueueDescription> {
+        let (context, mut statuses) = (self.for_queues(), Vec::new());
+        for home in self.local_homes() {
+            let listed = context.coordinate_here(Request::new("", Action::List(home))).await;
+            statuses.extend(listed.into_iter().flat_map(|listed| listed.statuses));
+        }
+        self.summaries(statuses, with_lag).await
+    }
+
+    /// The coordinator partitions that this broker leads and that may have queues.
+    pub(super) fn local_homes(&self) -> Vec<i32> {
+        if self.views.catalog().level_in_use() < QUEUES_LEVEL {
+            return Vec::new();
+        }
+        let all = coordinator::partitions(&self.views).into_iter();
+        all.filter(|home| self.views.leader(*home).0 == self.views.node())
+            .map(|home| home.partition)
+            .collect()
+    }
+
+    pub(super) async fn status(&self, name: &str, with_finished: bool) -> Result<Status, Failed> {
+        let mut response = self.at_coordinator(Request::new(name, Action::Describe(with_finished))).await?;
+        Ok(response.statuses.pop().ok_or_else(mismatched_reply)?)
+    }
+
+    pub(super) fn shown_queue(&self, name: &str, definition: &Definition) -> v1::Queue {
+        let topics =
+            definition.topics.iter().filter(|topic| self.may(Right::topic(Operation::Describe, &topic.name)));
+        let topics = topics.map(|topic| v1::QueueTopic {
+            topic_id: topic_id_bytes(topic.id.into()),
+            topic: topic.name.clone(),
+            deleted: self.is_deleted(topic.id.into()),
+        });
+        v1::Queue {
+            name: name.to_owned(),
+            topics: topics.collect(),
+            settings: definition.settings.clone().into_iter().collect(),
+            defaults: definition.defaults().into_iter().collect(),
+            annotations: definition.annotations.clone().into_iter().collect(),
+            share_group: definition.share_group,
+            revision: definition.revision,
+            created_ms: definition.created_ms,
+        }
+    }
+
+    async fn summaries(&self, mut statuses: Vec<Status>, with_lag: bool) -> Vec<v1::QueueDescription> {
+        statuses.retain(|status| self.may(Right::group(Operation::Describe, &status.name)));
+        statuses.sort_by(|one, other| one.name.cmp(&other.name));
+        let logs = if with_lag { self.logs_of(&statuses).await } else { Logs::new() };
+        let summary =
+            |status| v1::QueueDescription { partitions: Vec::new(), ..self.queue_description(status, &logs) };
+        self.steps().map(&statuses, summary).await
+    }
+
+    async fn logs_of(&self, statuses: &[Status]) -> Logs {
+        let all: BTreeSet<_> =
+            statuses.iter().flat_map(|it| partitions_of(&self.live_topics(&it.definition))).collect();
+        let all: Vec<Partition> = all.into_iter().collect();
+        let logs = self.logs(&all, END, DESCRIBE_WAIT).await;
+        all.into_iter().zip(logs).filter(|(_, log)| log.error.is_none()).collect()
+    }
+
+    fn queue_description(&self, status: &Status, logs: &Logs) -> v1::QueueDescription {
+        let known: BTreeMap<_, _> = status.partitions.iter().map(|it| (it.position.partition, it)).collect();
+        let (mut partitions, unread) = (Vec::new(), Progress::default());
+        let mut topics = self.live_topics(&status.definition);
+        topics.retain(|topic| self.may(Right::topic(Operation::Describe, &topic.name)));
+        for (topic, id) in topics.iter().flat_map(|topic| topic.placements().map(move |(id, _)| (topic, id)))
+        {
+            let (progress, log) = (known.get(&id.into()).copied().unwrap_or(&unread), logs.get(&id.into()));
+            let finished = progress.position.finished.iter();
+            let unread = |log| (end_of(&status.definition, log) - progress.next.max(log.log_start)).max(0);
+            partitions.push(v1::QueuePartition {
+                topic_id: topic_id_bytes(id.topic),
+                topic: topic.name.to_string(),
+                partition: id.partition,
+                start_offset: progress.position.offset,
+                next_offset: progress.next,
+                end_offset: log.map(|log| end_of(&status.definition, log)),
+                lag: log.map(|log| (unread(log) + progress.unfinished).max(0)),
+                finished: finished
+                    .map(|it| v1::OffsetSpan { first_offset: it.first, last_offset: it.last })
+                    .collect(),
+            });
+        }
+        let Counts { ready, leased, delayed, dead, parked_keys } = status.counts;
+        let Totals { delivered, accepted, released, expired, dead_lettered, dropped, removed } =
+            status.totals;
+        let holder = |Holder { receiver, records, held_ms }| v1::QueueHolder { receiver, records, held_ms };
+        v1::QueueDescription {
+            queue: Some(self.shown_queue(&status.name, &status.definition)),
+            coordinator: self.queue_coordinator(&status.name).map_or(0, |node| node.0),
+            lag: partitions.iter().map(|partition| partition.lag).sum(),
+            counts: Some(v1::QueueCounts { ready, leased, delayed, dead, parked_keys }),
+            totals: Some(v1::QueueTotals {
+                delivered,
+                accepted,
+                released,
+                expired,
+                dead_lettered,
+                dropped,
+                removed,
+            }),
+            partitions,
+            receivers: status.holders.iter().cloned().map(holder).collect(),
+            findings: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The limits of serving queues, with their reasons. Those of their state are re-exported.
+
+use std::time::Duration;
+
+pub(super) use caudal_broker_queues::limits::*;
+
+/// How long a call is repeated through elections.
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long one request to a coordinator may take, including its wait for records.
+pub(super) const COORDINATOR_WAIT: Duration = Duration::from_secs(20);
+
+/// How long a list or a description waits for another broker, before it leaves that broker's part out.
+pub(super) const DESCRIBE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long one read of records may take.
+pub(super) const READ_WAIT: Duration = Duration::from_secs(5);
+
+/// No further read of a lease's records begins after this many ms: they may lie in a thousand large batches.
+pub(super) const READING_MS_MAX: u64 = 500;
+
+/// After a failed read, a partition is left out for this many ms, so that the others are served meanwhile.
+pub(super) const UNREADABLE_MS: u32 = 200;
+
+/// Bytes of one read from one partition.
+pub(super) const CHUNK_BYTES: usize = 1024 * 1024;
+
+/// Bytes of one read from all partitions.
+pub(super) const READ_BYTES: usize = 4 * CHUNK_BYTES;
+
+/// Uncompressed batches up to this size are indexed on the shard's thread.
+pub(super) const INDEX_AT_ONCE_BYTES: usize = 64 * 1024;
+
+/// The memory of a broker's indexed batches.
+pub(super) const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// How long indexed batches are used, in ms. For that long, a record can be delivered after it was deleted.
+pub(super) const CACHE_MS: u64 = 1_000;
+
+/// Definitions that a broker remembers; others take one more request to their coordinator.
+pub(super) const DEFINITIONS_MAX: usize = 4_096;
+
+/// Records that one entry admits, which keeps it short to apply.
+pub(super) const ADMIT_RECORDS_MAX: usize = 10_000;
+
+/// Records that one scan looks at, if its filter skips most.
+pub(super) const SCAN_RECORDS_MAX: usize = 50_000;
+
+/// A queue reads its topics for this many ms after the last request for a lease; longer than such a request waits.
+pub(super) const FEEDING_MS: u64 = 10_000;
+
+/// How often a coordinator looks for dead records.
+pub(super) const DEAD_LETTER_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The pause before dead letters that could not be written are tried again.
+pub(super) const DEAD_LETTER_RETRY: Duration = Duration::from_secs(2);
+
+/// How often a record may become a dead letter. It ends a loop through several queues.
+pub(super) const DEAD_LETTER_HOPS_MAX: u32 = 8;

@@ -1,0 +1,63 @@
+//! Queues. The coordinator leases offsets; the broker that serves a client checks its permissions and reads the records.
+//!
+//! Every call works on any broker, retries through elections, and needs the same permissions whatever its listener has said.
+
+mod admin;
+mod chunks;
+mod coordinator;
+pub(crate) mod dead_letters;
+mod describe;
+mod feeder;
+mod findings;
+mod limits;
+mod positions;
+mod reading;
+mod receive;
+mod settle;
+
+use std::collections::BTreeMap;
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_queues::Definition;
+pub use caudal_broker_queues::settings::keys;
+use caudal_proto::v1;
+
+pub use self::dead_letters::headers;
+pub use self::receive::Received;
+pub use self::settle::receiver_token;
+use crate::RequestContext;
+use crate::groups::coordinator::group;
+
+/// What a broker keeps in memory for queues. Losing it loses nothing.
+#[derive(Default)]
+pub(crate) struct QueueMemory {
+    definitions: coordinator::Definitions,
+    chunks: chunks::Cache,
+    unreadable: reading::Unreadable,
+    feeders: feeder::Feeders,
+    movers: dead_letters::Movers,
+}
+
+/// The value of a setting, whether it is set or not.
+pub fn setting<'a>(queue: &'a v1::Queue, key: &str) -> &'a str {
+    queue.settings.get(key).or_else(|| queue.defaults.get(key)).map_or("", String::as_str)
+}
+
+/// All settings of a queue for which none is set.
+pub fn defaults(share_group: bool) -> BTreeMap<String, String> {
+    Definition { share_group, ..Definition::default() }.defaults()
+}
+
+impl RequestContext {
+    /// Checks a permission on a queue, and its name.
+    fn on_queue(&self, operation: Operation, name: &str) -> Result<(), Refusal> {
+        self.check(Right::group(operation, name))?;
+        group(name).map(drop)
+    }
+
+    /// The handle with which the broker works for a caller whose permissions it has checked. It can outlive the request.
+    fn for_queues(&self) -> RequestContext {
+        RequestContext { slot: None, ..self.as_broker() }
+    }
+}

@@ -1,0 +1,155 @@
+//! Reads the records at leased offsets.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use caudal_broker_queues::{Leased, Outcome, Partition, Rules, Span};
+use caudal_proto::batch::{self, HEADER_BYTES};
+use caudal_proto::v1;
+use parking_lot::Mutex;
+
+use super::chunks::{Chunk, Read};
+use super::limits::{READING_MS_MAX, UNREADABLE_MS};
+use crate::RequestContext;
+use crate::limits::INFLATE_BYTES_MAX;
+use crate::records::convert;
+
+/// The partitions whose last read has failed, each with the time until which it is left out.
+#[derive(Default)]
+pub(super) struct Unreadable(Mutex<BTreeMap<Partition, u64>>);
+
+impl Unreadable {
+    /// In ascending order.
+    pub(super) fn at(&self, now_ms: u64) -> Vec<Partition> {
+        let mut partitions = self.0.lock();
+        partitions.retain(|_, until_ms| now_ms < *until_ms);
+        partitions.keys().copied().collect()
+    }
+}
+
+/// The leased records of one partition. They are read in order, so that none is delivered before an earlier one of its key.
+#[derive(Default)]
+pub(super) struct Reading {
+    pub partition: Partition,
+    /// Exactly the records of `found`.
+    pub batches: Vec<Bytes>,
+    pub found: Vec<v1::LeasedSpan>,
+    /// `Gone` for deleted records, and `Reject` for malformed ones.
+    pub missing: Vec<(Span, Outcome)>,
+    pub unread: VecDeque<Leased>,
+    pub error: Option<String>,
+}
+
+impl Reading {
+    pub(super) fn records(&self) -> impl Iterator<Item = v1::FetchedRecord> {
+        let all = self.batches.iter().flat_map(|bytes| batch::records(bytes, INFLATE_BYTES_MAX)).flatten();
+        all.flatten().map(convert::fetched_record)
+    }
+
+    fn next_read(&self) -> Option<Read> {
+        let from = self.unread.front().filter(|_| self.error.is_none())?.span.first;
+        // Other records lie between the leased ones, and each may be a batch of its own.
+        let (last, count) = (self.unread.back()?, |it: &Leased| it.span.last.abs_diff(it.span.first) + 1);
+        let each = last.bytes / count(last) + HEADER_BYTES as u64;
+        let bytes = each.saturating_mul(last.span.last.abs_diff(from) + 1);
+        Some(Read { partition: self.partition, from, bytes: usize::try_from(bytes).unwrap_or(usize::MAX) })
+    }
+
+    /// Takes the next unread span, as far as it lies below `end`.
+    fn take_below(&mut self, end: i64) -> Option<Leased> {
+        let next = self.unread.front_mut().filter(|next| next.span.first < end)?;
+        if next.span.last < end {
+            return self.unread.pop_front();
+        }
+        let first = std::mem::replace(&mut next.span.first, end);
+        Some(Leased { span: Span { first, last: end - 1 }, ..*next })
+    }
+
+    fn miss_below(&mut self, end: i64, outcome: Outcome) {
+        while let Some(leased) = self.take_below(end) {
+            self.missing.push((leased.span, outcome));
+        }
+    }
+
+    fn take(&mut self, chunk: &Chunk) {
+        while let Some(batch) = self.unread.front().and_then(|next| chunk.batches(next.span.first).first()) {
+            self.miss_below(batch.first, Outcome::Gone);
+            let Some(records) = &batch.records else {
+                self.miss_below(batch.last + 1, Outcome::Reject);
+                continue;
+            };
+            let mut ranges = Vec::new();
+            while let Some(leased) = self.take_below(batch.last + 1) {
+                ranges.push(leased.span.first..=leased.span.last);
+                self.note(leased, records.offsets(leased.span.first..=leased.span.last));
+            }
+            self.batches.extend(records.select(&ranges));
+        }
+        self.miss_below(chunk.to, Outcome::Gone);
+    }
+
+    /// Compaction may have removed some records of a span.
+    fn note(
+        &mut self,
+        Leased { span, deliveries: delivery_count, .. }: Leased,
+        offsets: impl Iterator<Item = i64>,
+    ) {
+        let mut first = span.first;
+        for offset in offsets.chain([span.last + 1]) {
+            self.missing
+                .extend((first < offset).then_some((Span { first, last: offset - 1 }, Outcome::Gone)));
+            first = offset + 1;
+            match self.found.last_mut() {
+                _ if offset > span.last => {}
+                Some(last) if (last.last_offset + 1, last.delivery_count) == (offset, delivery_count) => {
+                    last.last_offset = offset;
+                }
+                _ => self.found.push(v1::LeasedSpan {
+                    first_offset: offset,
+                    last_offset: offset,
+                    delivery_count,
+                }),
+            }
+        }
+    }
+}
+
+impl RequestContext {
+    /// Reads as the broker. `leased` is in ascending order.
+    pub(super) async fn read_leased(&self, rules: &Rules, leased: &[Leased]) -> Vec<Reading> {
+        let reading = |spans: &[Leased]| Reading {
+            partition: spans[0].partition,
+            unread: spans.to_vec().into(),
+            ..Reading::default()
+        };
+        let mut all: Vec<Reading> =
+            leased.chunk_by(|one, next| one.partition == next.partition).map(reading).collect();
+        let (context, since_ms) = (self.for_queues(), self.clock.now().mono_ms);
+        loop {
+            let (reads, readings): (Vec<Read>, Vec<&mut Reading>) =
+                all.iter_mut().filter_map(|reading| Some((reading.next_read()?, reading))).unzip();
+            if reads.is_empty() {
+                return all;
+            }
+            let found = context.chunks(rules, &reads, 0).await;
+            let (has_progress, now_ms) =
+                (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.clock.now().mono_ms);
+            for (reading, found) in readings.into_iter().zip(found) {
+                match found {
+                    Ok(Some(chunk)) => reading.take(&chunk),
+                    Ok(None) if has_progress => {}
+                    failed => {
+                        let behind = || "the partition's leader does not show the record yet".to_owned();
+                        reading.error = Some(failed.err().unwrap_or_else(behind));
+                        // A partition that is slow to fail takes at most half of the receivers' time.
+                        let until_ms = now_ms + (now_ms - since_ms).max(UNREADABLE_MS.into());
+                        self.queues.unreadable.0.lock().insert(reading.partition, until_ms);
+                    }
+                }
+            }
+            if now_ms > since_ms + READING_MS_MAX {
+                return all;
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! `Receive`: leases records at the coordinator, and reads them from their partitions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_queues::{
+    Action, Definition, Exchange, Lease, Outcome, Partition, Request, Response, Settlement, Topic,
+};
+use caudal_broker_state::Quota;
+use caudal_proto::v1;
+use tokio::time::sleep;
+
+use super::coordinator::{Cleanup, nonce};
+use super::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARTITIONS_MAX, UNREADABLE_MS};
+use super::positions::topic_name;
+use super::reading::Reading;
+use super::settle::{check_lease_ms, failures, token};
+use crate::RequestContext;
+use crate::errors::{Failed, check_count, invalid};
+use crate::limits::{FETCH_WAIT_MS_MAX, QUOTA_FETCH_WAIT_MS};
+use crate::topics::topic_id_bytes;
+
+#[derive(Debug)]
+pub struct Received {
+    /// The definition under which the records were leased.
+    pub queue: Arc<v1::Queue>,
+    pub response: v1::ReceiveResponse,
+}
+
+fn check(request: &v1::ReceiveRequest) -> Result<(), Refusal> {
+    if request.receiver.is_empty() {
+        return Err(invalid("receiver", "a name for the receiver is required"));
+    }
+    if request.max_wait_ms > FETCH_WAIT_MS_MAX {
+        let why = format!("{} exceeds the limit of {FETCH_WAIT_MS_MAX} ms", request.max_wait_ms);
+        return Err(invalid("max_wait_ms", why));
+    }
+    if request.lease_ms != 0 {
+        check_lease_ms("lease_ms", request.lease_ms)?;
+    }
+    v1::FetchFormat::try_from(request.format)
+        .map_err(|_| invalid("format", format!("{} is not a valid FetchFormat", request.format)))?;
+    check_count(
+        "partitions",
+        request.partitions.iter().map(|it| it.partitions.len().max(1)).sum(),
+        PARTITIONS_MAX,
+    )
+}
+
+impl RequestContext {
+    /// Settles records and leases others. A request with settlements does not wait. If the call is dropped or fails, what it
+    /// has leased is returned to the queue.
+    ///
+    /// # Errors
+    /// The queue does not exist, the request is invalid, or the caller may not read the queue or one of its topics.
+    pub async fn receive(&self, request: v1::ReceiveRequest) -> Result<Received, Failed> {
+        let name = &request.queue;
+        let mut exchange = self.exchange(name, &request.receiver, &request.settlements)?;
+        check(&request)?;
+        let deadline_ms = self.clock.now().mono_ms + u64::from(request.max_wait_ms);
+        let definitions = &self.queues.definitions;
+        // Only the current definition may lead to a rejection.
+        let is_readable = |it: &Arc<Definition>| {
+            it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
+        };
+        let mut definition = match definitions.get(name).filter(is_readable) {
+            Some(known) => known,
+            None => definitions.remember(name, self.definition(name).await?),
+        };
+        loop {
+            let lease = self.lease(&request, &definition, deadline_ms)?;
+            let mut response = v1::ReceiveResponse { lease_ms: lease.duration_ms, ..Default::default() };
+            exchange.lease = self.is_within_quota(exchange.settlements.is_empty()).await.then_some(lease);
+            if exchange.lease.is_some() || !exchange.settlements.is_empty() {
+                let (revision, nonce) = (definition.revision, nonce());
+                let abandon = Cleanup::new(self, name, nonce, Action::Abandon(()));
+                let action = Action::Exchange(exchange.clone());
+                let mut leased =
+                    self.at_coordinator(Request { revision, nonce, ..Request::new(name, action) }).await?;
+                if let Some(newer) = leased.definition.take() {
+                    abandon.dismiss();
+                    definition = definitions.remember(name, newer);
+                    continue;
+                }
+                response.failures = failures(&exchange, &leased.failures);
+                response.leased = self.leased_records(&request, &definition, &leased).await?;
+                abandon.dismiss();
+            }
+            let waits = exchange.settlements.is_empty() && self.clock.now().mono_ms < deadline_ms;
+            if !response.leased.is_empty() || !waits {
+                return Ok(Received { queue: Arc::new(self.shown_queue(name, &definition)), response });
+            }
+        }
+    }
+
+    pub(super) fn check_reader<'a>(
+        &self,
+        mut topics: impl Iterator<Item = &'a Topic>,
+    ) -> Result<(), Refusal> {
+        topics.try_for_each(|topic| self.check(Right::topic(Operation::Read, &topic.name)).map(drop))
+    }
+
+    /// A caller is held back before it leases anything, so that it keeps no records from others.
+    async fn is_within_quota(&self, may_wait: bool) -> bool {
+        if let Some(slot) = self.slot() {
+            slot.builds(0).await;
+        }
+        let delay = || self.security.delay(&self.caller, Quota::FetchBytes);
+        if let Some(wait) = delay().filter(|_| may_wait) {
+            sleep(wait.min(Duration::from_millis(QUOTA_FETCH_WAIT_MS))).await;
+        }
+        delay().is_none()
+    }
+
+    fn lease(
+        &self,
+        request: &v1::ReceiveRequest,
+        definition: &Definition,
+        deadline_ms: u64,
+    ) -> Result<Lease, Refusal> {
+        let now_ms = self.clock.now().mono_ms;
+        let mut excluded = self.queues.unreadable.at(now_ms);
+        excluded.retain(|partition| definition.topic(partition.topic).is_some());
+        let wait_ms = deadline_ms.saturating_sub(now_ms) as u32;
+        let or = |value: u32, default: u32| if value == 0 { default } else { value };
+        Ok(Lease {
+            records: or(request.max_records, LEASE_RECORDS_MAX).min(LEASE_RECORDS_MAX),
+            bytes: or(request.max_bytes, LEASE_BYTES_MAX),
+            duration_ms: or(request.lease_ms, definition.rules.lease_ms),
+            outstanding_records: request.max_outstanding_records,
+            outstanding_bytes: request.max_outstanding_bytes,
+            partitions: self.wanted_partitions(&request.partitions, definition)?,
+            wait_ms: if excluded.is_empty() { wait_ms } else { wait_ms.min(UNREADABLE_MS) },
+            excluded,
+        })
+    }
+
+    /// Checks the permissions on their topics. Topics that the queue does not read are ignored.
+    fn wanted_partitions(
+        &self,
+        named: &[v1::TopicPartitions],
+        definition: &Definition,
+    ) -> Result<Vec<Partition>, Refusal> {
+        if named.is_empty() {
+            return self.check_reader(definition.topics.iter()).map(|()| Vec::new());
+        }
+        // No topic has this partition. It keeps the list from being empty, which would mean all.
+        let mut partitions = vec![Partition::default()];
+        for named in named {
+            let id = TopicId::from_slice(&named.topic_id).or_else(|| self.topic_id(&named.topic));
+            let Some(topic) = id.and_then(|id| definition.topic(id.into())) else { continue };
+            self.check(Right::topic(Operation::Read, &topic.name))?;
+            partitions.extend(named.partitions.iter().map(|&number| Partition { topic: topic.id, number }));
+        }
+        partitions.sort_unstable();
+        Ok(partitions)
+    }
+
+    async fn leased_records(
+        &self,
+        request: &v1::ReceiveRequest,
+        definition: &Definition,
+        leased: &Response,
+    ) -> Result<Vec<v1::LeasedRecords>, Failed> {
+        let bytes: u64 = leased.leased.iter().map(|span| span.bytes).sum();
+        if let Some(slot) = self.slot() {
+            slot.builds(bytes as usize).await;
+        }
+        let mut readings = self.read_leased(&definition.rules, &leased.leased).await;
+        let settlements: Vec<Settlement> =
+            readings.iter().flat_map(|it| undelivered(it, leased.lease)).collect();
+        if !settlements.is_empty() {
+            let exchange = Exchange { settlements, ..Exchange::default() };
+            self.at_coordinator(Request::new(&request.queue, Action::Exchange(exchange))).await?;
+        }
+        readings.retain(|reading| !reading.found.is_empty());
+        let (as_records, lease, queue) =
+            (request.format() == v1::FetchFormat::Records, leased.lease, request.queue.clone());
+        let topics: Vec<String> = readings.iter().map(|it| topic_name(definition, it.partition)).collect();
+        let sent = readings.iter().flat_map(|reading| &reading.batches).map(|batch| batch.len() as u64).sum();
+        let build = move || -> Vec<v1::LeasedRecords> {
+            let records = |(reading, topic): (Reading, String)| v1::LeasedRecords {
+                topic_id: topic_id_bytes(reading.partition.topic.into()),
+                topic,
+                partition: reading.partition.number,
+                token: token(&queue, lease, reading.partition.into()),
+                records: if as_records { reading.records().collect() } else { Vec::new() },
+                batches: if as_records { Vec::new() } else { reading.batches },
+                spans: reading.found,
+            };
+            readings.into_iter().zip(topics).map(records).collect()
+        };
+        let records =
+            if as_records && bytes > LEASE_BYTES_MAX.into() { self.offload(build).await? } else { build() };
+        // A permission may have been withdrawn during the wait.
+        self.check(Right::group(Operation::Read, &request.queue))?;
+        records.iter().try_for_each(|it| self.check(Right::topic(Operation::Read, &it.topic)).map(drop))?;
+        self.security.charge(&self.caller, Quota::FetchBytes, sent);
+        Ok(records)
+    }
+}
+
+/// The outcomes of the leased records that the receiver does not get.
+fn undelivered(reading: &Reading, lease: u64) -> impl Iterator<Item = Settlement> {
+    let unread = reading.unread.iter().map(|leased| (leased.span, Outcome::Return));
+    reading.missing.iter().copied().chain(unread).map(move |(span, outcome)| Settlement {
+        lease,
+        partition: reading.partition,
+        span,
+        outcome: outcome.into(),
+        duration_ms: None,
+    })
+}
