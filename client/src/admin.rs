@@ -2,6 +2,7 @@
 //!
 //! Any broker accepts topic calls, and forwards them. Offsets are requested from the leader of each partition.
 
+mod annotations;
 mod cluster;
 mod credentials;
 mod export;
@@ -9,6 +10,10 @@ mod group_state;
 mod group_wire;
 mod groups;
 mod import;
+mod queue_state;
+mod queue_wire;
+mod queues;
+mod redrive;
 mod rules;
 mod security;
 mod topic_builder;
@@ -29,11 +34,17 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use queue_state::{
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueuePartition,
+    QueuePosition, QueueTopic, QueueTotals,
+};
+pub use queues::{QueueAlteration, QueueBuilder};
+pub use redrive::Redriven;
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, ToleratedClient};
 pub use topic_builder::TopicBuilder;
 pub use transactions::{TransactionDescription, TransactionList, TransactionState};
-pub use users::{Quota, User, UserBuilder};
+pub use users::{Quota, User, UserBuilder, UserKey};
 
 use crate::client::{Client, Repeat};
 use crate::config::GRPC_MESSAGE_BYTES_MAX;
@@ -48,7 +59,7 @@ use crate::topic::{
 };
 use crate::topic_wire as convert;
 
-/// Topics, partitions, configuration, offsets, brokers, consumer groups, users, ACLs. Cheap to clone.
+/// Topics, partitions, configuration, offsets, brokers, consumer groups, queues, users, ACLs. Cheap to clone.
 ///
 /// Methods for several topics return one result for each topic. The outer error means that the entire call failed.
 #[derive(Debug, Clone)]

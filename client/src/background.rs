@@ -19,7 +19,7 @@ impl Background {
     /// The system cannot start another thread.
     pub(crate) fn start() -> Result<Background, Error> {
         let no_thread = |source: std::io::Error| {
-            Error::new(ErrorKind::Internal, "cannot start the thread for consumer group membership")
+            Error::new(ErrorKind::Internal, "cannot start the thread for consumer groups and queues")
                 .caused_by(source)
         };
         let runtime = Builder::new_current_thread().enable_all().build().map_err(no_thread)?;

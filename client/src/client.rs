@@ -21,6 +21,7 @@ use crate::connection::{self, Channel, Connection};
 use crate::consumer::ConsumerBuilder;
 use crate::error::{Error, ErrorKind};
 use crate::producer::ProducerBuilder;
+use crate::queue::QueueReceiverBuilder;
 use crate::retry;
 use crate::security::{Profile, Security};
 use crate::transaction::{ProcessorBuilder, TransactionalProducerBuilder};
@@ -147,6 +148,11 @@ impl Client {
     /// Builds a consumer: set what differs from the defaults, then call `build`.
     pub fn consumer(&self) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone())
+    }
+
+    /// Builds a worker of an existing queue: set what differs from the defaults, then call `build`.
+    pub fn queue_receiver(&self, queue: impl Into<String>) -> QueueReceiverBuilder {
+        QueueReceiverBuilder::new(self.clone(), queue.into())
     }
 
     /// Builds a producer of transactions. Its transactional id has 1 to 1024 bytes, and only one producer can have it at a time.
@@ -282,7 +288,7 @@ impl Client {
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        let addresses = self.addresses(&self.known());
+        let addresses = self.known_addresses();
         let mut errors = Vec::new();
         for (tried, address) in addresses.iter().enumerate() {
             // The remaining time is divided among the remaining addresses, so that a silent broker cannot use it all.
@@ -360,13 +366,17 @@ impl Client {
         Ok(channel)
     }
 
-    async fn new_connection(&self, address: &str) -> Result<Connection, Error> {
+    pub(crate) async fn new_connection(&self, address: &str) -> Result<Connection, Error> {
         connection::connect(&self.0.config, self.security(), address).await
     }
 
     /// Every address to try, the most promising first.
     fn addresses(&self, known: &KnownCluster) -> Vec<String> {
         known.in_order(&self.0.config.brokers)
+    }
+
+    pub(crate) fn known_addresses(&self) -> Vec<String> {
+        self.addresses(&self.known())
     }
 
     fn known(&self) -> std::sync::MutexGuard<'_, KnownCluster> {

@@ -1,5 +1,6 @@
 //! All limits and defaults of the client, with their reasons.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use caudal_proto::batch::Codec;
@@ -118,6 +119,36 @@ pub(crate) const TRANSACTION_BATCHES_MAX: usize = 1000;
 pub(crate) const PROCESSOR_INPUT_RECORDS: usize = 10_000;
 /// The same in bytes of keys and values.
 pub(crate) const PROCESSOR_INPUT_BYTES: usize = 4 * 1024 * 1024;
+
+/// The lease durations that brokers accept.
+pub(crate) const QUEUE_LEASE_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(3600);
+/// The longest delay of a release that brokers accept.
+pub(crate) const QUEUE_DELAY_MAX: Duration = Duration::from_secs(12 * 3600);
+/// The longest name of a queue receiver. Brokers accept 128 bytes, including the suffix that the client adds.
+pub(crate) const QUEUE_RECEIVER_NAME_BYTES: usize = 100;
+/// The most records in one lease; the broker's limit is the same.
+pub(crate) const QUEUE_RECEIVE_RECORDS: usize = 1000;
+/// The most settlements in one request; the broker's limit is the same.
+pub(crate) const QUEUE_SETTLEMENTS_MAX: usize = 10_000;
+/// The duration of a receiver's long poll. Closing the receiver waits for it.
+pub(crate) const QUEUE_RECEIVE_WAIT: Duration = Duration::from_secs(1);
+/// After this time without a response, a receiver connects again, and then waits twice as long.
+pub(crate) const QUEUE_RECEIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default limit of prefetched records: two full leases in the buffer, and two in transit.
+pub(crate) const QUEUE_PREFETCH_RECORDS: usize = 4 * QUEUE_RECEIVE_RECORDS;
+/// Prefetching pauses while the buffered records have this many bytes.
+pub(crate) const QUEUE_PREFETCH_BYTES: usize = 4 * 1024 * 1024;
+/// How much work a receiver prefetches: enough to hide a round trip and a sync.
+pub(crate) const QUEUE_PREFETCH_TIME: Duration = Duration::from_millis(100);
+/// Older prefetched records are returned, so that a slow handler does not delay them. It is half of the shortest lease.
+pub(crate) const QUEUE_PREFETCH_AGE_MAX: Duration = Duration::from_millis(500);
+/// How often a receiver with leases checks which to extend or return.
+pub(crate) const QUEUE_MAINTENANCE: Duration = Duration::from_millis(100);
+/// How often a receiver checks whether its broker is still the queue's coordinator.
+pub(crate) const QUEUE_COORDINATOR_CHECK: Duration = Duration::from_secs(5);
+/// A redrive stores its progress after this many bytes, so an interruption repeats about that much.
+pub(crate) const REDRIVE_BYTES: u32 = 1024 * 1024;
 
 /// How to reach a cluster.
 #[derive(Debug, Clone)]

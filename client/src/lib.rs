@@ -8,9 +8,10 @@
 //! * [`Producer`] batches, compresses and retries. By default each record is written only once, and synced on a majority.
 //! * [`Consumer`] reads partitions from an offset, a time, or an end, or shares topics with the other members of a group. It
 //!   continues after lost connections and changes of the leader.
+//! * [`QueueReceiver`] shares a queue with any number of other workers, and acknowledges each message separately.
 //! * [`TransactionalProducer`] writes to several partitions atomically. [`Processor`] reads, transforms and writes records
 //!   exactly once.
-//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, transactions, users and ACLs.
+//! * [`Admin`] creates, changes and describes topics, and manages consumer groups, queues, transactions, users and ACLs.
 //! * [`Error`] describes a failure: [`ErrorKind`] is a closed set.
 //!
 //! # Compatibility
@@ -22,7 +23,7 @@
 //! # Structure
 //! These modules make decisions and do no input or output; time and random numbers are arguments: `batcher`, `partitioner`,
 //! `partition_queue`, `sequence`, `retry`, `metadata`, `cursor`, `membership`, `commits`. These modules do the input and
-//! output: `client`, `connection`, `security`, `producer/`, `consumer/`, `transaction/`, `admin`, `offsets`.
+//! output: `client`, `connection`, `security`, `producer/`, `consumer/`, `queue/`, `transaction/`, `admin`, `offsets`.
 
 mod admin;
 mod alarm;
@@ -46,6 +47,7 @@ mod outgoing;
 mod partition_queue;
 mod partitioner;
 mod producer;
+mod queue;
 mod record;
 mod repeated_request;
 mod retry;
@@ -62,10 +64,14 @@ pub use admin::{
     GroupSummary, NodeScrub, NodeState, Operation, PartitionState, PartitionUsage, Problem, Quota, Recovery,
     RecoveryDetails, RecoveryPlan, ReplicaRemains, ReplicaState, Resource, Rule, SeekTo, SoughtPartition,
     ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
-    TransactionState, User, UserBuilder,
+    TransactionState, User, UserBuilder, UserKey,
 };
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, TopicExport};
+pub use admin::{
+    Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
+    QueueList, QueueOffset, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
+};
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
@@ -75,6 +81,7 @@ pub use delivery::{BatchReceipt, Deliveries, Delivery, Receipt, Replica, SendAll
 pub use error::{Error, ErrorKind};
 pub use group::{Assignor, GroupConfig, NewOffset, Subscription};
 pub use producer::{Producer, ProducerBuilder, TrySendError};
+pub use queue::{Confirmation, QueueMessage, QueueReceiver, QueueReceiverBuilder};
 pub use record::{Header, NewHeader, NewRecord, Record};
 pub use security::Profile;
 pub use topic::{

@@ -1,0 +1,209 @@
+//! Queues in the admin API.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use crate::error::Error;
+use crate::topic::TopicId;
+
+/// The definition of a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Queue {
+    /// Queues and consumer groups share their names.
+    pub name: String,
+    /// The topics whose records it delivers.
+    pub topics: Vec<QueueTopic>,
+    /// The settings that were set explicitly.
+    pub settings: BTreeMap<String, String>,
+    /// The values of all other settings.
+    pub defaults: BTreeMap<String, String>,
+    /// Values that are stored for applications and do not affect delivery.
+    pub annotations: BTreeMap<String, String>,
+    /// Whether it has the defaults of a Kafka share group.
+    pub share_group: bool,
+    /// Increases with every change of the definition.
+    pub revision: u64,
+    /// The creation time, in ms since the epoch.
+    pub created_ms: i64,
+}
+
+impl Queue {
+    /// The effective value of a setting; `None` if there is no such setting.
+    pub fn setting(&self, key: &str) -> Option<&str> {
+        self.settings.get(key).or_else(|| self.defaults.get(key)).map(String::as_str)
+    }
+
+    /// The topic for records that are rejected or out of delivery attempts.
+    pub fn dead_letter_topic(&self) -> Option<&str> {
+        self.setting("errors.deadletterqueue.topic.name").filter(|topic| !topic.is_empty())
+    }
+}
+
+/// A topic of a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueTopic {
+    /// The topic's id.
+    pub topic_id: TopicId,
+    /// The topic's name.
+    pub topic: String,
+    /// The topic was deleted. A queue does not follow a new topic of the same name.
+    pub deleted: bool,
+}
+
+/// All queues that the user may describe.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct QueueList {
+    /// Sorted by name, and without partitions, receivers and findings.
+    pub queues: Vec<QueueDescription>,
+    /// Errors of coordinators that could not be reached: their queues are missing.
+    pub errors: Vec<Error>,
+}
+
+/// A queue and its progress.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueDescription {
+    /// Its definition.
+    pub queue: Queue,
+    /// The node id of its coordinator.
+    pub coordinator: i32,
+    /// The sum over its partitions; `None` if the lag of any partition is unknown.
+    pub lag: Option<i64>,
+    /// Its unfinished records, by state.
+    pub counts: QueueCounts,
+    /// Its counters.
+    pub totals: QueueTotals,
+    /// The progress in each partition.
+    pub partitions: Vec<QueuePartition>,
+    /// The receivers that hold leases.
+    pub receivers: Vec<QueueHolder>,
+    /// Why the queue is in its present state, the most important reason first.
+    pub findings: Vec<QueueFinding>,
+}
+
+/// The unfinished records that a queue has read from its topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueCounts {
+    /// Waiting for a receiver.
+    pub ready: u64,
+    /// Held by a receiver.
+    pub leased: u64,
+    /// Waiting for a backoff or a delay.
+    pub delayed: u64,
+    /// Waiting to be written to the dead letter topic.
+    pub dead: u64,
+    /// Keys with so many unfinished records that their further records stay in the log.
+    pub parked_keys: u64,
+}
+
+/// Counts of records since a queue was created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueTotals {
+    /// Includes redeliveries.
+    pub delivered: u64,
+    /// Acknowledged as handled.
+    pub accepted: u64,
+    /// Released for another attempt.
+    pub released: u64,
+    /// Their lease expired.
+    pub expired: u64,
+    /// Written to the dead letter topic.
+    pub dead_lettered: u64,
+    /// Rejected or out of attempts in a queue without a dead letter topic.
+    pub dropped: u64,
+    /// Removed by retention, compaction or a deletion before they were finished.
+    pub removed: u64,
+}
+
+/// The progress of a queue in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueuePartition {
+    /// The topic's id.
+    pub topic_id: TopicId,
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's number.
+    pub partition: i32,
+    /// Everything before this offset is finished.
+    pub start_offset: i64,
+    /// The first offset that the queue has not read yet.
+    pub next_offset: i64,
+    /// `None` if the partition's leader did not respond.
+    pub end_offset: Option<i64>,
+    /// Unfinished records, including unread records that the filter will skip.
+    pub lag: Option<i64>,
+    /// Finished offsets after `start_offset`; see [`Admin::describe_queue_with_finished`](crate::Admin::describe_queue_with_finished).
+    pub finished: Vec<RangeInclusive<i64>>,
+}
+
+/// A receiver that holds leases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueHolder {
+    /// Its name.
+    pub receiver: String,
+    /// How many records it holds.
+    pub records: u64,
+    /// The age of its oldest lease, in ms.
+    pub held_ms: u64,
+}
+
+/// One reason for the state of a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueFinding {
+    /// An identifier for programs, such as `no_receivers` or `dead_letters_blocked`.
+    pub kind: String,
+    /// What is the case, and what to do.
+    pub message: String,
+    /// Whether an operator should act.
+    pub is_problem: bool,
+}
+
+/// Where a queue starts or continues. A position outside the log becomes the nearest end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum QueuePosition {
+    /// The first record of each partition.
+    Start,
+    /// Only new records are delivered.
+    End,
+    /// The first record whose timestamp is at or after this, in ms since the epoch.
+    TimestampMs(i64),
+    /// The records that another queue has not finished.
+    Queue(String),
+    /// Other partitions do not move; in a new queue, they begin at the log start.
+    Offsets(Vec<QueueOffset>),
+}
+
+/// The position of a queue in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueOffset {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's number.
+    pub partition: i32,
+    /// The first record to deliver.
+    pub offset: i64,
+    /// Later records that are not delivered, in ascending order.
+    pub finished: Vec<RangeInclusive<i64>>,
+}
+
+impl QueueOffset {
+    /// Delivers all records from this offset on.
+    pub fn new(topic: impl Into<String>, partition: i32, offset: i64) -> Self {
+        QueueOffset { topic: topic.into(), partition, offset, finished: Vec::new() }
+    }
+
+    /// Skips these offsets, which must be in ascending order.
+    pub fn finished(self, spans: impl IntoIterator<Item = RangeInclusive<i64>>) -> Self {
+        QueueOffset { finished: spans.into_iter().collect(), ..self }
+    }
+}

@@ -1,0 +1,203 @@
+//! Administration of queues. Any broker accepts these calls.
+
+use caudal_proto::v1 as wire;
+
+use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition};
+use super::{Admin, SoughtPartition, group_wire, queue_wire as convert, repeat_if};
+use crate::client::{Client, Repeat};
+use crate::error::Error;
+use crate::queue::service;
+
+impl Admin {
+    /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
+    pub fn new_queue(&self, name: impl Into<String>) -> QueueBuilder {
+        let request = wire::CreateQueueRequest { queue: name.into(), ..Default::default() };
+        QueueBuilder { client: self.client().clone(), request }
+    }
+
+    /// Describes changes to a queue; [`QueueAlteration::apply`] applies them together.
+    pub fn alter_queue(&self, name: impl Into<String>) -> QueueAlteration {
+        let request = wire::AlterQueueRequest { queue: name.into(), ..Default::default() };
+        QueueAlteration { client: self.client().clone(), request }
+    }
+
+    /// Deletes a queue, even if it has receivers, and returns its last definition. Its topics do not change.
+    ///
+    /// # Errors
+    /// `NotFound`; `UnknownOutcome` if the broker was lost during the call.
+    pub async fn delete_queue(&self, name: &str, validate_only: bool) -> Result<Queue, Error> {
+        let request = &wire::DeleteQueueRequest { queue: name.to_owned(), validate_only };
+        let call = |channel| async move { service(channel).delete_queue(request.clone()).await };
+        convert::queue(self.client().call(repeat_if(validate_only), call).await?)
+    }
+
+    /// Lists the queues, including Kafka share groups. `with_lag` costs a request to the leaders of their partitions.
+    ///
+    /// # Errors
+    /// The call failed. Coordinators that could not be reached are listed in the result.
+    pub async fn list_queues(&self, with_lag: bool) -> Result<QueueList, Error> {
+        let call =
+            |channel| async move { service(channel).list_queues(wire::ListQueuesRequest { with_lag }).await };
+        let response = self.client().call(Repeat::Safe, call).await?;
+        Ok(QueueList {
+            queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
+            errors: response.errors.into_iter().map(Error::refused).collect(),
+        })
+    }
+
+    /// A queue's settings, its progress in each partition, its receivers, and what delays it.
+    ///
+    /// # Errors
+    /// `NotFound`, or the call failed.
+    pub async fn describe_queue(&self, name: &str) -> Result<QueueDescription, Error> {
+        self.queue_description(name, false).await
+    }
+
+    /// Like [`Admin::describe_queue`], with the first 10,000 spans of records that were finished out of order.
+    ///
+    /// # Errors
+    /// `NotFound`, or the call failed.
+    pub async fn describe_queue_with_finished(&self, name: &str) -> Result<QueueDescription, Error> {
+        self.queue_description(name, true).await
+    }
+
+    async fn queue_description(&self, name: &str, with_finished: bool) -> Result<QueueDescription, Error> {
+        let request = &wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
+        let call = |channel| async move { service(channel).describe_queue(request.clone()).await };
+        convert::description(self.client().call(Repeat::Safe, call).await?)
+    }
+
+    /// Replays or skips records, even while the queue has receivers, whose leases end. Returns each partition's start offset
+    /// before and after. With `validate_only`, only returns what would change.
+    ///
+    /// # Errors
+    /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
+    pub async fn seek_queue(
+        &self,
+        name: &str,
+        to: QueuePosition,
+        validate_only: bool,
+    ) -> Result<Vec<SoughtPartition>, Error> {
+        let request = &wire::SeekQueueRequest {
+            queue: name.to_owned(),
+            to: Some(convert::position(to)),
+            validate_only,
+        };
+        let call = |channel| async move { service(channel).seek_queue(request.clone()).await };
+        let response = self.client().call(repeat_if(validate_only), call).await?;
+        Ok(response.partitions.into_iter().map(group_wire::sought).collect())
+    }
+}
+
+/// A queue to create; see [`Admin::new_queue`].
+#[derive(Debug, Clone)]
+#[must_use = "nothing is created until `create` is awaited"]
+pub struct QueueBuilder {
+    client: Client,
+    request: wire::CreateQueueRequest,
+}
+
+impl QueueBuilder {
+    /// Adds a topic whose records the queue delivers.
+    pub fn topic(mut self, topic: impl Into<String>) -> Self {
+        self.request.topics.push(topic.into());
+        self
+    }
+
+    /// Sets one of the queue settings in docs/reference/settings.md, such as `order` or `filter`.
+    pub fn setting(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.request.settings.insert(key.into(), value.into());
+        self
+    }
+
+    /// Stores a value with the queue that does not affect delivery.
+    pub fn annotation(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.request.annotations.insert(key.into(), value.into());
+        self
+    }
+
+    /// Where delivery begins. By default, `share.auto.offset.reset` decides.
+    pub fn start(mut self, position: QueuePosition) -> Self {
+        self.request.start = Some(convert::position(position));
+        self
+    }
+
+    /// Gives the queue the defaults of a Kafka share group, which needs no topics.
+    pub fn share_group(mut self, share_group: bool) -> Self {
+        self.request.share_group = share_group;
+        self
+    }
+
+    /// Only checks the request, and returns what would be created.
+    pub fn validate_only(mut self, validate_only: bool) -> Self {
+        self.request.validate_only = validate_only;
+        self
+    }
+
+    /// Creates the queue.
+    ///
+    /// # Errors
+    /// `Exists`; `NotFound` for a missing topic; `Invalid`; `UnknownOutcome` if the broker was lost during the call.
+    pub async fn create(self) -> Result<Queue, Error> {
+        let request = &self.request;
+        let call = |channel| async move { service(channel).create_queue(request.clone()).await };
+        convert::queue(self.client.call(repeat_if(request.validate_only), call).await?)
+    }
+}
+
+/// Changes to a queue; see [`Admin::alter_queue`].
+#[derive(Debug, Clone)]
+#[must_use = "nothing is changed until `apply` is awaited"]
+pub struct QueueAlteration {
+    client: Client,
+    request: wire::AlterQueueRequest,
+}
+
+impl QueueAlteration {
+    /// Changes a setting. `order` and `filter` are fixed once the queue has topics.
+    pub fn set(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.request.set.insert(key.into(), value.into());
+        self
+    }
+
+    /// Resets a setting to its default.
+    pub fn reset(mut self, key: impl Into<String>) -> Self {
+        self.request.reset.push(key.into());
+        self
+    }
+
+    /// Sets an annotation. An empty value removes it.
+    pub fn annotation(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.request.annotations.insert(key.into(), value.into());
+        self
+    }
+
+    /// Adds a topic, which starts as `share.auto.offset.reset` says.
+    pub fn add_topic(mut self, topic: impl Into<String>) -> Self {
+        self.request.add_topics.push(topic.into());
+        self
+    }
+
+    /// Removes a topic, and discards the queue's progress in it.
+    pub fn remove_topic(mut self, topic: impl Into<String>) -> Self {
+        self.request.remove_topics.push(topic.into());
+        self
+    }
+
+    /// Only checks the request, and returns what the queue would be.
+    pub fn validate_only(mut self, validate_only: bool) -> Self {
+        self.request.validate_only = validate_only;
+        self
+    }
+
+    /// Applies the changes, and returns the new definition.
+    ///
+    /// # Errors
+    /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
+    pub async fn apply(self) -> Result<Queue, Error> {
+        let request = &self.request;
+        let repeat = repeat_if(request.validate_only || request.remove_topics.is_empty());
+        let call = |channel| async move { service(channel).alter_queue(request.clone()).await };
+        convert::queue(self.client.call(repeat, call).await?)
+    }
+}

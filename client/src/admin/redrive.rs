@@ -1,0 +1,248 @@
+//! Produces the dead letters of a queue back to their source partitions.
+//!
+//! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use caudal_proto::batch::{self, INFLATE_BYTES_MAX};
+
+use super::{Admin, TopicExport};
+use crate::config::REDRIVE_BYTES;
+use crate::consumer::Isolation;
+use crate::delivery::Delivery;
+use crate::error::{Error, ErrorKind};
+use crate::offsets::topic_metadata;
+use crate::producer::Producer;
+use crate::record::{NewHeader, NewRecord};
+use crate::topic::TopicId;
+
+/// Its value is the id of the dead letter topic, followed by ` PARTITION:OFFSET` for each partition that was read.
+const PROGRESS_ANNOTATION: &str = "caudal.redrive";
+const DEAD_LETTER_PREFIX: &str = "__dlq.errors.";
+const REDRIVE_HEADER: &str = "__redrive.queue";
+
+/// The result of [`Admin::redrive_queue`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Redriven {
+    /// The topic that was read.
+    pub dead_letter_topic: String,
+    /// How many records were produced again.
+    pub records: u64,
+    /// Dead letters of this queue that were passed over: their source is not one of its partitions, or the name of a header is
+    /// not UTF-8.
+    pub skipped: u64,
+}
+
+impl Admin {
+    /// Produces a queue's dead letters to their source partitions again, up to the present end of its dead letter topic. Other
+    /// queues skip the copies; consumers of the topic see them. With `validate_only`, only counts them.
+    ///
+    /// A call continues where the previous one stopped. After an interruption, or with concurrent calls, some records may be
+    /// produced twice. The progress is stored with [`Admin::alter_queue`], whose permissions are needed.
+    ///
+    /// # Errors
+    /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading and producing.
+    pub async fn redrive_queue(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
+        let queue = self.describe_queue(name).await?.queue;
+        let Some(topic) = queue.dead_letter_topic() else {
+            return Err(Error::new(
+                ErrorKind::Invalid,
+                format!("queue {name:?} has no dead letter topic, so there is nothing to redrive"),
+            ));
+        };
+        let metadata = topic_metadata(self.client(), topic).await?;
+        let id = metadata.id;
+        let partitions: Vec<i32> = metadata.partitions.iter().map(|partition| partition.partition).collect();
+        let ends = self.list_end_offsets(topic, &partitions, Isolation::Committed).await?;
+        let mut redrive = Redrive {
+            admin: self,
+            queue: name,
+            sources: BTreeMap::new(),
+            dead_letters: self.export_from(topic, id),
+            producer: None,
+            progress: Progress::parse(
+                id,
+                queue.annotations.get(PROGRESS_ANNOTATION).map_or("", String::as_str),
+            ),
+            result: Redriven { dead_letter_topic: topic.to_owned(), records: 0, skipped: 0 },
+        };
+        for source in queue.topics.iter().filter(|source| !source.deleted) {
+            redrive.sources.insert(&source.topic, self.partitions(&source.topic).await?.len());
+        }
+        if !validate_only {
+            // A user who cannot store the progress would produce the same records on every attempt.
+            redrive.save(true).await?;
+            redrive.producer = Some(self.client().producer().build().await?);
+        }
+        for (partition, end) in ends {
+            redrive.partition(partition, end?.offset.unwrap_or(0)).await?;
+        }
+        Ok(redrive.result)
+    }
+}
+
+/// The next offset to read in each partition of the dead letter topic.
+#[derive(Debug, PartialEq)]
+struct Progress {
+    topic: TopicId,
+    offsets: BTreeMap<i32, i64>,
+}
+
+impl Progress {
+    /// Ignores the offsets of another topic, and anything invalid: that repeats records, but skips none.
+    fn parse(topic: TopicId, text: &str) -> Progress {
+        let entry = |word: &str| {
+            let (partition, offset) = word.split_once(':')?;
+            Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset >= 0)?))
+        };
+        let entries = text.strip_prefix(&topic.to_string()).unwrap_or_default();
+        Progress { topic, offsets: entries.split(' ').filter_map(entry).collect() }
+    }
+
+    fn text(&self) -> String {
+        let entries = self.offsets.iter().map(|(partition, offset)| format!(" {partition}:{offset}"));
+        std::iter::once(self.topic.to_string()).chain(entries).collect()
+    }
+}
+
+struct Redrive<'a> {
+    admin: &'a Admin,
+    queue: &'a str,
+    /// The queue's topics and their partition counts. A forged dead letter must not cause a write anywhere else.
+    sources: BTreeMap<&'a str, usize>,
+    dead_letters: TopicExport,
+    /// `None` in a dry run.
+    producer: Option<Producer>,
+    progress: Progress,
+    result: Redriven,
+}
+
+impl Redrive<'_> {
+    async fn partition(&mut self, partition: i32, end: i64) -> Result<(), Error> {
+        let mut next = self.progress.offsets.get(&partition).copied().unwrap_or(0);
+        while next < end {
+            let read = self.dead_letters.read(partition, next, REDRIVE_BYTES).await?;
+            let until = read.next_offset.max(read.log_start).min(end);
+            let mut sent = Vec::new();
+            let mut result = match until > next {
+                true => self.send_batches(&read.batches, &mut next, until, &mut sent).await,
+                false => Err(Error::new(ErrorKind::Busy, "the leader returned no records: try again")),
+            };
+            let must_save = self.producer.is_some() && (!sent.is_empty() || next == end);
+            for (offset, delivery) in sent {
+                if let Err(error) = delivery.await {
+                    (next, result) = (offset, Err(error));
+                    break;
+                }
+            }
+            self.progress.offsets.insert(partition, next);
+            if must_save {
+                self.save(false).await?;
+            }
+            let topic = &self.result.dead_letter_topic;
+            result.map_err(|error| {
+                error.about(format_args!("cannot redrive offset {next} of {topic}:{partition}"))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Moves `next` to `until`, or to the record that failed.
+    async fn send_batches(
+        &mut self,
+        batches: &[Bytes],
+        next: &mut i64,
+        until: i64,
+        sent: &mut Vec<(i64, Delivery)>,
+    ) -> Result<(), Error> {
+        let damaged = |error: batch::Error| Error::new(ErrorKind::Damaged, error.to_string());
+        for bytes in batches {
+            for record in batch::records(bytes, INFLATE_BYTES_MAX).map_err(damaged)? {
+                let record = record.map_err(damaged)?;
+                if (*next..until).contains(&record.offset) {
+                    *next = record.offset;
+                    sent.extend(self.send(&record).await?.map(|delivery| (record.offset, delivery)));
+                    *next += 1;
+                }
+            }
+        }
+        *next = until;
+        Ok(())
+    }
+
+    async fn send(&mut self, letter: &batch::Record) -> Result<Option<Delivery>, Error> {
+        let headers: Vec<_> = letter.headers.iter().collect();
+        if origin(&headers, "group") != Some(self.queue) {
+            return Ok(None);
+        }
+        let Some(((topic, partition), headers)) =
+            self.source(&headers).zip(headers_of_copy(&headers, self.queue))
+        else {
+            self.result.skipped += 1;
+            return Ok(None);
+        };
+        self.result.records += 1;
+        let Some(producer) = &self.producer else { return Ok(None) };
+        let record =
+            NewRecord { key: letter.key.as_deref(), value: letter.value.as_deref(), ..NewRecord::to(topic) };
+        producer.send(record.partition(partition).headers(&headers)).await.map(Some)
+    }
+
+    fn source<'h>(&self, headers: &'h Headers) -> Option<(&'h str, i32)> {
+        let (topic, partition) =
+            (origin(headers, "topic")?, origin(headers, "partition")?.parse::<i32>().ok()?);
+        (usize::try_from(partition).ok()? < *self.sources.get(topic)?).then_some((topic, partition))
+    }
+
+    async fn save(&self, validate_only: bool) -> Result<(), Error> {
+        let change = self.admin.alter_queue(self.queue).annotation(PROGRESS_ANNOTATION, self.progress.text());
+        change.validate_only(validate_only).apply().await.map(drop)
+    }
+}
+
+type Headers = [(Bytes, Option<Bytes>)];
+
+/// The value of the last header `__dlq.errors.NAME`.
+fn origin<'h>(headers: &'h Headers, name: &str) -> Option<&'h str> {
+    let (_, value) = headers
+        .iter()
+        .rfind(|(key, _)| key.strip_prefix(DEAD_LETTER_PREFIX.as_bytes()) == Some(name.as_bytes()))?;
+    std::str::from_utf8(value.as_ref()?).ok()
+}
+
+fn headers_of_copy<'h>(headers: &'h Headers, queue: &'h str) -> Option<Vec<NewHeader<'h>>> {
+    let mut kept = Vec::new();
+    for (key, value) in headers {
+        let key = std::str::from_utf8(key).ok()?;
+        if !key.starts_with(DEAD_LETTER_PREFIX) && key != REDRIVE_HEADER {
+            kept.push(NewHeader { key, value: value.as_deref() });
+        }
+    }
+    kept.push(NewHeader { key: REDRIVE_HEADER, value: Some(queue.as_bytes()) });
+    Some(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn progress_is_read_back_only_for_the_same_topic(
+            offsets in prop::collection::btree_map(0..10_000, 0..i64::MAX, 0..8),
+            noise in "[^0-9]{0,20}",
+        ) {
+            let progress = Progress { topic: TopicId::from_u128(1), offsets };
+            let text = format!("{} {noise} 0:-1", progress.text());
+            prop_assert!(Progress::parse(TopicId::from_u128(2), &text).offsets.is_empty());
+            prop_assert_eq!(Progress::parse(progress.topic, &text), progress);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! A message in the hands of the application, and the confirmation of its outcome.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use caudal_proto::v1::Outcome;
+use tokio::sync::oneshot;
+
+use super::buffer::Leased;
+use super::millis;
+use super::task::{Shared, stopped};
+use crate::config::QUEUE_DELAY_MAX;
+use crate::error::Error;
+use crate::record::Record;
+
+/// A record that is leased to this receiver. If it is dropped without an outcome, as in a panic, it is released.
+#[must_use = "a message that is dropped is delivered again"]
+pub struct QueueMessage {
+    shared: Arc<Shared>,
+    leased: Leased,
+    is_settled: bool,
+}
+
+impl QueueMessage {
+    pub(super) fn new(shared: Arc<Shared>, leased: Leased) -> Self {
+        QueueMessage { shared, leased, is_settled: false }
+    }
+
+    /// The key, value, headers and position.
+    pub fn record(&self) -> &Record {
+        &self.leased.record
+    }
+
+    /// 1 for the first delivery.
+    pub fn delivery_count(&self) -> u32 {
+        self.leased.delivery_count
+    }
+
+    /// Acknowledges the message. Once that is confirmed, only a seek delivers it again.
+    pub fn accept(self) -> Confirmation {
+        self.settle(Outcome::Accept, None)
+    }
+
+    /// Delivers the message again after the queue's backoff. After its last attempt, it is rejected instead.
+    pub fn release(self) -> Confirmation {
+        self.settle(Outcome::Release, None)
+    }
+
+    /// Like [`QueueMessage::release`], with this delay instead of the backoff. More than 12 hours count as 12 hours.
+    pub fn release_after(self, delay: Duration) -> Confirmation {
+        self.settle(Outcome::Release, Some(millis(delay.min(QUEUE_DELAY_MAX))))
+    }
+
+    /// Moves the message to the dead letter topic. If the queue has none, the message is dropped and counted.
+    pub fn reject(self) -> Confirmation {
+        self.settle(Outcome::Reject, None)
+    }
+
+    fn settle(mut self, outcome: Outcome, delay_ms: Option<u32>) -> Confirmation {
+        let (sender, result) = oneshot::channel();
+        self.is_settled = true;
+        self.shared.update(|state| state.settle(&self.leased, outcome, delay_ms, Some(sender)));
+        Confirmation { shared: self.shared.clone(), result }
+    }
+}
+
+impl Drop for QueueMessage {
+    fn drop(&mut self) {
+        if !self.is_settled {
+            self.shared.update(|state| state.settle(&self.leased, Outcome::Release, None, None));
+        }
+    }
+}
+
+impl fmt::Debug for QueueMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("QueueMessage")
+            .field("record", self.record())
+            .field("delivery_count", &self.delivery_count())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Completes when the outcome of a message is synced on a majority of brokers.
+///
+/// The outcome is sent whether or not this is awaited. For throughput, await it later, or drop it and call
+/// [`QueueReceiver::flush`](super::QueueReceiver::flush).
+///
+/// It fails with `Fenced` if the lease had ended, and with `UnknownOutcome` if no broker confirmed it within the request timeout.
+/// In both cases the message may be delivered again, and the receiver remains usable.
+pub struct Confirmation {
+    shared: Arc<Shared>,
+    result: oneshot::Receiver<Result<(), Error>>,
+}
+
+impl Future for Confirmation {
+    type Output = Result<(), Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.result).poll(cx).map(|result| result.unwrap_or_else(|_| Err(stopped())))
+    }
+}
+
+impl Drop for Confirmation {
+    fn drop(&mut self) {
+        self.result.close();
+        if let Ok(Err(error)) = self.result.try_recv() {
+            self.shared.report_unobserved(error);
+        }
+    }
+}
+
+impl fmt::Debug for Confirmation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Confirmation").finish_non_exhaustive()
+    }
+}
