@@ -7,8 +7,8 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
 use crate::{
-    access, backup, bench, cluster, completions, consume, group, log, migrate, produce, security, serve,
-    topic, transaction, user,
+    access, backup, bench, cluster, completions, consume, group, log, migrate, produce, queue, security,
+    serve, topic, transaction, user,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -100,6 +100,8 @@ pub(crate) enum Command {
     Consume(consume::Args),
     #[command(alias = "groups")]
     Group(group::Args),
+    #[command(alias = "queues")]
+    Queue(queue::Args),
     #[command(alias = "transactions")]
     Transaction(transaction::Args),
     Migrate(migrate::Args),

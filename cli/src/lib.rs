@@ -23,6 +23,7 @@ mod log;
 mod migrate;
 mod private_file;
 mod produce;
+mod queue;
 mod security;
 mod serve;
 mod signals;
@@ -111,6 +112,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Cluster(args) if args.handles_signals() => block_on(cluster::run(&context, args)),
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
+        Command::Queue(args) => block_on(interruptible(queue::run(&context, args))),
         Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),
         Command::Migrate(args) => block_on(interruptible(migrate::run(&context, args))),
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs produce_fetch.py and group_member.py against a broker alone, a cluster of three, and one with a key. PIP_ARGS goes to pip;
+# Runs the example programs against a broker alone, a cluster of three, and one with a key. PIP_ARGS goes to pip;
 # see ../brokers.sh.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -18,6 +18,7 @@ run() {
     export http_proxy=http://127.0.0.1:9
     "$scratch/venv/bin/python" "$here/produce_fetch.py" "$@"
     "$scratch/venv/bin/python" "$here/group_member.py" "$CAUDAL_BIN" "$@"
+    "$scratch/venv/bin/python" "$here/queue_worker.py" "$@"
 }
 with_brokers grpc run
 

@@ -10,6 +10,7 @@ mod pace;
 mod payload;
 mod produce;
 mod progress;
+mod queue;
 mod read_back;
 mod report;
 mod sender;
@@ -27,7 +28,7 @@ const EXAMPLES: &str = "Examples:
   caudal bench consume --records 1000000
   caudal bench latency --rate 1000/s --output json";
 
-/// Benchmark producer throughput, consumer throughput and end-to-end latency
+/// Benchmark the throughput of producers, consumers and queues, and end-to-end latency
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -40,6 +41,7 @@ enum Verb {
     Produce(produce::Args),
     Consume(consume::Args),
     Latency(latency::Args),
+    Queue(queue::Args),
 }
 
 /// Runs one of the commands.
@@ -48,5 +50,6 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Produce(args) => produce::run(context, args).await,
         Verb::Consume(args) => consume::run(context, args).await,
         Verb::Latency(args) => latency::run(context, args).await,
+        Verb::Queue(args) => queue::run(context, args).await,
     }
 }

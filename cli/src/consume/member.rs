@@ -33,7 +33,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 const ASKED_TIMES: u32 = 30;
 
 /// Does the work until it is finished or a signal arrives. So the command can leave its group before it ends.
-async fn unless_signal<T>(
+pub(super) async fn unless_signal<T>(
     signals: &mut EndSignals,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {

@@ -8,6 +8,7 @@ mod member;
 mod output;
 mod partitions;
 mod plan;
+mod queue;
 mod reader;
 
 use std::str::FromStr;
@@ -29,6 +30,7 @@ const EXAMPLES: &str = r"Examples:
   caudal consume users -e -f '%k=%v\n' --null '(deleted)'
   caudal consume orders returns -g billing
   caudal consume 'orders-.*' --regex -g billing -e
+  caudal consume --queue jobs
 
 Offsets:
   start, end    N    -N (N before the end)    +N (N after the start)    N:M (M excluded)
@@ -41,12 +43,12 @@ Formats:
   numbers: {ascii} {hex64…4} {big64…8} {little64…8} {byte} {bool}; strings: {hex} {base64} {base64raw}
   json: one object per record; data that is not UTF-8 is base64-encoded and marked by key_encoding or value_encoding";
 
-/// Consume records from topics and print them
+/// Consume records from topics or a queue and print them
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// The topics
-    #[arg(required = true, value_name = "TOPIC")]
+    #[arg(required_unless_present = "queue", value_name = "TOPIC")]
     topics: Vec<String>,
     /// Consume only this partition; can be repeated [default: all]
     #[arg(short, long = "partition", value_name = "P", value_delimiter = ',', conflicts_with = "group")]
@@ -54,6 +56,10 @@ pub(crate) struct Args {
     /// Join this consumer group and commit the offsets of printed records
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
+    /// Receive from this queue instead of topics, and acknowledge the printed records
+    #[arg(long, value_name = "QUEUE")]
+    #[arg(conflicts_with_all = ["topics", "partitions", "group", "regex", "offset", "isolation"])]
+    queue: Option<String>,
     /// Treat each TOPIC as a regular expression (RE2) for the whole name; includes topics created later
     #[arg(short, long, requires = "group")]
     regex: bool,
@@ -97,6 +103,9 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         return Ok(());
     }
     let output = Output::new(form, args.count);
+    if let Some(name) = &args.queue {
+        return queue::run(context, &args, name, output).await;
+    }
     match &args.group {
         None => tokio::select! {
             outcome = interruptible(partitions::run(context, &args, output)) => outcome,

@@ -12,6 +12,9 @@ mod seek;
 mod target;
 mod words;
 
+pub(crate) use seek::print_seek;
+pub(crate) use target::Target;
+
 use clap::Subcommand;
 
 use crate::context::Context;

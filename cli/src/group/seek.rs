@@ -1,6 +1,6 @@
 //! `caudal group seek`.
 
-use caudal_client::SeekTo;
+use caudal_client::{SeekTo, SoughtPartition};
 use serde::Serialize;
 
 use super::scope::{Scope, together};
@@ -61,19 +61,31 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     };
     let admin = context.connect().await?.admin();
     let moved = admin.seek_group(&args.name, to.clone(), together(&args.topics), !args.execute).await?;
+    let offset = if let SeekTo::Offset(offset) = to { Some(offset) } else { None };
+    print_seek(context, args.name, moved, offset, !args.execute)
+}
+
+/// Prints the result for a group or a queue. `offset` is set if one offset was requested for all partitions.
+pub(crate) fn print_seek(
+    context: &Context,
+    name: String,
+    moved: Vec<SoughtPartition>,
+    offset: Option<i64>,
+    dry_run: bool,
+) -> Result<(), Failure> {
     let partitions = moved.into_iter().map(|place| PartitionDocument {
         topic: place.topic,
         partition: place.partition,
         before: place.before,
         after: place.after,
     });
-    let document = Document { dry_run: !args.execute, name: args.name, partitions: partitions.collect() };
+    let document = Document { dry_run, name, partitions: partitions.collect() };
     if context.json {
         context.print_json(&document)?;
     } else {
         context.print_table(&table(&document))?;
     }
-    if let SeekTo::Offset(asked) = to {
+    if let Some(asked) = offset {
         for place in document.partitions.iter().filter(|place| place.after != asked) {
             let PartitionDocument { topic, partition, after, .. } = place;
             context.note(&format!("{topic}:{partition} has no offset {asked}: the nearest is {after}"));

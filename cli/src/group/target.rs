@@ -8,7 +8,7 @@ use crate::values::Time;
 
 /// The value of `--to`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Target {
+pub(crate) enum Target {
     /// The first record of the log.
     Start,
     /// The end of the log.
@@ -23,7 +23,7 @@ pub(super) enum Target {
 
 impl Target {
     /// The place for a command that began at `now_ms`.
-    pub(super) fn seek(self, now_ms: i64) -> SeekTo {
+    pub(crate) fn seek(self, now_ms: i64) -> SeekTo {
         match self {
             Target::Start => SeekTo::Start,
             Target::End => SeekTo::End,

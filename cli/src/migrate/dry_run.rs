@@ -95,5 +95,5 @@ fn text(document: &Document<'_>) -> String {
         }
         text += &(groups.render() + "\n");
     }
-    text + &notes + "Users, ACLs, quotas and transactional ids are not copied.\n"
+    text + &notes + "Users, ACLs, quotas, transactional ids, share groups and queues are not copied.\n"
 }

@@ -1,0 +1,69 @@
+//! Reads as a worker of a queue. A record is accepted only after it was written to stdout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use caudal_client::{Admin, QueueReceiver};
+
+use super::member::unless_signal;
+use super::output::Output;
+use super::{Args, reader};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::signals::EndSignals;
+
+/// How often `--exit-at-end` checks the progress of the queue.
+const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The most records in one write, and so the most that a blocked stdout keeps from other workers.
+const WRITE_RECORDS: usize = 1000;
+
+pub(super) async fn run(context: &Context, args: &Args, queue: &str, output: Output) -> Result<(), Failure> {
+    let mut signals = EndSignals::listen()?;
+    let client = unless_signal(&mut signals, context.connect()).await?;
+    let builder = client.queue_receiver(queue).name(format!("caudal-cli-{}", std::process::id()));
+    let receiver = unless_signal(&mut signals, async { Ok(builder.build().await?) }).await?;
+    let outcome = tokio::select! {
+        outcome = print(&receiver, output) => outcome,
+        outcome = reach_ends(client.admin(), queue), if args.exit_at_end => outcome,
+        failure = reader::gone() => Err(failure),
+        () = signals.next() => Err(Failure::interrupted()),
+    };
+    let closed = unless_signal(&mut signals, async { Ok(receiver.close().await?) }).await;
+    outcome.and(closed.map_err(|failure| failure.about("some printed records were not acknowledged")))
+}
+
+async fn print(receiver: &QueueReceiver, mut output: Output) -> Result<(), Failure> {
+    let mut messages = Vec::new();
+    while !output.is_complete() {
+        let mut next = Some(receiver.next().await?);
+        while let Some(message) = next {
+            output.add(message.record())?;
+            messages.push(message);
+            let is_full = output.is_full() || output.is_complete() || messages.len() == WRITE_RECORDS;
+            next = if is_full { None } else { receiver.try_next()? };
+        }
+        output.flush()?;
+        messages.drain(..).for_each(|message| drop(message.accept()));
+        // On a backlog nothing above has to wait, and signals would go unnoticed.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// Returns when all workers together have finished the records that existed at the first check.
+async fn reach_ends(admin: Admin, queue: &str) -> Result<(), Failure> {
+    let mut ends = BTreeMap::new();
+    loop {
+        let mut is_finished = true;
+        for partition in admin.describe_queue(queue).await?.partitions {
+            let end = ends.entry((partition.topic_id, partition.partition)).or_insert(None);
+            *end = end.or(partition.end_offset);
+            is_finished &= partition.lag == Some(0) || end.is_some_and(|end| partition.start_offset >= end);
+        }
+        if is_finished {
+            return Ok(());
+        }
+        tokio::time::sleep(END_CHECK_INTERVAL).await;
+    }
+}

@@ -1,0 +1,97 @@
+//! `caudal queue alter`.
+
+use serde::Serialize;
+
+use super::document::{Definition, or_dash};
+use super::settings::Settings;
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::table::Table;
+use crate::values::{Pair, config_pair};
+
+const EXAMPLES: &str = "Examples:
+  caudal queue alter jobs --dead-letter-topic failed --backoff 5s:10m
+  caudal queue alter jobs --unset share.delivery.count.limit --dry-run
+  caudal queue alter jobs --add-topic reports";
+
+/// Change the settings or topics of a queue
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The queue
+    #[arg(value_name = "QUEUE")]
+    name: String,
+    #[command(flatten)]
+    settings: Settings,
+    /// Set any queue setting by name
+    #[arg(long, alias = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
+    set: Vec<Pair>,
+    /// Reset a setting to its default
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
+    /// Also deliver the records of this topic
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    add_topic: Vec<String>,
+    /// Stop delivering this topic, and discard the progress in it
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
+    remove_topic: Vec<String>,
+    /// Show the changes without applying them
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation before removing a topic
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Serialize)]
+struct Document {
+    dry_run: bool,
+    name: String,
+    changes: Vec<Change>,
+}
+
+#[derive(Serialize)]
+struct Change {
+    key: String,
+    before: String,
+    after: String,
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let settings = args.settings.with(args.set)?;
+    if settings.is_empty()
+        && [&args.unset, &args.add_topic, &args.remove_topic].iter().all(|names| names.is_empty())
+    {
+        return Err(Failure::usage("nothing to change: see `caudal queue alter --help` for the flags"));
+    }
+    let admin = context.connect().await?.admin();
+    let before = Definition::new(&admin.describe_queue(&args.name).await?.queue);
+    let mut change = admin.alter_queue(&args.name).validate_only(args.dry_run);
+    change = settings.into_iter().fold(change, |change, (key, value)| change.set(key, value));
+    change = args.unset.iter().fold(change, |change, key| change.reset(key));
+    change = args.add_topic.iter().fold(change, |change, topic| change.add_topic(topic));
+    change = args.remove_topic.iter().fold(change, |change, topic| change.remove_topic(topic));
+    if !args.remove_topic.is_empty() && !args.dry_run {
+        confirm(
+            &format!("discard the progress of queue {} in {}", args.name, args.remove_topic.join(", ")),
+            args.yes,
+        )?;
+    }
+    let after = Definition::new(&change.apply().await?);
+
+    let mut changes =
+        vec![Change { key: "topics".to_owned(), before: before.topics(), after: after.topics() }];
+    for (key, after) in after.settings {
+        changes.push(Change { before: before.settings.get(&key).cloned().unwrap_or_default(), key, after });
+    }
+    changes.retain(|change| change.before != change.after);
+    if context.json {
+        return context.print_json(&Document { dry_run: args.dry_run, name: args.name, changes });
+    }
+    let mut table = Table::new(&["setting", "before", if args.dry_run { "planned" } else { "after" }]);
+    for Change { key, before, after } in changes {
+        table.row([key, before, after].map(or_dash));
+    }
+    context.print_table(&table)
+}

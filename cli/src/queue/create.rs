@@ -1,0 +1,87 @@
+//! `caudal queue create`.
+
+use caudal_client::{QueuePosition, Reason};
+use serde::Serialize;
+
+use super::document::Definition;
+use super::seek::parse_position;
+use super::settings::{Settings, pair};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::table::Table;
+use crate::values::{Pair, config_pair};
+
+const EXAMPLES: &str = r#"Examples:
+  caudal queue create jobs --topic tasks
+  caudal queue create billing --topic orders --order key --dead-letter-topic failed --max-attempts 10
+  caudal queue create europe --topic orders --filter 'headers.region = "eu"' --from end"#;
+
+/// Create a queue that delivers the records of existing topics
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The queue; no consumer group may have this name
+    #[arg(value_name = "QUEUE")]
+    name: String,
+    /// Deliver the records of this topic; can be repeated
+    #[arg(long = "topic", required = true, value_name = "TOPIC", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// First record to deliver: start, end or @TIME [default: start]
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true)]
+    from: Option<QueuePosition>,
+    /// With key, records of the same key are handled in order; cannot be changed later [default: none]
+    #[arg(long, value_name = "ORDER", value_parser = ["none", "key"])]
+    order: Option<String>,
+    /// Deliver only records whose headers match; cannot be changed later
+    #[arg(long, value_name = "EXPRESSION", allow_hyphen_values = true)]
+    filter: Option<String>,
+    #[command(flatten)]
+    settings: Settings,
+    /// Set any queue setting by name
+    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
+    configs: Vec<Pair>,
+    /// Succeed if the queue already exists, even with different settings
+    #[arg(long)]
+    if_not_exists: bool,
+    /// Validate the request without changing anything
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct Document {
+    dry_run: bool,
+    existed: bool,
+    #[serde(flatten)]
+    queue: Definition,
+}
+
+pub(super) async fn run(context: &Context, mut args: Args) -> Result<(), Failure> {
+    args.configs.extend(pair("order", args.order).into_iter().chain(pair("filter", args.filter)));
+    let settings = args.settings.with(args.configs)?;
+    let admin = context.connect().await?.admin();
+    let mut queue = admin.new_queue(&args.name).validate_only(args.dry_run);
+    queue = args.topics.into_iter().fold(queue, |queue, topic| queue.topic(topic));
+    queue = settings.into_iter().fold(queue, |queue, (key, value)| queue.setting(key, value));
+    if let Some(position) = args.from {
+        queue = queue.start(position);
+    }
+    let (queue, existed) = match queue.create().await {
+        Err(error) if args.if_not_exists && error.reason() == Some(Reason::QueueExists) => {
+            (admin.describe_queue(&args.name).await?.queue, true)
+        }
+        result => (result?, false),
+    };
+    let queue = Definition::new(&queue);
+    if context.json {
+        return context.print_json(&Document { dry_run: args.dry_run, existed, queue });
+    }
+    let status = match (existed, args.dry_run) {
+        (true, _) => "exists",
+        (false, true) => "would be created",
+        (false, false) => "created",
+    };
+    let mut table = Table::new(&["queue", "topics", "status"]);
+    table.row([args.name, queue.topics(), status.to_owned()]);
+    context.print_table(&table)
+}

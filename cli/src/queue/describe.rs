@@ -1,0 +1,135 @@
+//! `caudal queue describe`.
+
+use std::collections::BTreeMap;
+
+use caudal_client::{QueueDescription, QueueHolder, QueuePartition, QueueTotals};
+use serde::Serialize;
+
+use super::document::{Finding, Summary, number, or_dash};
+use crate::context::{Context, print};
+use crate::failure::{Code, Failure};
+use crate::table::Table;
+use crate::values::show_duration;
+
+const EXAMPLES: &str = "Examples:
+  caudal queue describe jobs
+  caudal queue describe jobs --json";
+
+/// Show a queue's counters, settings, partitions and receivers
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The queue
+    #[arg(value_name = "QUEUE")]
+    name: String,
+}
+
+#[derive(Serialize)]
+struct Document {
+    #[serde(flatten)]
+    summary: Summary,
+    totals: BTreeMap<&'static str, u64>,
+    partitions: Vec<Partition>,
+    receivers: Vec<Receiver>,
+    findings: Vec<Finding>,
+}
+
+#[derive(Serialize)]
+struct Partition {
+    topic: String,
+    partition: i32,
+    start_offset: i64,
+    end_offset: Option<i64>,
+    lag: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct Receiver {
+    receiver: String,
+    records: u64,
+    held_ms: u64,
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let description = context.connect().await?.admin().describe_queue(&args.name).await?;
+    let is_complete = description.lag.is_some();
+    if context.json {
+        context.print_json(&document(description))?;
+    } else {
+        print(tables(&description).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes())?;
+        for problem in description.findings.iter().filter(|finding| finding.is_problem) {
+            context.note(&problem.message);
+        }
+    }
+    if !is_complete {
+        return Err(Failure::new(
+            Code::Partly,
+            "the lag is unknown because a partition's leader did not respond: see `caudal cluster health`",
+        ));
+    }
+    Ok(())
+}
+
+fn totals(totals: QueueTotals) -> [(&'static str, u64); 7] {
+    [
+        ("delivered", totals.delivered),
+        ("accepted", totals.accepted),
+        ("released", totals.released),
+        ("expired", totals.expired),
+        ("dead_lettered", totals.dead_lettered),
+        ("dropped", totals.dropped),
+        ("removed", totals.removed),
+    ]
+}
+
+fn document(description: QueueDescription) -> Document {
+    let partition = |QueuePartition { topic, partition, start_offset, end_offset, lag, .. }| Partition {
+        topic,
+        partition,
+        start_offset,
+        end_offset,
+        lag,
+    };
+    let receiver = |QueueHolder { receiver, records, held_ms, .. }| Receiver { receiver, records, held_ms };
+    Document {
+        summary: Summary::new(&description),
+        totals: totals(description.totals).into(),
+        partitions: description.partitions.into_iter().map(partition).collect(),
+        receivers: description.receivers.into_iter().map(receiver).collect(),
+        findings: description.findings.into_iter().map(Finding::new).collect(),
+    }
+}
+
+fn tables(description: &QueueDescription) -> Vec<Table> {
+    let summary = Summary::new(description);
+    let mut facts = Table::facts();
+    for (name, value) in Summary::COLUMNS.into_iter().zip(summary.cells()) {
+        facts.row([name.to_owned(), value]);
+    }
+    let totals = totals(description.totals);
+    let mut counters = Table::new(&totals.map(|(name, _)| name));
+    counters.row(totals.map(|(_, count)| count.to_string()));
+    let mut settings = Table::new(&["setting", "value", "source"]);
+    for (key, value) in summary.definition.settings {
+        let source = if description.queue.settings.contains_key(&key) { "queue" } else { "default" };
+        settings.row([key, or_dash(value), source.to_owned()]);
+    }
+    let mut partitions = Table::new(&["topic", "partition", "start", "end", "lag"]).right(&[1, 2, 3, 4]);
+    for QueuePartition { topic, partition, start_offset, end_offset, lag, .. } in &description.partitions {
+        partitions.row([
+            topic.clone(),
+            partition.to_string(),
+            start_offset.to_string(),
+            number(*end_offset),
+            number(*lag),
+        ]);
+    }
+    let mut receivers = Table::new(&["receiver", "records", "held"]).right(&[1, 2]);
+    for holder in &description.receivers {
+        let held = show_duration(i64::try_from(holder.held_ms).unwrap_or(i64::MAX));
+        receivers.row([holder.receiver.clone(), holder.records.to_string(), held]);
+    }
+    let mut tables = vec![facts, counters, settings, partitions];
+    tables.extend((!description.receivers.is_empty()).then_some(receivers));
+    tables
+}

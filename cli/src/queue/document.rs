@@ -1,0 +1,111 @@
+//! Queues in the output of several subcommands.
+
+use std::collections::BTreeMap;
+
+use caudal_client::{Queue, QueueCounts, QueueDescription, QueueFinding};
+use serde::Serialize;
+
+#[derive(Serialize)]
+pub(super) struct Definition {
+    name: String,
+    kind: &'static str,
+    topics: Vec<String>,
+    deleted_topics: Vec<String>,
+    /// The effective values.
+    pub(super) settings: BTreeMap<String, String>,
+}
+
+impl Definition {
+    pub(super) fn new(queue: &Queue) -> Self {
+        let topics = |deleted| {
+            queue
+                .topics
+                .iter()
+                .filter(|topic| topic.deleted == deleted)
+                .map(|topic| topic.topic.clone())
+                .collect()
+        };
+        Definition {
+            name: queue.name.clone(),
+            kind: if queue.share_group { "share" } else { "queue" },
+            topics: topics(false),
+            deleted_topics: topics(true),
+            settings: queue.defaults.clone().into_iter().chain(queue.settings.clone()).collect(),
+        }
+    }
+
+    /// The topics as one cell of a table.
+    pub(super) fn topics(&self) -> String {
+        let deleted = self.deleted_topics.iter().map(|topic| format!("{topic}(deleted)"));
+        or_dash(self.topics.iter().cloned().chain(deleted).collect::<Vec<_>>().join(","))
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct Summary {
+    #[serde(flatten)]
+    pub(super) definition: Definition,
+    coordinator: i32,
+    lag: Option<i64>,
+    ready: u64,
+    leased: u64,
+    delayed: u64,
+    dead: u64,
+    parked_keys: u64,
+}
+
+impl Summary {
+    pub(super) const COLUMNS: [&str; 8] =
+        ["queue", "kind", "topics", "lag", "leased", "delayed", "dead", "coordinator"];
+
+    pub(super) fn new(description: &QueueDescription) -> Self {
+        let QueueCounts { ready, leased, delayed, dead, parked_keys, .. } = description.counts;
+        let QueueDescription { coordinator, lag, .. } = *description;
+        Summary {
+            definition: Definition::new(&description.queue),
+            coordinator,
+            lag,
+            ready,
+            leased,
+            delayed,
+            dead,
+            parked_keys,
+        }
+    }
+
+    pub(super) fn cells(&self) -> [String; 8] {
+        let Definition { name, kind, .. } = &self.definition;
+        let [leased, delayed, dead] = [self.leased, self.delayed, self.dead].map(|count| count.to_string());
+        [
+            name.clone(),
+            (*kind).to_owned(),
+            self.definition.topics(),
+            number(self.lag),
+            leased,
+            delayed,
+            dead,
+            self.coordinator.to_string(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct Finding {
+    kind: String,
+    pub(super) message: String,
+    is_problem: bool,
+}
+
+impl Finding {
+    pub(super) fn new(QueueFinding { kind, message, is_problem, .. }: QueueFinding) -> Self {
+        Finding { kind, message, is_problem }
+    }
+}
+
+pub(super) fn number(value: Option<i64>) -> String {
+    value.map_or("-".to_owned(), |value| value.to_string())
+}
+
+pub(super) fn or_dash(text: String) -> String {
+    if text.is_empty() { "-".to_owned() } else { text }
+}

@@ -1,0 +1,57 @@
+//! `caudal queue`: create, list, describe, explain, alter, seek, redrive, delete.
+
+mod alter;
+mod create;
+mod delete;
+mod describe;
+mod document;
+mod explain;
+mod list;
+mod redrive;
+mod seek;
+mod settings;
+
+use clap::Subcommand;
+
+use crate::context::Context;
+use crate::failure::Failure;
+
+const EXAMPLES: &str = "Examples:
+  caudal queue create jobs --topic tasks
+  caudal consume --queue jobs
+  caudal queue explain jobs";
+
+/// Manage queues and Kafka share groups, which acknowledge and retry each record separately
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Create(create::Args),
+    List(list::Args),
+    Describe(describe::Args),
+    Explain(explain::Args),
+    Alter(alter::Args),
+    #[command(alias = "reset")]
+    Seek(seek::Args),
+    Redrive(redrive::Args),
+    Delete(delete::Args),
+}
+
+/// Runs one of the subcommands.
+pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    match args.command {
+        Command::Create(args) => create::run(context, args).await,
+        Command::List(args) => list::run(context, args).await,
+        Command::Describe(args) => describe::run(context, args).await,
+        Command::Explain(args) => explain::run(context, args).await,
+        Command::Alter(args) => alter::run(context, args).await,
+        Command::Seek(args) => seek::run(context, args).await,
+        Command::Redrive(args) => redrive::run(context, args).await,
+        Command::Delete(args) => delete::run(context, args).await,
+    }
+}

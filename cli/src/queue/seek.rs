@@ -1,0 +1,61 @@
+//! `caudal queue seek`.
+
+use caudal_client::{QueueOffset, QueuePosition, SeekTo};
+
+use crate::clock;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::group::{Target, print_seek};
+
+const EXAMPLES: &str = "Examples:
+  caudal queue seek jobs --to @-1h
+  caudal queue seek jobs --to end --execute
+  caudal queue seek jobs --to-offset tasks:0=1500 --execute";
+
+/// Replay or skip records, which ends all leases; without --execute, only shows the plan
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+#[command(group = clap::ArgGroup::new("target").required(true).args(["to", "to_offset", "to_queue"]))]
+pub(crate) struct Args {
+    /// The queue; its workers may keep running
+    #[arg(value_name = "QUEUE")]
+    name: String,
+    /// New position in all partitions: start, end or @TIME
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true)]
+    to: Option<QueuePosition>,
+    /// New position in one partition; can be repeated
+    #[arg(long, value_name = "TOPIC:P=OFFSET", value_parser = parse_offset, value_delimiter = ',')]
+    to_offset: Vec<QueueOffset>,
+    /// Deliver the records that another queue has not finished
+    #[arg(long, value_name = "QUEUE")]
+    to_queue: Option<String>,
+    /// Apply the plan, without asking for confirmation
+    #[arg(long)]
+    execute: bool,
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let to =
+        args.to.or(args.to_queue.map(QueuePosition::Queue)).unwrap_or(QueuePosition::Offsets(args.to_offset));
+    let moved = context.connect().await?.admin().seek_queue(&args.name, to, !args.execute).await?;
+    print_seek(context, args.name, moved, None, !args.execute)
+}
+
+pub(super) fn parse_position(text: &str) -> Result<QueuePosition, &'static str> {
+    match text.parse::<Target>().map(|target| target.seek(clock::wall_ms())) {
+        Ok(SeekTo::Start) => Ok(QueuePosition::Start),
+        Ok(SeekTo::End) => Ok(QueuePosition::End),
+        Ok(SeekTo::TimestampMs(ms)) => Ok(QueuePosition::TimestampMs(ms)),
+        _ => Err("use start, end or @TIME, such as @-1h"),
+    }
+}
+
+fn parse_offset(text: &str) -> Result<QueueOffset, &'static str> {
+    let parsed = text.split_once(':').and_then(|(topic, rest)| {
+        let (partition, offset) = rest.split_once('=')?;
+        Some(QueueOffset::new(topic, partition.parse().ok()?, offset.parse().ok()?))
+    });
+    parsed
+        .filter(|to| to.partition >= 0 && to.offset >= 0)
+        .ok_or("use TOPIC:PARTITION=OFFSET, such as tasks:0=1500")
+}

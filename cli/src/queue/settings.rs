@@ -1,0 +1,59 @@
+//! The flags of `create` and `alter` that stand for queue settings.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::failure::Failure;
+use crate::values::{Pair, parse_duration};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Settings {
+    /// Move records that are rejected or out of attempts to this existing topic
+    #[arg(long, value_name = "TOPIC")]
+    dead_letter_topic: Option<String>,
+    /// Delivery attempts, up to 100, or 0 for no limit; without a dead letter topic, the record is then dropped
+    /// [default: 5 with a dead letter topic, otherwise 0]
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u32>,
+    /// Deliver a record again if its worker is silent for this long, 1s to 1h [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    lease: Option<Duration>,
+    /// Delay before a retry: constant, or doubling from MIN to MAX [default: 1s:1m]
+    #[arg(long, value_name = "MIN[:MAX]", value_parser = parse_backoff)]
+    backoff: Option<(Duration, Duration)>,
+}
+
+impl Settings {
+    /// These settings together with others, by their names.
+    pub(super) fn with(self, others: Vec<Pair>) -> Result<BTreeMap<String, String>, Failure> {
+        let ms = |duration: Duration| duration.as_millis().to_string();
+        let flags = [
+            pair("errors.deadletterqueue.topic.name", self.dead_letter_topic),
+            pair("share.delivery.count.limit", self.max_attempts.map(|attempts| attempts.to_string())),
+            pair("share.record.lock.duration.ms", self.lease.map(ms)),
+            pair("backoff.min.ms", self.backoff.map(|(min, _)| ms(min))),
+            pair("backoff.max.ms", self.backoff.map(|(_, max)| ms(max))),
+        ];
+        let mut settings = BTreeMap::new();
+        for Pair { key, value } in flags.into_iter().flatten().chain(others) {
+            if settings.insert(key.clone(), value).is_some() {
+                return Err(Failure::usage(format!("{key} is set twice: remove one of the flags")));
+            }
+        }
+        Ok(settings)
+    }
+}
+
+pub(super) fn pair(key: &str, value: Option<String>) -> Option<Pair> {
+    value.map(|value| Pair { key: key.to_owned(), value })
+}
+
+fn parse_backoff(text: &str) -> Result<(Duration, Duration), String> {
+    let (min, max) = text.split_once(':').unwrap_or((text, text));
+    let parse = |text| parse_duration(text).map_err(|error| error.to_string());
+    let (min, max) = (parse(min)?, parse(max)?);
+    if min > max {
+        return Err("the minimum is greater than the maximum: use MIN:MAX, such as 1s:1m".to_owned());
+    }
+    Ok((min, max))
+}
