@@ -1,0 +1,78 @@
+//! Redriving dead letters.
+
+use caudal_client::{Header, NewHeader, NewRecord};
+
+use super::{DEAD_LETTERS, Fixture, drained, next};
+
+async fn produce(fixture: &Fixture, record: NewRecord<'_>, headers: &[(&str, &str)]) {
+    let headers: Vec<_> =
+        headers.iter().map(|(key, value)| NewHeader { key, value: Some(value.as_bytes()) }).collect();
+    let producer = fixture.client.producer().build().await.unwrap();
+    producer.send(record.headers(&headers)).await.unwrap().await.unwrap();
+}
+
+async fn write_letter(fixture: &Fixture, [queue, topic, partition]: [&str; 3], value: &str) {
+    let headers =
+        [("__dlq.errors.group", queue), ("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition)];
+    produce(fixture, NewRecord::to("failed").value(value), &headers).await;
+}
+
+#[tokio::test]
+async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
+    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    fixture.client.admin().add_partitions("tasks", 2, false).await.unwrap();
+    fixture.run("queue create other --topic tasks", 0);
+    produce(&fixture, NewRecord::to("tasks").partition(1).key("k").value("v"), &[("trace", "7")]).await;
+    let receiver = fixture.receiver().await;
+    let mut message = next(&receiver).await;
+    for offset in 1..=2 {
+        message.reject().await.unwrap();
+        drained(&fixture.client).await;
+        for (line, records) in
+            [("queue redrive jobs --dry-run", 1), ("queue redrive jobs", 1), ("queue redrive jobs", 0)]
+        {
+            assert_eq!(fixture.json(line)["records"], records, "{line}");
+        }
+        message = next(&receiver).await;
+        let record = message.record().clone();
+        assert_eq!(
+            (record.partition, record.offset, record.key, record.value),
+            (1, offset, Some("k".into()), Some("v".into()))
+        );
+        let headers = [("trace", "7"), ("__redrive.queue", "jobs")];
+        assert_eq!(
+            record.headers,
+            headers.map(|(key, value)| Header { key: key.into(), value: Some(value.into()) })
+        );
+    }
+    assert_eq!(fixture.run("consume --queue other -e", 0).0, "v\n");
+}
+
+#[tokio::test]
+async fn foreign_and_forged_letters_are_not_produced() {
+    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    fixture.run("topic create payroll", 0);
+    for origin in
+        [["other", "tasks", "0"], ["jobs", "payroll", "0"], ["jobs", "tasks", "1"], ["jobs", "tasks", "-1"]]
+    {
+        write_letter(&fixture, origin, "bad").await;
+    }
+    write_letter(&fixture, ["jobs", "tasks", "0"], "good").await;
+    assert!(fixture.run("queue redrive jobs", 4).1.contains("skipped 3 dead letters"));
+    assert_eq!(fixture.run("consume tasks payroll -e", 0).0, "good\n");
+}
+
+#[tokio::test]
+async fn a_failed_redrive_resumes_at_the_record_that_was_not_written() {
+    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    for size in [1, 2, 5000, 3] {
+        write_letter(&fixture, ["jobs", "tasks", "0"], &"x".repeat(size)).await;
+    }
+    fixture.run("topic trim failed --before-offset 1 --yes", 0);
+    fixture.run("topic alter tasks --set max.message.bytes=2048", 0);
+    let (_, error) = fixture.run("queue redrive jobs", 1);
+    assert!(error.contains("cannot redrive offset 2 of failed:0"), "{error}");
+    fixture.run("topic alter tasks --unset max.message.bytes", 0);
+    assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
+    assert_eq!(fixture.run("consume tasks -e -f %V,", 0).0, "2,5000,3,");
+}
