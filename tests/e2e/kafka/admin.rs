@@ -127,12 +127,14 @@ async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brok
 async fn what_requests_cannot_set_on_brokers_and_groups_they_can_take_back() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
-    assert_eq!(configs(&mut client, GROUP, "any").await, []);
+    assert_eq!(value(&configs(&mut client, GROUP, "any").await, "share.auto.offset.reset"), ("latest", 5));
     let rate = "leader.replication.throttled.rate";
-    for of in [(BROKER, "1"), (GROUP, "any")] {
+    for (of, code) in
+        [((BROKER, "1"), ErrorCode::INVALID_REQUEST), ((GROUP, "any"), ErrorCode::INVALID_CONFIG)]
+    {
         assert_eq!(alter_some_of(&mut client, of, &[(1, rate, None)]).await, ErrorCode::NONE);
         let set = [(1, "x", None), (0, rate, Some("5"))];
-        assert_eq!(alter_some_of(&mut client, of, &set).await, ErrorCode::INVALID_REQUEST);
+        assert_eq!(alter_some_of(&mut client, of, &set).await, code);
     }
 }
 

@@ -20,6 +20,7 @@ mod isolation;
 mod old_versions;
 mod record_errors;
 mod sessions;
+pub(crate) mod share_groups;
 mod static_members;
 mod stored;
 mod timestamps;

@@ -138,6 +138,16 @@ pub(super) fn by_name(code: ErrorCode) -> ErrorCode {
     }
 }
 
+/// Whether a request that reads a consumer group found none: the name is unused, or belongs to a queue.
+pub(super) fn is_no_consumer_group(refusal: &Refusal) -> bool {
+    matches!(reason(refusal), Reason::UnknownGroup | Reason::InconsistentGroup)
+}
+
+/// The code for a request that describes a consumer group.
+pub(super) fn described_group(refusal: &Refusal) -> ErrorCode {
+    if is_no_consumer_group(refusal) { ErrorCode::GROUP_ID_NOT_FOUND } else { group(refusal) }
+}
+
 /// The code for a coordinator's refusal.
 pub(super) fn group(refusal: &Refusal) -> ErrorCode {
     not_allowed(refusal).unwrap_or_else(|| of_group(reason(refusal)))

@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES};
 use super::produce::Produces;
 use super::throttle::Throttle;
-use super::{Kafka, sasl, table};
+use super::{Kafka, sasl, share, table};
 use crate::limits::LOGIN_MESSAGE_BYTES_MAX;
 use crate::permissions;
 
@@ -69,6 +69,9 @@ pub(super) async fn serve(kafka: Kafka, io: Connection, client: ClientConnection
     if let Err(why) = session.run().await {
         log_end(session.io.peer(), &why);
     }
+    drop(session.io);
+    // Boxed, or every idle connection would carry the memory of this call.
+    Box::pin(share::release_on_disconnect(&session.kafka)).await;
 }
 
 pub(super) fn log_end(peer: SocketAddr, why: &Closed) {

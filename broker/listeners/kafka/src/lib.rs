@@ -30,6 +30,7 @@ mod redirect;
 mod sasl;
 mod sequence_gaps;
 mod sessions;
+mod share;
 mod table;
 mod throttle;
 mod topic_lookup;
@@ -49,6 +50,7 @@ use tokio::task::JoinSet;
 use crate::groups::{Beginnings, Generations, Holdings};
 use crate::redirect::Redirect;
 use crate::sessions::FetchSession;
+use crate::share::{ShareGroups, ShareSession};
 use crate::transactions::ConnectionOrder;
 
 /// A client begins with a request: its length, of which the first byte is 0, and at least a head.
@@ -62,6 +64,7 @@ pub struct KafkaListener {
     endpoints: Vec<Endpoint>,
     settings: Arc<Settings>,
     beginnings: Arc<Beginnings>,
+    share_groups: Arc<ShareGroups>,
 }
 
 struct Settings {
@@ -91,6 +94,8 @@ struct Kafka {
     /// The generation of the classic member on this connection.
     generations: Generations,
     session: FetchSession,
+    share_groups: Arc<ShareGroups>,
+    share_session: ShareSession,
     /// Whether this connection is to be closed, so that its client asks another broker.
     redirect: Redirect,
     order: ConnectionOrder,
@@ -113,7 +118,7 @@ impl KafkaListener {
         let new_topics =
             NewTopics { create: config.kafka_auto_create_topics, partitions: config.kafka_partitions };
         let settings = Arc::new(Settings { new_topics, topics: config.topic.clone() });
-        KafkaListener { endpoints, settings, beginnings: Arc::default() }
+        KafkaListener { endpoints, settings, beginnings: Arc::default(), share_groups: Arc::default() }
     }
 }
 
@@ -128,6 +133,7 @@ impl Listener for KafkaListener {
 
     fn serve(&self, endpoint: usize, context: RequestContext, connections: Accepted) -> Serving {
         let (settings, beginnings) = (Arc::clone(&self.settings), Arc::clone(&self.beginnings));
+        let share_groups = Arc::clone(&self.share_groups);
         let sessions = FetchSession::default();
         Box::pin(serve(context, connections, move |context| Kafka {
             endpoint,
@@ -137,6 +143,8 @@ impl Listener for KafkaListener {
             holdings: Holdings::default(),
             generations: Generations::default(),
             session: sessions.of_next(),
+            share_groups: Arc::clone(&share_groups),
+            share_session: ShareSession::default(),
             redirect: Redirect::default(),
             order: ConnectionOrder::new(&context),
             context,

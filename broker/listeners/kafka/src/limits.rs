@@ -47,5 +47,26 @@ pub(super) const GROUP_BEGINS_MS: u64 = 500;
 /// Groups whose start is remembered for that: the members of others join at once.
 pub(super) const BEGINNINGS_MAX: usize = 10_000;
 
+/// The heartbeat interval of share consumers: they learn of new topics and partitions within this time.
+pub(super) const SHARE_HEARTBEAT_MS: u16 = 3_000;
+
+/// A silent member of a share group is removed after Kafka's default session timeout.
+pub(super) const SHARE_MEMBER_TIMEOUT_MS: u64 = 45_000;
+
+/// A member id names the receiver of a queue. Clients use 22 or 36 bytes.
+pub(super) const SHARE_MEMBER_ID_BYTES_MAX: usize = 128;
+
+/// The memory of the share members and sessions of one client address: 15,000 members, or 400,000 fetched partitions.
+pub(super) const SHARE_BYTES_PER_CLIENT_MAX: usize = 32 * 1024 * 1024;
+
+/// The same for all clients of a broker.
+pub(super) const SHARE_BYTES_MAX: usize = 4 * SHARE_BYTES_PER_CLIENT_MAX;
+
+/// Assigned partitions in one `ShareGroupDescribe` response, which grows with members times partitions. Further ones are omitted.
+pub(super) const SHARE_DESCRIBED_PARTITIONS_MAX: usize = 2_000_000;
+
+/// How long releasing the records of share sessions may delay a shutdown.
+pub(super) const SHARE_RELEASE_AT_SHUTDOWN_MS: u64 = 500;
+
 /// A message before the login; tokens of OpenID providers have a few KiB.
 pub const LOGIN_MESSAGE_BYTES_MAX: usize = 64 * 1024;

@@ -29,14 +29,20 @@ pub(crate) fn of(api: Api) -> Option<Needs> {
         | Api::Heartbeat
         | Api::LeaveGroup
         | Api::OffsetCommit
+        | Api::ShareGroupHeartbeat
+        | Api::ShareFetch
+        | Api::ShareAcknowledge
+        | Api::AlterShareGroupOffsets
         | Api::TxnOffsetCommit => Needs::Group(Read, Read),
         Api::ConsumerGroupHeartbeat => Needs::Group(Read, Describe),
         Api::FindCoordinator
         | Api::OffsetFetch
         | Api::ListGroups
         | Api::DescribeGroups
+        | Api::ShareGroupDescribe
+        | Api::DescribeShareGroupOffsets
         | Api::ConsumerGroupDescribe => Needs::Group(Describe, Describe),
-        Api::DeleteGroups | Api::OffsetDelete => Needs::Group(Delete, Read),
+        Api::DeleteGroups | Api::OffsetDelete | Api::DeleteShareGroupOffsets => Needs::Group(Delete, Read),
         Api::DescribeLogDirs | Api::DescribeQuorum | Api::ListPartitionReassignments => {
             Needs::Cluster(Describe)
         }

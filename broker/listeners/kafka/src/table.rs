@@ -9,7 +9,7 @@ use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 use super::limits::CLIENT_CHARS_MAX;
 use super::throttle::Throttle;
 use super::{
-    Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, topics, transactions,
+    Kafka, admin, epochs, fetch, groups, list_offsets, metadata, producers, sasl, share, topics, transactions,
 };
 
 /// A response with its throttle time, if it has that field.
@@ -115,6 +115,13 @@ offered! {
     DescribeTransactions         0..=0, transactions::listing::describe;
     DescribeProducers            0..=0, transactions::partitions::describe;
     WriteTxnMarkers              1..=2, transactions::partitions::write_markers;
+    ShareGroupHeartbeat          1..=1, share::heartbeat::heartbeat;
+    ShareGroupDescribe           1..=1, share::admin::describe;
+    ShareFetch                   1..=2, share::fetch::fetch;
+    ShareAcknowledge             1..=2, share::fetch::acknowledge;
+    DescribeShareGroupOffsets    0..=1, share::offsets::describe;
+    AlterShareGroupOffsets       0..=0, share::offsets::alter;
+    DeleteShareGroupOffsets      0..=0, share::offsets::delete;
     SaslAuthenticate             0..=2, sasl::out_of_order;
 }
 
@@ -126,7 +133,7 @@ pub(super) fn is_offered(header: &RequestHeader) -> bool {
 /// Whether an answer may take long: it is dropped if the client disconnects. All other requests are carried out to the end, for
 /// clients that send a last request and do not wait for its answer.
 pub(super) fn may_wait(api: Api) -> bool {
-    matches!(api, Api::Fetch | Api::JoinGroup | Api::SyncGroup)
+    matches!(api, Api::Fetch | Api::ShareFetch | Api::JoinGroup | Api::SyncGroup)
 }
 
 /// Whether a small request has a small answer, which is sent without waiting for memory. A group member's heartbeat must get
@@ -137,6 +144,8 @@ pub(super) fn is_brief(api: Api) -> bool {
         Api::ApiVersions
             | Api::Heartbeat
             | Api::ConsumerGroupHeartbeat
+            | Api::ShareGroupHeartbeat
+            | Api::ShareAcknowledge
             | Api::OffsetCommit
             | Api::LeaveGroup
             | Api::AddPartitionsToTxn

@@ -25,7 +25,7 @@ impl Throttle {
         let delay = |quota, max_ms: u64| Some((millis(context.quota_delay(quota)?).min(max_ms), quota));
         let for_bytes = match api {
             Api::Produce => delay(Quota::ProduceBytes, u64::MAX),
-            Api::Fetch => delay(Quota::FetchBytes, FETCH_THROTTLE_MS_MAX),
+            Api::Fetch | Api::ShareFetch => delay(Quota::FetchBytes, FETCH_THROTTLE_MS_MAX),
             _ => None,
         };
         let longest =

@@ -22,14 +22,14 @@ use uuid::Uuid;
 
 use super::broker_configs;
 use crate::limits::TOPICS_PER_REQUEST_MAX;
-use crate::{Kafka, codes, topic_lookup};
+use crate::{Kafka, codes, share, topic_lookup};
 
 /// The kinds of resources that have a configuration here.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const GROUP: i8 = 32;
 /// Kinds that have no configuration here.
 const SUBSCRIPTION_TO_METRICS: i8 = 16;
-const GROUP: i8 = 32;
 
 /// One value of a configuration.
 pub(super) struct Entry {
@@ -117,8 +117,8 @@ fn type_of(accepts: &Accepts) -> i8 {
 }
 
 fn only_topics() -> Refusal {
-    let why = "only topic settings can be altered: broker settings come from the configuration file and the command \
-         line, and groups have no settings";
+    let why = "only the settings of topics and share groups can be altered: broker settings come from the \
+         configuration file and the command line";
     invalid("resource_type", why)
 }
 
@@ -138,10 +138,15 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
     let doubt = kafka.context.confirm_missing(&found, named).await.err();
     let mut results = Vec::with_capacity(asked.len());
     for (of, topic) in asked.iter().zip(found) {
+        if of.resource_type == GROUP && too_many.is_none() {
+            results.push(share::configs::describe(kafka, of, request.include_synonyms).await);
+            kafka.context.end_step().await;
+            continue;
+        }
         let entries = match (topic, of.resource_type, &doubt) {
             (Ok(topic), ..) => Ok(of_topic(&topic.values)),
             (Err(_), BROKER, _) if too_many.is_none() => of_broker(kafka, &of.resource_name),
-            (Err(_), GROUP | SUBSCRIPTION_TO_METRICS, _) if too_many.is_none() => {
+            (Err(_), SUBSCRIPTION_TO_METRICS, _) if too_many.is_none() => {
                 let resource = (of.resource_type, &*of.resource_name);
                 check_permission(kafka, resource, access::Operation::DescribeConfigs).map(|()| Vec::new())
             }
@@ -223,7 +228,7 @@ fn of_broker(kafka: &Kafka, name: &str) -> Result<Vec<Entry>, Refusal> {
     }
 }
 
-/// Lists topics and brokers.
+/// Lists topics, brokers and share groups.
 pub(crate) async fn list(
     kafka: &Kafka,
     header: &RequestHeader,
@@ -250,6 +255,11 @@ pub(crate) async fn list(
             resource_name: broker.node_id.to_string().into(),
             resource_type: BROKER,
         }));
+    }
+    if is_wanted(GROUP) {
+        let groups = share::configs::list(kafka).await.into_iter();
+        config_resources
+            .extend(groups.map(|name| ConfigResource { resource_name: name.into(), resource_type: GROUP }));
     }
     Response { config_resources, ..Response::default() }
 }
@@ -323,7 +333,14 @@ pub(crate) async fn alter(
         alteration.unset = left_out.filter(|key| *key != IMPORT_SOURCE).cloned().collect();
         Ok(Some(alteration))
     };
-    let told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;
+    let mut told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;
+    for (of, result) in request.resources.iter().zip(&mut told) {
+        if of.resource_type == GROUP {
+            let error =
+                share::configs::replace(kafka, of, request.validate_only).await.err().unwrap_or_default();
+            *result = (error.code, error.message);
+        }
+    }
     let results = request.resources.into_iter().zip(told);
     let responses = results.map(|(of, (error_code, error_message))| alter_configs::ResourceResult {
         error_code,
@@ -372,7 +389,16 @@ pub(crate) async fn alter_some(
         }
         Ok(Some(alteration))
     };
-    let told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;
+    let mut told = change(kafka, request.resources.iter().map(wanted).collect(), request.validate_only).await;
+    for (of, result) in request.resources.iter().zip(&mut told) {
+        if of.resource_type == GROUP {
+            let error = share::configs::alter(kafka, &of.resource_name, &of.configs, request.validate_only)
+                .await
+                .err()
+                .unwrap_or_default();
+            *result = (error.code, error.message);
+        }
+    }
     let results = request.resources.into_iter().zip(told);
     let responses =
         results.map(|(of, (error_code, error_message))| incremental_alter_configs::ResourceResult {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{GroupRefusal, Refusal};
+use caudal_broker_api::errors::{Refusal, reason};
 use caudal_broker_api::groups::{
     CONSUMER, GroupKind, GroupState, GroupSummary, MemberDescription, group_name,
 };
@@ -14,8 +14,10 @@ use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription, Topic};
 use caudal_kafka::messages::{delete_groups, describe_groups, list_groups};
 use caudal_kafka::{ErrorCode, RequestHeader};
+use caudal_proto::v1::Reason;
 
 use super::consumer;
+use crate::share::{self, ShareError};
 use crate::{Kafka, allowed, codes};
 
 /// From this version on a missing group is an error; before that it is a group in the state `Dead`.
@@ -31,7 +33,8 @@ pub(crate) async fn list(
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
     let (groups, error) = kafka.context.local_groups().await;
-    let groups = groups.iter().map(listed).filter(|group| {
+    let share_groups = share::admin::list(kafka).await;
+    let groups = groups.iter().map(listed).chain(share_groups).filter(|group| {
         is_wanted(&request.states_filter, &group.group_state)
             && is_wanted(&request.types_filter, &group.group_type)
     });
@@ -88,13 +91,13 @@ pub(crate) async fn describe(
                 ),
                 ..group
             },
-            Err(Refusal::Group(GroupRefusal::Unknown { .. }))
-                if header.version < MISSING_IS_AN_ERROR_FROM =>
+            Err(refusal)
+                if codes::is_no_consumer_group(&refusal) && header.version < MISSING_IS_AN_ERROR_FROM =>
             {
                 describe_groups::Group { group_id, group_state: "Dead".into(), ..Default::default() }
             }
             Err(refusal) => describe_groups::Group {
-                error_code: codes::group(&refusal),
+                error_code: codes::described_group(&refusal),
                 error_message: Some(refusal.to_string().into()),
                 group_id,
                 ..Default::default()
@@ -165,10 +168,18 @@ pub(crate) async fn delete(
     let mut results = Vec::with_capacity(request.groups_names.len());
     let mut seen = BTreeSet::new();
     for group_id in request.groups_names.into_iter().filter(|name| seen.insert(name.clone())) {
-        let refused = kafka.context.delete_group(&group_id, false).await.err();
+        let error = match kafka.context.delete_group(&group_id, false).await {
+            Ok(_) => ShareError::default(),
+            Err(refusal) if reason(&refusal) == Reason::InconsistentGroup => {
+                share::admin::delete(kafka, &group_id).await.err().unwrap_or_default()
+            }
+            Err(refusal) => {
+                ShareError { code: codes::group(&refusal), message: Some(refusal.to_string().into()) }
+            }
+        };
         results.push(delete_groups::GroupResult {
-            error_code: refused.as_ref().map_or(ErrorCode::NONE, codes::group),
-            error_message: refused.map(|refusal: Refusal| refusal.to_string().into()),
+            error_code: error.code,
+            error_message: error.message,
             group_id,
         });
     }

@@ -199,7 +199,7 @@ pub(crate) async fn describe(
 }
 
 async fn described(kafka: &Kafka, name: &str) -> Result<consumer_group_describe::Group, (ErrorCode, String)> {
-    let refused = |refusal: Refusal| (codes::group(&refusal), refusal.to_string());
+    let refused = |refusal: Refusal| (codes::described_group(&refusal), refusal.to_string());
     let group = group_name(name).map_err(refused)?;
     let told = match kafka.context.group_description(&group).await.map_err(refused)? {
         told if told.summary.kind == GroupKind::Consumer => told,

@@ -89,7 +89,7 @@ pub(crate) async fn join(
 }
 
 /// What of a client's own name is kept.
-pub(super) fn client_name(header: &RequestHeader) -> String {
+pub(crate) fn client_name(header: &RequestHeader) -> String {
     header.client_id.as_deref().unwrap_or_default().chars().take(CLIENT_CHARS_MAX).collect()
 }
 

@@ -197,7 +197,7 @@ async fn committed(
     };
     let (offsets, pending): (BTreeMap<_, _>, BTreeSet<_>) = match found {
         Ok(found) => (found.offsets.into_iter().collect(), found.pending.into_iter().collect()),
-        Err(Refusal::Group(GroupRefusal::Unknown { .. })) => Default::default(),
+        Err(refusal) if codes::is_no_consumer_group(&refusal) => Default::default(),
         Err(refusal) => return Err(refusal),
     };
     let is_behind = LazyCell::new(|| is_behind(&kafka.context, offsets.keys().chain(&pending)));

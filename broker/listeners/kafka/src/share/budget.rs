@@ -1,0 +1,82 @@
+//! Bounds the memory of members and share sessions, for each client address and in total.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::limits::{SHARE_BYTES_MAX, SHARE_BYTES_PER_CLIENT_MAX};
+
+#[derive(Clone, Default)]
+pub(super) struct Budget(Arc<Mutex<Used>>);
+
+#[derive(Default)]
+struct Used {
+    total: usize,
+    by_client: BTreeMap<IpAddr, usize>,
+}
+
+/// Bytes that count until it is dropped.
+pub(super) struct Reservation {
+    budget: Budget,
+    client: IpAddr,
+    bytes: usize,
+}
+
+impl Budget {
+    /// An empty reservation.
+    pub(super) fn reserve(&self, client: IpAddr) -> Reservation {
+        Reservation { budget: self.clone(), client, bytes: 0 }
+    }
+}
+
+impl Reservation {
+    /// Returns `false` and changes nothing if the new size would exceed a limit.
+    pub(super) fn resize(&mut self, bytes: usize) -> bool {
+        if bytes == self.bytes {
+            return true;
+        }
+        let mut used = self.budget.0.lock();
+        let total = used.total - self.bytes + bytes;
+        let own = used.by_client.get(&self.client).unwrap_or(&0) - self.bytes + bytes;
+        if total > SHARE_BYTES_MAX || own > SHARE_BYTES_PER_CLIENT_MAX {
+            return false;
+        }
+        match own {
+            0 => used.by_client.remove(&self.client),
+            _ => used.by_client.insert(self.client, own),
+        };
+        (used.total, self.bytes) = (total, bytes);
+        true
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_client_cannot_use_the_memory_of_all() {
+        let budget = Budget::default();
+        let reserve = |host: usize, bytes| {
+            let mut reservation = budget.reserve([10, 0, 0, u8::try_from(host).unwrap()].into());
+            reservation.resize(bytes).then_some(reservation)
+        };
+        let mut held = Vec::new();
+        for host in 0..SHARE_BYTES_MAX / SHARE_BYTES_PER_CLIENT_MAX {
+            held.push(reserve(host, SHARE_BYTES_PER_CLIENT_MAX).unwrap());
+            assert!(reserve(host, 1).is_none());
+        }
+        assert!(reserve(99, 1).is_none());
+        held.clear();
+        assert!(reserve(0, 1).is_some());
+        assert!(budget.0.lock().by_client.is_empty());
+    }
+}

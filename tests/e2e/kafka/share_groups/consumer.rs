@@ -1,0 +1,147 @@
+//! A share consumer that sends single requests, for one topic.
+
+use caudal_kafka::ErrorCode;
+use caudal_kafka::messages::share_acknowledge::{self, AcknowledgementBatch, Partition, Topic};
+use caudal_kafka::messages::{incremental_alter_configs, share_fetch, share_group_heartbeat};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+use crate::kafka::client::Client;
+
+pub(crate) const GROUP: &str = "billing";
+pub(crate) const TOPIC: &str = "orders";
+
+pub(crate) const ACCEPT: i8 = 1;
+pub(crate) const RELEASE: i8 = 2;
+pub(crate) const REJECT: i8 = 3;
+pub(crate) const RENEW: i8 = 4;
+
+/// Start at the first record, with locks that outlast any test.
+pub(crate) const SETTINGS: &[(&str, &str)] =
+    &[("share.auto.offset.reset", "earliest"), ("share.record.lock.duration.ms", "3600000")];
+
+/// The first offset, the last offset, and the types.
+pub(crate) type Acks<'a> = &'a [(i64, i64, &'a [i8])];
+
+pub(crate) struct Consumer<Io = TcpStream> {
+    pub(crate) client: Client<Io>,
+    pub(crate) member: &'static str,
+    pub(crate) topic: Topic,
+    pub(crate) partition: i32,
+    /// Of the next request of its share session.
+    pub(crate) epoch: i32,
+}
+
+pub(crate) fn heartbeat(
+    member: &str,
+    member_epoch: i32,
+    topics: Option<&[&str]>,
+) -> share_group_heartbeat::Request {
+    let subscribed_topic_names = topics.map(|topics| topics.iter().map(|topic| (*topic).into()).collect());
+    share_group_heartbeat::Request {
+        group_id: GROUP.into(),
+        member_id: member.into(),
+        member_epoch,
+        rack_id: None,
+        subscribed_topic_names,
+    }
+}
+
+/// An empty value deletes the setting.
+pub(crate) fn configure(settings: &[(&str, &str)]) -> incremental_alter_configs::Request {
+    use incremental_alter_configs::{Config, Request, Resource};
+    let config = |&(name, value): &(&str, &str)| Config {
+        name: name.into(),
+        config_operation: value.is_empty().into(),
+        value: Some(value.into()),
+    };
+    let configs = settings.iter().map(config).collect();
+    Request {
+        resources: vec![Resource { resource_type: 32, resource_name: GROUP.into(), configs }],
+        validate_only: false,
+    }
+}
+
+/// The offsets with their delivery counts.
+pub(crate) fn acquired(response: &share_fetch::Response) -> Vec<(i64, i16)> {
+    assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
+    let spans = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .flat_map(|partition| &partition.acquired_records);
+    spans
+        .flat_map(|span| (span.first_offset..=span.last_offset).map(|offset| (offset, span.delivery_count)))
+        .collect()
+}
+
+impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
+    pub(crate) async fn new(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
+        let topic_id = client
+            .ask(12, &caudal_kafka::messages::metadata::Request::default())
+            .await
+            .topics
+            .into_iter()
+            .find(|topic| topic.name.as_deref() == Some(TOPIC))
+            .unwrap()
+            .topic_id;
+        Consumer { client, member, topic: Topic { topic_id, partitions: Vec::new() }, partition: 0, epoch: 0 }
+    }
+
+    pub(crate) async fn join(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
+        let response = client.ask(1, &heartbeat(member, 0, Some(&[TOPIC]))).await;
+        assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
+        Consumer::new(client, member).await
+    }
+
+    /// The next request of the session.
+    pub(crate) fn request(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Request {
+        let batch = |&(first_offset, last_offset, types): &(_, _, &[i8])| AcknowledgementBatch {
+            first_offset,
+            last_offset,
+            acknowledge_types: types.to_vec(),
+        };
+        let partition = Partition {
+            partition_index: self.partition,
+            acknowledgement_batches: acks.iter().map(batch).collect(),
+        };
+        self.epoch += 1;
+        share_fetch::Request {
+            group_id: Some(GROUP.into()),
+            member_id: Some(self.member.into()),
+            share_session_epoch: self.epoch - 1,
+            max_records,
+            is_renew_ack: acks.iter().any(|ack| ack.2.contains(&RENEW)),
+            topics: vec![Topic { partitions: vec![partition], ..self.topic.clone() }],
+            ..Default::default()
+        }
+    }
+
+    pub(crate) async fn fetch(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Response {
+        let request = self.request(max_records, acks);
+        self.client.ask(2, &request).await
+    }
+
+    /// Fetches until it has acquired this many records.
+    pub(crate) async fn take(&mut self, count: usize) -> Vec<(i64, i16)> {
+        let mut records = Vec::new();
+        for _ in 0..500 {
+            records.extend(acquired(&self.fetch((count - records.len()).try_into().unwrap(), &[]).await));
+            if records.len() >= count {
+                return records;
+            }
+            crate::load::pause(20);
+        }
+        panic!("acquired only {records:?}");
+    }
+
+    /// The code of the partition, or else that of the request.
+    pub(crate) async fn acknowledge(&mut self, acks: Acks<'_>) -> ErrorCode {
+        let share_fetch::Request { group_id, member_id, share_session_epoch, is_renew_ack, topics, .. } =
+            self.request(0, acks);
+        let request =
+            share_acknowledge::Request { group_id, member_id, share_session_epoch, is_renew_ack, topics };
+        let response = self.client.ask(2, &request).await;
+        response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code)
+    }
+}
