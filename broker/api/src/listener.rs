@@ -18,9 +18,11 @@ pub use caudal_broker_runtime::meters::kafka::ConnectedClient;
 pub use caudal_broker_runtime::meters::requests::{Method, OK, OTHER};
 use caudal_broker_runtime::tls::Mode;
 pub use caudal_broker_runtime::tls::{Acceptor, Port};
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
 
 use crate::RequestContext;
-use crate::access::ClientConnection;
+use crate::access::{ClientConnection, Needs};
 pub use crate::records::counted::number as outcome_number;
 
 /// Serves one protocol to clients.
@@ -33,7 +35,43 @@ pub trait Listener: Send + Sync {
     /// Serves one shard's connections to the endpoint at this position. Ends when the broker shuts down and all requests that
     /// have begun have their response. An error stops the broker.
     fn serve(&self, endpoint: usize, context: RequestContext, connections: Accepted) -> Serving;
+
+    /// The work that no request starts. Called once for each endpoint, with a handle that acts as the broker itself.
+    fn background_tasks(&self, _broker: &RequestContext) -> Vec<Task<()>> {
+        Vec::new()
+    }
 }
+
+/// The gRPC services of another protocol, which share the gRPC port. That port's listener authenticates, limits, decompresses and
+/// counts their requests. If a login expires, it ends the caller's streams with `UNAVAILABLE`.
+pub trait GrpcExtension: Send + Sync {
+    /// One lowercase word, which precedes the names of its methods in metrics.
+    fn name(&self) -> &'static str;
+
+    /// The encoded `FileDescriptorSet` of its services.
+    fn descriptors(&self) -> &'static [u8];
+
+    /// `None` if the path is not in one of its services.
+    fn method(&self, path: &str) -> Option<GrpcMethod>;
+
+    /// Serves a request. `context` is bound to its caller.
+    fn call(&self, context: RequestContext, request: Request<Body>) -> Task<Response<Body>>;
+
+    /// See [`Listener::background_tasks`].
+    fn background_task(&self, broker: RequestContext) -> Task<()>;
+}
+
+/// How a method of a [`GrpcExtension`] is guarded.
+#[derive(Debug, Clone, Copy)]
+pub struct GrpcMethod {
+    pub needs: Needs,
+    /// For one message, before and after decompression.
+    pub request_bytes_max: usize,
+    /// Such responses wait while their client has too many unread bytes.
+    pub returns_records: bool,
+}
+
+pub type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The work of a listener on one shard.
 pub type Serving = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;

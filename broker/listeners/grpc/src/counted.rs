@@ -32,11 +32,6 @@ pub(crate) fn method(path: &str) -> usize {
     METHODS.iter().position(|method| method.name == name).unwrap_or(METHODS.len() - 1)
 }
 
-/// Whether a method's answer is a stream: the time until its first answer is not counted.
-pub(crate) fn is_stream(method: usize) -> bool {
-    METHODS.get(method).is_some_and(|method| method.is_stream)
-}
-
 /// The outcome of a request, by its gRPC status; `None` is success.
 pub(crate) fn outcome(status: Option<&Status>) -> usize {
     let Some(status) = status else { return OK };
@@ -65,8 +60,8 @@ mod tests {
         assert_eq!(names.len(), METHODS.len(), "no name twice: {names:?}");
         let (one, many) =
             (method("/caudal.v1.FetchService/Fetch"), method("/caudal.v1.FetchService/FetchStream"));
-        assert_eq!((METHODS[one].name.as_str(), is_stream(one)), ("Fetch", false));
-        assert_eq!((METHODS[many].name.as_str(), is_stream(many)), ("FetchStream", true));
+        assert_eq!((METHODS[one].name.as_str(), METHODS[one].is_stream), ("Fetch", false));
+        assert_eq!((METHODS[many].name.as_str(), METHODS[many].is_stream), ("FetchStream", true));
         assert_eq!(METHODS[method("/caudal.v1.FetchService/Guess")].name, "unknown");
     }
 

@@ -16,6 +16,8 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderMap, Request, Response};
 
+use super::extensions::{Extensions, Route};
+use super::gzip::{self, Inflated};
 use super::in_steps::InSteps;
 use super::incoming::Measured;
 use super::status::{status, understood};
@@ -24,12 +26,20 @@ use super::{counted, own_body};
 use crate::limits::LONG_FROM_BYTES;
 use crate::{SERVICES, STANDARD_SERVICES, permissions};
 
+/// The methods whose responses contain records.
+const RETURN_RECORDS: [&str; 3] = [
+    "/caudal.v1.FetchService/Fetch",
+    "/caudal.v1.FetchService/FetchStream",
+    "/caudal.v1.QueueService/Receive",
+];
+
 /// The router, with limits on its requests and responses.
 #[derive(Clone)]
 pub(crate) struct Guarded<S> {
     pub(crate) service: S,
     /// Has no caller. Shared, because the guard is cloned for each request.
     pub(crate) context: Arc<RequestContext>,
+    pub(crate) extensions: Arc<Extensions>,
 }
 
 impl<S> Service<Request<Body>> for Guarded<S>
@@ -46,15 +56,17 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if !is_served(request.uri().path()) {
+        let route = self.extensions.route(request.uri().path());
+        if route.is_none() && !is_served(request.uri().path()) {
             // The router responds that there is no such service, and does not read the request.
             return Box::pin(self.service.call(request));
         }
         let (mut guarded, clock) = (self.clone(), self.context.clock());
-        let (method, since) = (counted::method(request.uri().path()), clock.micros());
+        let method = route.as_ref().map_or_else(|| counted::method(request.uri().path()), |it| it.counter);
+        let (is_stream, since) = (self.extensions.methods()[method].is_stream, clock.micros());
         Box::pin(async move {
-            let served = guarded.serve(request, counted::is_stream(method)).await;
-            let micros = (served.is_ok() && !counted::is_stream(method)).then(|| clock.micros() - since);
+            let served = guarded.serve(request, route, is_stream).await;
+            let micros = (served.is_ok() && !is_stream).then(|| clock.micros() - since);
             let response = served.unwrap_or_else(|refusal| status(&refusal).into_http());
             // A method that fails before its first answer leaves its status in the extensions of the response.
             guarded.context.meter().requests.count(
@@ -72,29 +84,56 @@ where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
     S::Future: Send + Unpin + 'static,
 {
-    async fn serve(&mut self, request: Request<Body>, is_stream: bool) -> Result<Response<Body>, Refusal> {
+    async fn serve(
+        &mut self,
+        request: Request<Body>,
+        route: Option<Route>,
+        is_stream: bool,
+    ) -> Result<Response<Body>, Refusal> {
         let (mut head, body) = request.into_parts();
         let unknown = || Refusal::Internal { why: "the request has no connection".to_owned() };
         let client = head.extensions.remove::<Arc<ClientConnection>>().ok_or_else(unknown)?;
+        let (extension, method, weight) = match route {
+            Some(Route { extension, method, weight, .. }) => (Some(extension), Some(method), weight),
+            None => (None, None, Weight::of(head.uri.path())),
+        };
+        let needs = method.map(|method| method.needs).or_else(|| permissions::of(head.uri.path()));
         // A method that is not in the table is for those who could give themselves any permission.
-        let needs = permissions::of(head.uri.path()).unwrap_or(Needs::Cluster(Operation::Alter));
+        let needs = needs.unwrap_or(Needs::Cluster(Operation::Alter));
         let context = self.context.begin_request(&client, needs, &head.headers).await?;
         let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
         // Health and reflection have streams too, and are not among the counted methods.
-        let may_last = is_stream || !head.uri.path().starts_with("/caudal.");
+        let may_last = is_stream || head.uri.path().starts_with("/grpc.");
         let login = may_last.then(|| context.stream_login()).flatten();
-        head.extensions.insert(context.clone());
-        let is_fetch = head.uri.path().starts_with("/caudal.v1.FetchService/Fetch");
+        let is_fetch = method.map_or(RETURN_RECORDS.contains(&head.uri.path()), |it| it.returns_records);
         let [sending, taking] =
             [false, is_fetch].map(|is_bulk| context.watch_progress(&client, &slot, is_bulk));
         let next = Arc::new(Next::default());
         // A stream stops reading when it likes, and would keep its client's turn meanwhile.
-        let body =
+        let mut body =
             if may_last { body } else { Body::new(InSteps::new(body, context.turns(), context.address())) };
-        let body =
-            Measured::new(body, Weight::of(head.uri.path()), Arc::clone(&slot), sending, Arc::clone(&next));
-        let response = self.service.call(Request::from_parts(head, Body::new(body)));
-        let Ok(mut response) = context.run_in_steps(response, &next).await?;
+        if let Some(method) = method
+            && head.headers.get(gzip::ENCODING).is_some_and(|encoding| encoding == "gzip")
+        {
+            head.headers.remove(gzip::ENCODING);
+            body = Body::new(Inflated::new(
+                body,
+                context.clone(),
+                Arc::clone(&sending),
+                method.request_bytes_max,
+            ));
+        }
+        let body = Measured::new(body, weight, Arc::clone(&slot), sending, Arc::clone(&next));
+        let mut request = Request::from_parts(head, Body::new(body));
+        let Ok(mut response) = match extension {
+            Some(extension) => {
+                Ok(context.run_in_steps(extension.call(context.clone(), request), &next).await?)
+            }
+            None => {
+                request.extensions_mut().insert(context.clone());
+                context.run_in_steps(self.service.call(request), &next).await?
+            }
+        };
         if let Some(status) = response.extensions().get::<tonic::Status>().and_then(understood) {
             response = status.into_http();
         }
@@ -104,7 +143,8 @@ where
         if slot.answer_bytes() >= LONG_FROM_BYTES {
             (first, body) = context.offload(move || encode(body)).await?;
         }
-        Ok(Response::from_parts(head, Body::new(Watched { first, body, progress: taking, slot, login })))
+        let body = Watched { first, body, progress: taking, slot, login, is_extension: method.is_some() };
+        Ok(Response::from_parts(head, Body::new(body)))
     }
 }
 
@@ -131,6 +171,8 @@ struct Watched {
     /// Held until the response is complete.
     slot: Arc<RequestSlot>,
     login: Option<StreamLogin>,
+    /// Clients of other protocols do not reconnect after `UNAUTHENTICATED`.
+    is_extension: bool,
 }
 
 impl HttpBody for Watched {
@@ -144,7 +186,8 @@ impl HttpBody for Watched {
         let this = self.get_mut();
         // A message that leaves in pieces counts as a whole, and so needs no more room once it has begun.
         let is_between_messages = this.body.size_hint().lower() == 0;
-        if !this.progress.asked(cx.waker()) && is_between_messages {
+        // A response that is counted already must not wait: such responses alone can use up the client's budget.
+        if !this.progress.asked(cx.waker()) && is_between_messages && this.slot.answer_bytes() == 0 {
             return Poll::Pending;
         }
         let frame = match this.first.take() {
@@ -155,10 +198,12 @@ impl HttpBody for Watched {
         let login = this.login.as_mut().filter(|_| is_between_messages);
         if let Some(refusal) = login.and_then(|login| login.ended(cx)) {
             (this.body, this.login) = (Body::empty(), None);
+            let status = match this.is_extension {
+                true => tonic::Status::unavailable(refusal.to_string()),
+                false => status(&refusal),
+            };
             let mut trailers = HeaderMap::new();
-            return Poll::Ready(Some(
-                status(&refusal).add_header(&mut trailers).map(|()| Frame::trailers(trailers)),
-            ));
+            return Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))));
         }
         if let Poll::Ready(Some(Ok(frame))) = &frame
             && let Some(data) = frame.data_ref()
@@ -231,6 +276,7 @@ mod tests {
         let mut guarded = Guarded {
             service: Told(told),
             context: Arc::new(caudal_broker_api::server::detached().unwrap()),
+            extensions: Arc::new(Extensions::new(Vec::new())),
         };
         for (path, fields, here) in [
             ("/caudal.v1.ProduceService/Produce", LONG_FROM_FIELDS - 1, true),

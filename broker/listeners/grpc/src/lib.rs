@@ -15,10 +15,12 @@ mod call;
 mod cluster;
 mod connection;
 mod counted;
+mod extensions;
 mod fetch;
 mod fetch_stream;
 mod groups;
 mod guard;
+mod gzip;
 mod in_order;
 mod in_steps;
 mod incoming;
@@ -28,6 +30,7 @@ mod own_body;
 mod permissions;
 mod produce;
 mod produce_stream;
+mod queues;
 mod shapes;
 mod status;
 mod subscription;
@@ -43,13 +46,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::listener::{Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving};
+use caudal_broker_api::listener::{
+    Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
+};
 use caudal_proto::v1::access_service_server::AccessServiceServer;
 use caudal_proto::v1::cluster_service_server::ClusterServiceServer;
 use caudal_proto::v1::fetch_service_server::FetchServiceServer;
 use caudal_proto::v1::group_service_server::GroupServiceServer;
 use caudal_proto::v1::metadata_service_server::MetadataServiceServer;
 use caudal_proto::v1::produce_service_server::ProduceServiceServer;
+use caudal_proto::v1::queue_service_server::QueueServiceServer;
 use caudal_proto::v1::topic_service_server::TopicServiceServer;
 use caudal_proto::v1::transaction_service_server::TransactionServiceServer;
 use caudal_proto::v1::transfer_service_server::TransferServiceServer;
@@ -59,9 +65,10 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 pub use self::counted::METHODS;
+pub use self::extensions::Extensions;
 
 /// The names of the services, for the health service.
-const SERVICES: [&str; 9] = [
+const SERVICES: [&str; 10] = [
     "caudal.v1.AccessService",
     "caudal.v1.ProduceService",
     "caudal.v1.FetchService",
@@ -69,6 +76,7 @@ const SERVICES: [&str; 9] = [
     "caudal.v1.MetadataService",
     "caudal.v1.ClusterService",
     "caudal.v1.GroupService",
+    "caudal.v1.QueueService",
     "caudal.v1.TransactionService",
     "caudal.v1.TransferService",
 ];
@@ -88,11 +96,12 @@ pub const PROTOCOL: Protocol = Protocol {
 
 pub struct GrpcListener {
     address: SocketAddr,
+    extensions: Arc<Extensions>,
 }
 
 impl GrpcListener {
-    pub fn new(config: &Config) -> GrpcListener {
-        GrpcListener { address: config.grpc_listen }
+    pub fn new(config: &Config, extensions: Extensions) -> GrpcListener {
+        GrpcListener { address: config.grpc_listen, extensions: Arc::new(extensions) }
     }
 }
 
@@ -106,13 +115,19 @@ impl Listener for GrpcListener {
     }
 
     fn serve(&self, _: usize, context: RequestContext, connections: Accepted) -> Serving {
-        Box::pin(async move { serve(Arc::new(context), connections).await.map_err(io::Error::other) })
+        let serving = serve(Arc::new(context), Arc::clone(&self.extensions), connections);
+        Box::pin(async move { serving.await.map_err(io::Error::other) })
+    }
+
+    fn background_tasks(&self, broker: &RequestContext) -> Vec<Task<()>> {
+        self.extensions.iter().map(|extension| extension.background_task(broker.clone())).collect()
     }
 }
 
 /// Serves the connections of one shard until the broker stops, and their open streams have ended.
 async fn serve(
     context: Arc<RequestContext>,
+    extensions: Arc<Extensions>,
     connections: Accepted,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     // Connections are accepted only once the broker is ready.
@@ -141,13 +156,14 @@ async fn serve(
         .add_service(limited!(ClusterServiceServer::new(cluster::Cluster)))
         .add_service(limited!(GroupServiceServer::new(groups::Groups)))
         .add_service(limited!(TransactionServiceServer::new(transactions::Transactions)))
+        .add_service(limited!(QueueServiceServer::new(queues::Queues)))
         .add_service(limited!(TransferServiceServer::new(transfer::Transfer)))
         .add_service(limited!(MetadataServiceServer::new(metadata::Metadata)))
         .add_service(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         .add_service(described().build_v1()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         // Some tools know only the older reflection service.
         .add_service(described().build_v1alpha()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
-    let guarded = guard::Guarded { service: routes.prepare(), context: Arc::clone(&context) };
+    let guarded = guard::Guarded { service: routes.prepare(), context: Arc::clone(&context), extensions };
     let incoming = connection::incoming(connections, |connection| context.accept(PROTOCOL.name, connection));
     Ok(server().serve_with_incoming_shutdown(guarded, incoming, stopping).await?)
 }

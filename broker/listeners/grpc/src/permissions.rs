@@ -53,6 +53,13 @@ pub(crate) fn of(path: &str) -> Option<Needs> {
         | "RecoverPartition" | "SkipLostOffsets" => Needs::Cluster(Alter),
         "ListUsers" | "ListRules" | "ExplainAccess" | "DescribeSecurity" => Needs::Access(Describe),
         "CreateUser" | "AlterUser" | "DeleteUser" | "AlterRules" => Needs::Access(Alter),
+        "AnnotateTopic" => Needs::Topic(AlterConfigs),
+        "GetTopicAnnotations" => Needs::Topic(Describe),
+        "ListUserKeys" => Needs::Access(Describe),
+        "CreateUserKey" | "RevokeUserKey" => Needs::Access(Alter),
+        // The broker checks the permissions on the queue and on its topics.
+        "CreateQueue" | "AlterQueue" | "DeleteQueue" | "ListQueues" | "DescribeQueue" | "SeekQueue"
+        | "Receive" | "Settle" | "CoordinateQueue" => Needs::Login,
         _ => return None,
     })
 }

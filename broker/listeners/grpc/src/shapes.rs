@@ -83,7 +83,7 @@ impl Shapes {
         self.shapes.get(of).map_or(0, |shape| shape.bytes)
     }
 
-    fn of(files: &FileDescriptorSet) -> Shapes {
+    pub(crate) fn of(files: &FileDescriptorSet) -> Shapes {
         let mut described = BTreeMap::new();
         for file in &files.file {
             name_all(&format!(".{}", file.package()), &file.message_type, &mut described);

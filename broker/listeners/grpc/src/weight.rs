@@ -30,21 +30,29 @@ pub(crate) struct Weight {
     message: Option<Walk>,
     /// Its messages come before a login.
     is_login: bool,
+    bytes_max: usize,
 }
 
 impl Weight {
     /// For requests to the method at a path.
     pub(crate) fn of(path: &str) -> Weight {
+        Weight::within(&SHAPES, path, usize::MAX)
+    }
+
+    /// The same for a method of another schema, whose messages have at most `bytes_max`.
+    pub(crate) fn within(shapes: &'static Shapes, path: &str, bytes_max: usize) -> Weight {
         Weight {
-            shapes: &SHAPES,
-            request: SHAPES.request(path),
+            shapes,
+            bytes_max,
+            request: shapes.request(path),
             message: None,
             is_login: path.ends_with("/Authenticate"),
         }
     }
 
-    /// Errors: a client that has not logged in announces a large message.
+    /// Errors: the message is too large for its method, or for a client that has not logged in.
     pub(crate) fn check_length(&self, bytes: usize) -> Result<(), Refusal> {
+        check_count("request size in bytes", bytes, self.bytes_max)?;
         check_count("bytes of a login", if self.is_login { bytes } else { 0 }, SCRAM_MESSAGE_BYTES_MAX)
     }
 
