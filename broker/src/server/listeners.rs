@@ -21,15 +21,20 @@ use crate::runtime::meters::ShardMeter;
 use crate::runtime::peers::Transport;
 use crate::runtime::tls::{Acceptor, Tls};
 use crate::runtime::{listener, system_limits};
-use crate::{grpc, kafka};
+use crate::{grpc, kafka, pubsub};
 
 /// Every listener for clients.
 fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
     vec![
         // The first one also serves the requests that other brokers forward.
-        Arc::new(grpc::GrpcListener::new(config)),
+        Arc::new(grpc::GrpcListener::new(config, grpc_extensions(config))),
         Arc::new(kafka::KafkaListener::new(config)),
     ]
+}
+
+/// The protocols that share the gRPC port.
+pub(super) fn grpc_extensions(config: &Config) -> grpc::Extensions {
+    grpc::Extensions::new(vec![Arc::new(pubsub::PubSub::new(config))])
 }
 
 /// The bound endpoints of all listeners. The first one is that of gRPC.
@@ -160,9 +165,14 @@ pub(super) struct Listeners {
 impl Listeners {
     /// Serves until the broker stops and the clients' open requests are answered. Returns `false` if the broker has failed.
     pub(super) async fn serve(self, context: RequestContext, life: &Arc<Lifecycle>) -> bool {
-        let _maintaining = api::server::maintain(&context);
+        let mut maintaining = api::server::maintain(&context);
         let (mut servers, mut from_brokers) = (JoinSet::new(), Some(self.from_brokers));
         for (listener, endpoint, socket) in self.sockets {
+            if context.shard() == 0 {
+                for task in listener.background_tasks(&api::server::broker_handle(&context)) {
+                    maintaining.spawn(task);
+                }
+            }
             let protocol = listener.protocol();
             let clients = client_listener(socket, protocol, &self.tls, Arc::clone(context.meter()), self.max);
             let accepted =

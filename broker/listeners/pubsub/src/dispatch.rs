@@ -1,0 +1,202 @@
+//! Routes a request to its handler. All unary methods share one instance of tonic's generic code, which a generated server would
+//! compile once for each of them.
+
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes};
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{Needs, Operation};
+use caudal_broker_api::errors::shown;
+use caudal_broker_api::listener::{GrpcMethod, Task};
+use prost::Message;
+use tonic::body::Body;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codegen::{Service, http};
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::limits::{DEADLINE_MARGIN_MS, PUBLISH_BYTES_MAX, REQUEST_BYTES_MAX};
+use crate::push::Push;
+use crate::status::invalid;
+use crate::streaming_pull::{self, Responses};
+use crate::{acknowledge, lists, publish, pull, snapshots, subscriptions, topics};
+
+const PACKAGE: &str = "/google.pubsub.v1.";
+
+/// Pub/Sub's clients call this service at the same endpoint.
+const IAM: &str = "/google.iam.v1.IAMPolicy/";
+
+pub(crate) fn method(path: &str) -> Option<GrpcMethod> {
+    let name = path.strip_prefix(PACKAGE).or_else(|| path.strip_prefix(IAM))?;
+    let operation = match name {
+        "Publisher/Publish" => Operation::Write,
+        "Publisher/CreateTopic" => Operation::Create,
+        "Publisher/UpdateTopic" => Operation::AlterConfigs,
+        "Publisher/DeleteTopic" => Operation::Delete,
+        // This only lets a handler look up topics. Calls on queues check their own permissions.
+        _ => Operation::Describe,
+    };
+    Some(GrpcMethod {
+        needs: Needs::Topic(operation),
+        request_bytes_max: if name == "Publisher/Publish" { PUBLISH_BYTES_MAX } else { REQUEST_BYTES_MAX },
+        returns_records: matches!(name, "Subscriber/Pull" | "Subscriber/StreamingPull"),
+    })
+}
+
+pub(crate) fn serve(
+    context: RequestContext,
+    push: Push,
+    request: http::Request<Body>,
+) -> Task<http::Response<Body>> {
+    let mut grpc = Grpc::new(Encoded).max_decoding_message_size(PUBLISH_BYTES_MAX);
+    let uri = request.uri().clone();
+    if uri.path().strip_prefix(PACKAGE) == Some("Subscriber/StreamingPull") {
+        let handler = |requests: Streaming<Bytes>| -> Task<Result<Responses, Status>> {
+            Box::pin(streaming_pull::open(context, requests))
+        };
+        return Box::pin(async move { grpc.streaming(Once(Some(Box::new(handler))), request).await });
+    }
+    let timeout = request.headers().get("grpc-timeout").and_then(|value| value.to_str().ok());
+    let patience = timeout.and_then(patience).unwrap_or(Duration::MAX);
+    let handler = move |message: Bytes| -> Task<Result<Vec<u8>, Status>> {
+        Box::pin(async move { unary(&context, &push, uri.path(), patience, message).await })
+    };
+    Box::pin(async move { grpc.unary(Once(Some(Box::new(handler))), request).await })
+}
+
+async fn unary(
+    context: &RequestContext,
+    push: &Push,
+    path: &str,
+    patience: Duration,
+    message: Bytes,
+) -> Result<Vec<u8>, Status> {
+    // A request counts against its client's memory until it is served: it may have arrived in far fewer bytes.
+    context.slot().map_or(Ok(()), |slot| slot.holds(message.len())).map_err(crate::status::failed)?;
+    macro_rules! call {
+        ($handler:path $(, $argument:expr)?) => {
+            Box::pin($handler(context, decode(message)? $(, $argument)?)).await?.encode_to_vec()
+        };
+    }
+    Ok(match path.strip_prefix(PACKAGE).unwrap_or_default() {
+        "Publisher/Publish" => call!(publish::publish, patience),
+        "Publisher/CreateTopic" => call!(topics::create),
+        "Publisher/UpdateTopic" => call!(topics::update),
+        "Publisher/GetTopic" => call!(topics::get),
+        "Publisher/DeleteTopic" => call!(topics::delete),
+        "Publisher/ListTopics" => lists::topics(context, &decode(message)?)?.encode_to_vec(),
+        "Publisher/ListTopicSubscriptions" => call!(lists::topic_subscriptions),
+        "Publisher/ListTopicSnapshots" => call!(lists::topic_snapshots),
+        "Subscriber/Pull" => call!(pull::pull, patience),
+        "Subscriber/Acknowledge" => call!(acknowledge::acknowledge),
+        "Subscriber/ModifyAckDeadline" => call!(acknowledge::modify_deadline),
+        "Subscriber/CreateSubscription" => call!(subscriptions::create, push),
+        "Subscriber/UpdateSubscription" => call!(subscriptions::update, push),
+        "Subscriber/ModifyPushConfig" => call!(subscriptions::modify_push_config, push),
+        "Subscriber/GetSubscription" => call!(subscriptions::get),
+        "Subscriber/DeleteSubscription" => call!(subscriptions::delete),
+        "Subscriber/ListSubscriptions" => call!(lists::subscriptions),
+        "Subscriber/CreateSnapshot" => call!(snapshots::create),
+        "Subscriber/UpdateSnapshot" => call!(snapshots::update),
+        "Subscriber/GetSnapshot" => call!(snapshots::get),
+        "Subscriber/DeleteSnapshot" => call!(snapshots::delete),
+        "Subscriber/ListSnapshots" => call!(lists::snapshots),
+        "Subscriber/Seek" => call!(snapshots::seek),
+        _ => {
+            let advice = if path.starts_with(IAM) { ": use ACLs instead" } else { "" };
+            return Err(Status::unimplemented(format!("Caudal does not support {}{advice}", shown(path))));
+        }
+    })
+}
+
+pub(crate) fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
+    T::decode(message).map_err(|error| invalid("request", error.to_string()))
+}
+
+/// How long a call with this `grpc-timeout` may wait, so that its response still arrives in time.
+fn patience(timeout: &str) -> Option<Duration> {
+    let (number, unit) = timeout.split_at_checked(timeout.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    let timeout = unit.checked_mul(number.parse().ok()?)?;
+    Some(timeout - (timeout / 4).min(Duration::from_millis(DEADLINE_MARGIN_MS)))
+}
+
+type Handler<I, O> = Box<dyn FnOnce(I) -> Task<Result<O, Status>> + Send>;
+
+/// A service for a single request.
+struct Once<I, O>(Option<Handler<I, O>>);
+
+impl<I, O: 'static> Service<Request<I>> for Once<I, O> {
+    type Response = Response<O>;
+    type Error = Status;
+    type Future = Task<Result<Response<O>, Status>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<I>) -> Self::Future {
+        let response = self.0.take().expect("invariant: tonic calls a method once")(request.into_inner());
+        Box::pin(async move { response.await.map(Response::new) })
+    }
+}
+
+/// A codec that passes encoded messages through.
+struct Encoded;
+
+impl Codec for Encoded {
+    type Encode = Vec<u8>;
+    type Decode = Bytes;
+    type Encoder = Encoded;
+    type Decoder = Encoded;
+
+    fn encoder(&mut self) -> Encoded {
+        Encoded
+    }
+
+    fn decoder(&mut self) -> Encoded {
+        Encoded
+    }
+}
+
+impl Encoder for Encoded {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn encode(&mut self, message: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.put_slice(&message);
+        Ok(())
+    }
+}
+
+impl Decoder for Encoded {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_stops_waiting_before_its_deadline() {
+        for (timeout, ms) in [("1M", 59_000), ("2S", 1_500), ("400m", 300), ("8000u", 6), ("0n", 0)] {
+            assert_eq!(patience(timeout), Some(Duration::from_millis(ms)), "{timeout}");
+        }
+        assert_eq!(patience("99999999H"), Some(Duration::from_secs(99_999_999 * 3600 - 1)));
+        assert_eq!(["", "S", "1", "-1S", "1é"].map(patience), [None; 5]);
+    }
+}
