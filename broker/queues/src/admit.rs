@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::limits::{
-    ITEM_BYTES, LEASE_RECORDS_MAX, OPEN_BYTES_SHARED, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX,
-    READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
+    GROWN_BYTES_MAX, ITEM_BYTES, LEASE_RECORDS_MAX, OPEN_BYTES_SHARED, OPEN_RECORDS_RESERVED,
+    PARKED_KEYS_MAX, READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
 };
-use crate::queue::Queue;
+use crate::queue::{Queue, Usage};
 use crate::window::{Editor, NO_KEY, Record, State, Window};
 use crate::{Admit, Demand, Partition, Queues, Scan, TopicKey, WantedScan};
 
@@ -22,6 +22,7 @@ impl Queues {
         let topics = queue.definition.topics.iter().map(|topic| topic.id);
         let all =
             topics.flat_map(|topic| (0..partitions(topic)).map(move |number| Partition { topic, number }));
+        let all = all.filter(|it| self.usage.fixed_bytes < GROWN_BYTES_MAX || queue.windows.contains_key(it));
         let (all, unread) = (all.collect::<Vec<_>>(), Window::default());
         let shares = 2 * all.len() as u64;
         for partition in all {
@@ -52,22 +53,29 @@ impl Queue {
     /// How many more records may be open, if the other queues use this many bytes.
     fn space(&self, others_bytes: u64) -> u64 {
         let open = self.ledger.open_records();
-        let shared = OPEN_BYTES_SHARED.saturating_sub(others_bytes + self.usage().open_bytes) / ITEM_BYTES;
         let own = u64::from(self.definition.rules.open_records_max).saturating_sub(open);
-        shared.max(OPEN_RECORDS_RESERVED.saturating_sub(open)).min(own)
+        self.shared_space(others_bytes).max(OPEN_RECORDS_RESERVED.saturating_sub(open)).min(own)
     }
 
-    pub(crate) fn admit(&mut self, admit: Admit, others_bytes: u64) {
+    fn shared_space(&self, others_bytes: u64) -> u64 {
+        OPEN_BYTES_SHARED.saturating_sub(others_bytes + self.usage().open_bytes) / ITEM_BYTES
+    }
+
+    pub(crate) fn admit(&mut self, admit: Admit, others: Usage) {
         if admit.mark != self.mark {
             return;
         }
         for scan in admit.scans {
-            if self.definition.topic(scan.partition.topic).is_none() {
+            let fits = self.windows.contains_key(&scan.partition)
+                || others.fixed_bytes + self.usage().fixed_bytes < GROWN_BYTES_MAX;
+            if !fits || self.definition.topic(scan.partition.topic).is_none() {
                 continue;
             }
             let next = self.windows.entry(scan.partition).or_default().next;
             if (0..=next).contains(&scan.from) && scan.from < scan.to {
-                let space = self.space(others_bytes);
+                let parkable = PARKED_KEYS_MAX.saturating_sub(self.ledger.counts.parked_keys);
+                let space =
+                    (self.space(others.open_bytes), parkable.min(self.shared_space(others.open_bytes)));
                 self.edit(scan.partition, |editor| editor.admit(&scan, space));
             }
         }
@@ -75,7 +83,8 @@ impl Queue {
 }
 
 impl Editor<'_> {
-    fn admit(&mut self, scan: &Scan, space: u64) {
+    /// `space` is the number of records that may be opened, and of keys that may be parked.
+    fn admit(&mut self, scan: &Scan, space: (u64, u64)) {
         let (parked_before, mut from) = (self.window.parked.len() as u64, scan.from);
         if scan.removed {
             let removed = (scan.to - self.window.admitted_to()).max(0).unsigned_abs();
@@ -103,8 +112,8 @@ impl Editor<'_> {
     }
 
     /// Returns the offset up to which the scan was used. `full_keys` gets the keys that are parked within it.
-    fn admit_records(&mut self, scan: &Scan, mut space: u64, full_keys: &mut BTreeSet<u64>) -> i64 {
-        let mut parkable = PARKED_KEYS_MAX.saturating_sub(self.ledger.counts.parked_keys);
+    fn admit_records(&mut self, scan: &Scan, space: (u64, u64), full_keys: &mut BTreeSet<u64>) -> i64 {
+        let (mut space, mut parkable) = space;
         let mut offset = scan.from;
         for (at, (step, bytes)) in scan.steps.iter().zip(&scan.sizes).enumerate() {
             offset = offset.saturating_add_unsigned(*step);

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::ledger::OpenLease;
-use crate::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, OPEN_BYTES_MAX};
+use crate::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, OPEN_BYTES_MAX, RECEIVER_BYTES_MAX};
 use crate::queue::Queue;
 use crate::window::{Record, State, Window};
 use crate::{Lease, Leased, Partition, Queues, Span};
@@ -99,7 +99,7 @@ impl Queue {
         let records =
             left(lease.outstanding_records.into(), held.0).min(lease.records.min(LEASE_RECORDS_MAX).into());
         let bytes = left(lease.outstanding_bytes, held.1).min(lease.bytes.min(LEASE_BYTES_MAX).into());
-        let records = if bytes == 0 { 0 } else { records };
+        let records = if bytes == 0 || receiver.len() > RECEIVER_BYTES_MAX { 0 } else { records };
         Selection { chosen: Vec::new(), records, bytes, attempts: self.definition.rules.attempts }
     }
 

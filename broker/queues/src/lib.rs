@@ -23,6 +23,7 @@ mod window;
 use std::collections::BTreeMap;
 
 use caudal_broker_base::refusal::GroupRefusal;
+use caudal_proto::name::GroupName;
 
 pub use self::filter::Filter;
 pub use self::lease::Supply;
@@ -91,6 +92,9 @@ impl Queues {
         let (0, Some(Action::Configure(configure))) = (request.revision, request.action) else {
             return Err(GroupRefusal::UnknownQueue { queue: request.queue });
         };
+        if GroupName::new(&request.queue).is_err() {
+            return Err(GroupRefusal::UnknownQueue { queue: request.queue });
+        }
         if self.queues.len() >= QUEUES_MAX {
             let what = "the number of queues of one coordinator partition";
             return Err(GroupRefusal::Full { what, limit: QUEUES_MAX as u64 });
@@ -132,9 +136,9 @@ impl Queues {
                 queue.seek(positions, id);
                 queue.last_change = nonce;
             }
-            Some(Action::Admit(admit)) => queue.admit(admit, self.usage.open_bytes),
+            Some(Action::Admit(admit)) => queue.admit(admit, self.usage),
             Some(Action::Exchange(Exchange { receiver, settlements, lease })) => {
-                let failures = queue.settle(&receiver, &settlements, id);
+                let failures = queue.settle(&receiver, &settlements, (id, nonce));
                 let has_space = self.usage.open_bytes + queue.usage().open_bytes < OPEN_BYTES_MAX;
                 let (lease, leased) = match (lease, queue.ledger.by_nonce.get(&nonce)) {
                     (Some(_), Some(&earlier)) => (earlier, queue.held_by(earlier)),

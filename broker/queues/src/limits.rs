@@ -1,6 +1,6 @@
 //! The limits of queues, with their reasons. Replicas must agree on those that a command checks: changing one needs a format level.
 //!
-//! The budgets in bytes add up to 15 MiB of a snapshot, which fits into one frame together with groups and transactions.
+//! The budgets in bytes add up to 15.5 MiB of a snapshot, which fits into one frame together with groups and transactions.
 
 use std::ops::RangeInclusive;
 
@@ -15,6 +15,9 @@ pub const ANNOTATION_BYTES_MAX: usize = 32 * 1024;
 
 /// The definitions and positions of one coordinator partition's queues.
 pub const FIXED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// The same with the partitions that were added to topics later. Beyond it, no queue begins to read another partition.
+pub const GROWN_BYTES_MAX: u64 = FIXED_BYTES_MAX + 512 * 1024;
 
 /// Open records of one queue. Beyond it, the queue stops reading its topics.
 pub const OPEN_RECORDS_MAX: u32 = 100_000;

@@ -132,7 +132,13 @@ impl Queue {
 
     fn clear(&mut self, partition: Partition) {
         let Some(window) = self.windows.remove(&partition) else { return };
-        window.open.iter().for_each(|(offset, record)| self.ledger.leave(partition, *offset, record));
+        for (offset, record) in &window.open {
+            self.ledger.leave(partition, *offset, record);
+            // The topic may be added again.
+            if let State::Leased { lease, .. } | State::Noted { lease } = record.state {
+                self.ledger.remember_lost(lease, partition, *offset);
+            }
+        }
         self.ledger.counts.parked_keys -= window.parked.len() as u64;
         self.ledger.skipped_spans -= window.skipped.len() as u64;
     }

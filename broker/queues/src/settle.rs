@@ -10,6 +10,8 @@ use crate::{Failure, Outcome, Partition, SettleError, Settlement, Span};
 /// The settlements of one request.
 struct Settling<'a> {
     receiver: &'a str,
+    /// The lease that an earlier attempt of this request has begun. The receiver has not seen its records yet.
+    unseen: Option<u64>,
     visits_left: usize,
     /// The position of the settlement that is being applied.
     position: u32,
@@ -20,10 +22,16 @@ struct Settling<'a> {
 
 impl Queue {
     /// `id` is above the id of every lease.
-    pub(crate) fn settle(&mut self, receiver: &str, settlements: &[Settlement], id: u64) -> Vec<Failure> {
+    pub(crate) fn settle(
+        &mut self,
+        receiver: &str,
+        settlements: &[Settlement],
+        (id, nonce): (u64, u64),
+    ) -> Vec<Failure> {
         let (failures, noted) = Default::default();
+        let unseen = self.ledger.by_nonce.get(&nonce).copied();
         let mut settling =
-            Settling { receiver, visits_left: SETTLE_VISITS_MAX, position: 0, failures, noted };
+            Settling { receiver, unseen, visits_left: SETTLE_VISITS_MAX, position: 0, failures, noted };
         let mut by_partition: BTreeMap<Partition, Vec<(u32, &Settlement)>> = BTreeMap::new();
         for (position, settlement) in (0..).zip(settlements) {
             let Settlement { lease, partition, span, .. } = *settlement;
@@ -77,6 +85,7 @@ impl Settling<'_> {
         record: Record,
     ) {
         let is_own = |lease: u64| match settlement.lease {
+            0 if self.unseen == Some(lease) => false,
             0 => editor.ledger.leases.get(&lease).is_some_and(|lease| lease.receiver == self.receiver),
             named => named == lease,
         };

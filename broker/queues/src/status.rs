@@ -5,7 +5,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use caudal_broker_base::refusal::GroupRefusal;
 
-use crate::limits::{FINISHED_SPANS_MAX, LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARKED_KEYS_MAX};
+use crate::limits::{
+    FINISHED_SPANS_MAX, GROWN_BYTES_MAX, LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARKED_KEYS_MAX,
+};
 use crate::queue::Queue;
 use crate::window::{State, Window};
 use crate::{
@@ -56,7 +58,9 @@ impl Queues {
             counts: queue.ledger.counts,
             totals: queue.ledger.totals,
             partitions: queue.windows.iter().map(progress).collect(),
-            is_full: self.space_of(queue) == 0 || queue.ledger.counts.parked_keys >= PARKED_KEYS_MAX,
+            is_full: self.space_of(queue) == 0
+                || queue.ledger.counts.parked_keys >= PARKED_KEYS_MAX
+                || self.usage.fixed_bytes >= GROWN_BYTES_MAX,
             ..Status::default()
         }
     }

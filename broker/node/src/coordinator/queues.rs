@@ -53,7 +53,13 @@ impl QueueWork {
     }
 
     fn clock_ms(&self, tick: u64) -> u64 {
-        self.since.0 + (tick - self.since.1) * TICK_MS
+        // The first tick may follow the predecessor's last one at once, so it does not count.
+        self.since.0 + tick.saturating_sub(self.since.1 + 1) * TICK_MS
+    }
+
+    /// Whether an earlier attempt of a request for a lease is on its way through the log.
+    fn is_leasing(&self, nonce: u64) -> bool {
+        self.proposed.values().flat_map(|(_, receiver)| receiver).any(|receiver| receiver.nonce == nonce)
     }
 
     pub(super) fn take_tickets(&mut self) -> Vec<Ticket> {
@@ -100,13 +106,17 @@ impl Coordinator {
                 self.gather(PendingRequest::Question(GroupRequest::Queue(Box::new(request)), ticket), ticket);
             }
             Some(Action::Exchange(Exchange { receiver, ref settlements, lease: Some(lease) }))
-                if settlements.is_empty() && !queues.has_leased(&name, nonce) =>
+                if settlements.is_empty()
+                    && !queues.has_leased(&name, nonce)
+                    && !self.queues.is_leasing(nonce) =>
             {
                 let until_tick =
                     tick + u64::from(lease.wait_ms.min(QUEUE_WAIT_MS_MAX)).div_ceil(TICK_MS).max(1);
                 let receiver =
                     Receiver { ticket, name: receiver, revision, nonce, lease, until_tick, claimed: 0 };
                 let supply = queues.supply(&name);
+                // An earlier attempt that still waits would take the records, and nobody would receive them.
+                self.cancel(&name, nonce);
                 self.queues.waiting.entry(name.clone()).or_default().receivers.push_back(receiver);
                 self.dispatch(&name, supply, catalog, tick);
             }
