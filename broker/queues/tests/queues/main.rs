@@ -1,0 +1,9 @@
+//! The rules of queues, through the commands that a coordinator applies.
+
+mod admission;
+mod arbitrary;
+mod budgets;
+mod leases;
+mod lifecycle;
+mod order;
+mod scene;
