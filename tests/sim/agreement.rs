@@ -41,7 +41,7 @@ fn hash(entry: &Entry) -> u32 {
 }
 
 /// The entries from an index on, as a host's log has them.
-fn entries(host: &Host, partition: PartitionId, from: Index, to: Index) -> Vec<Entry> {
+pub(crate) fn entries(host: &Host, partition: PartitionId, from: Index, to: Index) -> Vec<Entry> {
     let mut all: Vec<Entry> = Vec::new();
     let Some(view) = host.broker.as_ref().and_then(|broker| broker.views.get(&partition)) else { return all };
     let mut next = from;

@@ -255,6 +255,11 @@ impl Broker {
         self.shards[0].node().control_state()
     }
 
+    /// The jobs that wait for the disk.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = &Job> {
+        self.rounds.iter().flat_map(|(_, round)| &round.jobs)
+    }
+
     /// A tenth of a second passes everywhere.
     pub(crate) fn tick(&mut self, now: Now) {
         for shard in &mut self.shards {

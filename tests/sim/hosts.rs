@@ -161,6 +161,9 @@ impl World {
     pub(crate) fn pass(&mut self, at: usize, shard: usize) {
         let now = self.now_at(at);
         self.with_broker(at, |broker| broker.pass(now, shard));
+        if let Some(recorder) = &mut self.recorder {
+            recorder.follow(&self.hosts[at]);
+        }
         self.carry_letters(at);
     }
 

@@ -2,7 +2,7 @@
 
 mod chaos;
 mod client;
-mod cluster;
+pub(crate) mod cluster;
 mod healing;
 mod ledger;
 mod scenes;

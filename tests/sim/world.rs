@@ -15,6 +15,7 @@ use crate::frames;
 use crate::hosts::{Host, identity, node};
 use crate::members::Members;
 use crate::network::Network;
+use crate::recorder::Recorder;
 use crate::replies::Waiting;
 use crate::rng::Rng;
 use crate::trace::{Digest, Trace};
@@ -75,6 +76,7 @@ pub(crate) struct World {
     pub(crate) coverage: Coverage,
     pub(crate) network: Network,
     pub(crate) agreement: Agreement,
+    pub(crate) recorder: Option<Recorder>,
     pub(crate) words: Words,
     pub(crate) now: Now,
     pub(crate) writers: Vec<Writer>,
@@ -143,6 +145,7 @@ impl World {
             coverage: Coverage::default(),
             network: Network::new(seed),
             agreement: Agreement::default(),
+            recorder: None,
             words: Words::default(),
             now: Now::at(1_700_000_000_000, 0),
             writers: writers.collect(),

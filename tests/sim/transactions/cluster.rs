@@ -24,19 +24,19 @@ use crate::writer::records_of;
 
 pub(super) type Response = Result<TransactionReply, Refusal>;
 
-pub(super) struct Cluster {
-    pub(super) world: World,
+pub(crate) struct Cluster {
+    pub(crate) world: World,
     pub(super) ledger: Ledger,
-    pub(super) counts: BTreeMap<&'static str, u64>,
+    pub(crate) counts: BTreeMap<&'static str, u64>,
     /// Every message about a transaction that was sent to another broker, even if it was lost.
     pub(super) messages: Rc<RefCell<Vec<peer::Message>>>,
     /// How many snapshots of topics and coordinators were sent.
-    pub(super) snapshots: Rc<Cell<u64>>,
+    pub(crate) snapshots: Rc<Cell<u64>>,
 }
 
 impl Cluster {
     /// Starts the brokers and configures the topic. The network works afterwards.
-    pub(super) fn new(mut world: World, settings: &[(&str, &str)]) -> Cluster {
+    pub(crate) fn new(mut world: World, settings: &[(&str, &str)]) -> Cluster {
         world.found();
         world.network.faulty = false;
         let mut cluster = Cluster {
@@ -55,7 +55,7 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn count(&mut self, event: &'static str) {
+    pub(crate) fn count(&mut self, event: &'static str) {
         *self.counts.entry(event).or_default() += 1;
     }
 
@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     /// Tenths of a second for the brokers that are not paused, and for their cleaners.
-    pub(super) fn pulses(&mut self, count: usize) {
+    pub(crate) fn pulses(&mut self, count: usize) {
         let (world, key_map) = (&mut self.world, KeyMapConfig { bytes: 1 << 14, secret: [7; 16] });
         for _ in 0..count {
             world.now.mono_ms += 100;
@@ -108,7 +108,7 @@ impl Cluster {
     }
 
     /// The running brokers that consider themselves the leader, the newest term last.
-    pub(super) fn leaders(&self, partition: PartitionId) -> Vec<usize> {
+    pub(crate) fn leaders(&self, partition: PartitionId) -> Vec<usize> {
         let probes =
             (0..self.world.hosts.len()).filter_map(|at| Some((self.world.probe(at, partition)?, at)));
         let mut ready: Vec<_> =
@@ -192,13 +192,13 @@ impl Cluster {
         Some(response)
     }
 
-    pub(super) fn published(&self, at: usize, partition: PartitionId) -> Option<Published> {
+    pub(crate) fn published(&self, at: usize, partition: PartitionId) -> Option<Published> {
         self.world.probe(at, partition)?;
         self.world.hosts[at].broker.as_ref()?.views.get(&partition)?.published.clone()
     }
 
     /// The committed records of a replica from an offset to its last stable offset, which a reader must reach.
-    pub(super) fn read(
+    pub(crate) fn read(
         &mut self,
         at: usize,
         partition: PartitionId,

@@ -19,7 +19,7 @@ const SECONDS: usize = 90;
 
 impl Cluster {
     /// Ends all cuts, and lets the running brokers notice each other.
-    pub(super) fn reconnect(&mut self) {
+    pub(crate) fn reconnect(&mut self) {
         self.world.network.heal();
         let hosts = &self.world.hosts;
         let running: Vec<usize> = (0..hosts.len()).filter(|at| hosts[*at].broker.is_some()).collect();
@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// What operators and scrubs do meanwhile.
-    fn help(&mut self) {
+    pub(crate) fn help(&mut self) {
         let (world, pace) = (&mut self.world, Arc::new(AtOnce) as Arc<dyn Pace>);
         world.switch_off();
         for at in 0..world.hosts.len() {
