@@ -54,6 +54,7 @@ run() {
     done
     if [ "$java" = yes ]; then
         java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$scratch/jars/*" "$here/Clients.java" "$@"
+        java -XX:TieredStopAtLevel=1 -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$scratch/jars/*" "$here/Shared.java" "$1"
     fi
     if [ "$node" = yes ]; then
         KAFKAJS_NO_PARTITIONER_WARNING=1 NODE_PATH=$scratch/node_modules node "$here/clients.js" "$@"

@@ -31,6 +31,9 @@ offsets.topic.replication.factor=1
 transaction.state.log.num.partitions=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
+share.coordinator.state.topic.num.partitions=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
 END
     java kafka.tools.StorageTool format --standalone -t "$(java kafka.tools.StorageTool random-uuid)" \
         -c "$scratch/server.properties" >"$scratch/format.log" 2>&1
