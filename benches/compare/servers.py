@@ -106,14 +106,14 @@ class Caudal(Servers):
 class Kafka(Servers):
     protocol = "kafka"
 
-    def __init__(self, folder: Path, count: int, packages: Packages) -> None:
+    def __init__(self, folder: Path, count: int, packages: Packages, more_settings: str = "") -> None:
         super().__init__(folder, count)
         controllers = free_ports(count)
         voters = ",".join(f"{node}@127.0.0.1:{port}" for node, port in enumerate(controllers))
         for node, (port, controller) in enumerate(zip(self.ports, controllers)):
             settings = folder / f"{node}.properties"
             settings.write_text(
-                f"{KAFKA_SETTINGS}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
+                f"{KAFKA_SETTINGS}{more_settings}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
                 f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
                 f"min.insync.replicas={count // 2 + 1}\n"
                 f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"

@@ -100,12 +100,16 @@ final class NatsStream implements Topic {
     }
 
     private Wire connect() throws IOException {
+        return connect(port);
+    }
+
+    static Wire connect(int port) throws IOException {
         var wire = new Wire(port);
         wire.putLine("CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true}").putLine("SUB " + inbox(wire) + ".> 1").flush();
         return wire;
     }
 
-    private static int inbox(Wire wire) {
+    static int inbox(Wire wire) {
         return System.identityHashCode(wire);
     }
 
@@ -116,11 +120,11 @@ final class NatsStream implements Topic {
         }
     }
 
-    private static void request(Wire wire, String api, String body) throws IOException {
+    static void request(Wire wire, String api, String body) throws IOException {
         wire.putLine("PUB $JS.API." + api + " " + inbox(wire) + ".r " + body.length()).putLine(body).flush();
     }
 
-    private static String answer(Wire wire) throws IOException {
+    static String answer(Wire wire) throws IOException {
         nextMessage(wire);
         String json = wire.line();
         if (json.contains("\"error\"")) throw new IOException("NATS said " + json);
@@ -136,7 +140,7 @@ final class NatsStream implements Topic {
         }
     }
 
-    private static long numberAfter(String key, String json) throws IOException {
+    static long numberAfter(String key, String json) throws IOException {
         int start = json.indexOf(key) + key.length(), end = start;
         if (start < key.length()) throw new IOException("no " + key + " in " + json);
         while (Character.isDigit(json.charAt(end))) end++;
