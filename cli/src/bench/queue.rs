@@ -26,6 +26,9 @@ const EXAMPLES: &str = "Examples:
   caudal bench queue --workers 100 --keys 1000
   caudal bench queue --one-at-a-time --json";
 
+/// After this time without a record, the benchmark checks whether any are left.
+const IDLE_CHECK: Duration = Duration::from_secs(1);
+
 /// Measure how fast a temporary queue delivers a backlog, with every record acknowledged
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -87,9 +90,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let benchmark = async {
         let order = if args.keys.is_some() { "key" } else { "none" };
         client.admin().new_queue(&queue).topic(&topic.name).setting("order", order).create().await?;
-        match args.topic {
-            Some(_) => check_backlog(&client, &queue, args.backlog()).await?,
-            None => fill(&client, &args, &topic.name, &pool).await?,
+        if args.topic.is_none() {
+            fill(&client, &args, &topic.name, &pool).await?;
         }
         LocalSet::new().run_until(measure(context, &client, &args, (&queue, &topic.name), pool)).await
     };
@@ -108,13 +110,24 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     )
 }
 
-async fn check_backlog(client: &Client, queue: &str, needed: u64) -> Result<(), Failure> {
-    match client.admin().describe_queue(queue).await?.lag.filter(|lag| lag.unsigned_abs() < needed) {
-        Some(lag) => Err(Failure::refused(format!(
-            "the topic has only {lag} of the {needed} records needed: lower --records"
-        ))),
-        None => Ok(()),
+/// Fails when the queue is empty before the target. Offsets cannot predict that: a topic may be compacted or have aborted records.
+async fn detect_shortage(
+    client: Client,
+    queue: String,
+    tally: Rc<RefCell<Tally>>,
+    held: i64,
+) -> Result<(), Failure> {
+    loop {
+        tokio::time::sleep(IDLE_CHECK).await;
+        let is_idle = clock::now() - tally.borrow().last_at >= IDLE_CHECK && !tally.borrow().is_complete();
+        if is_idle && client.admin().describe_queue(&queue).await.is_ok_and(|queue| queue.lag == Some(held)) {
+            return Err(too_few_records());
+        }
     }
+}
+
+fn too_few_records() -> Failure {
+    Failure::refused("the topic has too few records: produce more, or lower --records")
 }
 
 async fn fill(client: &Client, args: &Args, topic: &str, pool: &Pool) -> Result<(), Failure> {
@@ -140,7 +153,11 @@ async fn measure(
     let builder = client.queue_receiver(queue);
     let builder = if args.one_at_a_time { builder.prefetch(0) } else { builder };
     let _held = match args.hold {
-        true => Some(builder.clone().build().await?.next().await?),
+        true => {
+            let holder = builder.clone().build().await?;
+            let first = tokio::time::timeout(context.config.request_timeout, holder.next()).await;
+            Some(first.map_err(|_| too_few_records())??)
+        }
         false => None,
     };
     let mut receivers = Vec::new();
@@ -163,7 +180,8 @@ async fn measure(
     for (worker, receiver) in receivers.iter().enumerate() {
         workers.spawn_local(work(worker, receiver.clone(), tally.clone(), args.one_at_a_time));
     }
-    // The first worker to return has failed, or has seen the last record.
+    workers.spawn_local(detect_shortage(client.clone(), queue.to_owned(), tally.clone(), args.hold.into()));
+    // The first task to return has failed, or has seen the last record.
     if let Some(result) = workers.join_next().await {
         result.map_err(|_| Failure::refused("internal error: a worker panicked"))??;
     }
