@@ -1,0 +1,121 @@
+//! Topics, subscriptions and snapshots as resources.
+
+use super::*;
+
+const DAY: i64 = 86_400;
+const DEAD: &str = "projects/other/topics/dead.letters";
+
+#[tokio::test]
+async fn topics_keep_their_labels_and_their_retention_is_never_shortened() {
+    let stage = Stage::new().await;
+    let client = Client::to(&stage.broker);
+    let (labels, message_retention_duration) = (map(&[("team", "a")]), seconds(600));
+    let topic = pb::Topic { name: TOPIC.into(), labels, message_retention_duration, ..Default::default() };
+    assert_eq!(client.publisher().create_topic(topic.clone()).await.unwrap().into_inner(), topic);
+    assert_eq!(client.get_topic().await.unwrap(), topic);
+    assert_fails(client.create_topic(TOPIC).await, Code::AlreadyExists, "shop.orders");
+    assert_eq!(client.subscribe(subscription()).await.unwrap().message_retention_duration, seconds(7 * DAY));
+    for retention in [20 * DAY, DAY] {
+        let expected = pb::Topic { message_retention_duration: seconds(retention), ..topic.clone() };
+        let topic = Some(pb::Topic { labels: map(&[]), ..expected.clone() });
+        let request = pb::UpdateTopicRequest { topic, update_mask: mask(&["message_retention_duration"]) };
+        assert_eq!(client.publisher().update_topic(request).await.unwrap().into_inner(), expected);
+        assert_eq!(client.get_subscription().await.unwrap().message_retention_duration, seconds(20 * DAY));
+    }
+    let topic = Some(pb::Topic { labels: map(&[("tier", "")]), ..topic });
+    client
+        .publisher()
+        .update_topic(pb::UpdateTopicRequest { topic, update_mask: mask(&["labels"]) })
+        .await
+        .unwrap();
+    assert_eq!(client.get_topic().await.unwrap().labels, map(&[("tier", "")]));
+
+    client.delete_topic().await.unwrap();
+    assert_fails(client.get_topic().await, Code::NotFound, "shop.orders");
+    assert_fails(client.delete_topic().await, Code::NotFound, "shop.orders");
+    client.create_topic(TOPIC).await.unwrap();
+    assert_eq!(client.get_subscription().await.unwrap().topic, "_deleted-topic_");
+    assert_fails(client.snapshot().await, Code::FailedPrecondition, "deleted");
+}
+
+#[tokio::test]
+async fn a_subscription_keeps_its_fields_and_an_update_changes_only_those_it_names() {
+    let stage = Stage::new().await;
+    let client = Client::to(&stage.broker);
+    client.create_topic(TOPIC).await.unwrap();
+    client.create_topic(DEAD).await.unwrap();
+    let mut expected = Subscription {
+        push_config: Some(Default::default()),
+        retain_acked_messages: true,
+        message_retention_duration: seconds(DAY),
+        labels: map(&[("team", "a")]),
+        enable_message_ordering: true,
+        expiration_policy: Some(Default::default()),
+        filter: "attributes:kind".into(),
+        dead_letter_policy: dead_letters(DEAD, 7),
+        retry_policy: backoff(2, 30),
+        enable_exactly_once_delivery: true,
+        state: pb::subscription::State::Active.into(),
+        ..subscription()
+    };
+    assert_eq!(client.subscribe(expected.clone()).await.unwrap(), expected);
+    assert_fails(client.subscribe(subscription()).await, Code::AlreadyExists, "shop.billing");
+
+    let change = Subscription { dead_letter_policy: dead_letters("", 9), ..subscription() };
+    let paths = ["dead_letter_policy.max_delivery_attempts", "enable_exactly_once_delivery"];
+    (expected.dead_letter_policy, expected.enable_exactly_once_delivery) = (dead_letters(DEAD, 9), false);
+    assert_eq!(client.update(change, &paths).await.unwrap(), expected);
+    client.update(subscription(), &["dead_letter_policy", "retry_policy", "labels"]).await.unwrap();
+    (expected.dead_letter_policy, expected.retry_policy, expected.labels) = (None, None, map(&[]));
+    let request = pb::ModifyPushConfigRequest { subscription: SUBSCRIPTION.into(), push_config: None };
+    client.subscriber().modify_push_config(request).await.unwrap();
+    assert_eq!(client.get_subscription().await.unwrap(), expected);
+
+    client.unsubscribe().await.unwrap();
+    assert_fails(client.get_subscription().await, Code::NotFound, "shop.billing");
+    let unnamed = client.subscribe(Subscription { topic: TOPIC.into(), ..Default::default() }).await.unwrap();
+    assert!(unnamed.name.starts_with("projects/shop/subscriptions/") && unnamed.ack_deadline_seconds == 10);
+}
+
+#[tokio::test]
+async fn lists_have_pages_and_separate_projects_and_kinds() {
+    let (_stage, client) = start(subscription()).await;
+    let (first, foreign) = ("projects/shop/topics/a.b", "projects/other/subscriptions/copy");
+    client.create_topic(first).await.unwrap();
+    client.create_topic("projects/shopping/topics/carts").await.unwrap();
+    client.subscribe(Subscription { name: foreign.into(), ..subscription() }).await.unwrap();
+    let mut snapshot = client.snapshot().await.unwrap();
+    let (mut publisher, mut subscriber) = (client.publisher(), client.subscriber());
+
+    let mut page_token = String::new();
+    for expected in [first, TOPIC] {
+        let request = pb::ListTopicsRequest { project: PROJECT.into(), page_size: 1, page_token };
+        let page = publisher.list_topics(request).await.unwrap().into_inner();
+        assert_eq!(page.topics.iter().map(|topic| &topic.name).collect::<Vec<_>>(), [expected]);
+        page_token = page.next_page_token;
+    }
+    assert_eq!(page_token, "");
+    let request = pb::ListSubscriptionsRequest { project: PROJECT.into(), ..Default::default() };
+    let listed = subscriber.list_subscriptions(request).await.unwrap().into_inner().subscriptions;
+    assert_eq!(listed, [client.get_subscription().await.unwrap()]);
+    for (topic, expected) in [(TOPIC, &[foreign, SUBSCRIPTION][..]), (first, &[])] {
+        let request = pb::ListTopicSubscriptionsRequest { topic: topic.into(), ..Default::default() };
+        assert_eq!(
+            publisher.list_topic_subscriptions(request).await.unwrap().get_ref().subscriptions,
+            expected
+        );
+    }
+    let request = pb::ListTopicSnapshotsRequest { topic: TOPIC.into(), ..Default::default() };
+    assert_eq!(publisher.list_topic_snapshots(request).await.unwrap().get_ref().snapshots, [SNAPSHOT]);
+
+    snapshot.labels = map(&[("release", "7")]);
+    let request =
+        pb::UpdateSnapshotRequest { snapshot: Some(snapshot.clone()), update_mask: mask(&["labels"]) };
+    subscriber.update_snapshot(request).await.unwrap();
+    let get = pb::GetSnapshotRequest { snapshot: SNAPSHOT.into() };
+    assert_eq!(subscriber.get_snapshot(get.clone()).await.unwrap().into_inner(), snapshot);
+    let request = pb::ListSnapshotsRequest { project: PROJECT.into(), ..Default::default() };
+    assert_eq!(subscriber.list_snapshots(request).await.unwrap().get_ref().snapshots, [snapshot]);
+    subscriber.delete_snapshot(pb::DeleteSnapshotRequest { snapshot: SNAPSHOT.into() }).await.unwrap();
+    assert_fails(subscriber.get_snapshot(get).await, Code::NotFound, "shop.before");
+}

@@ -1,0 +1,164 @@
+//! What a subscription delivers, and when it delivers it again.
+
+use std::time::Duration;
+
+use pb::seek_request::Target;
+use tonic_types::StatusExt;
+
+use super::*;
+
+#[tokio::test]
+async fn only_unacknowledged_messages_return_after_their_deadline() {
+    let (_stage, client) = start(subscription()).await;
+    let ids = client.send(&["a", "b", "c"]).await;
+    let first = client.take(3).await;
+    assert_eq!(first.iter().map(|it| inner(it).message_id.clone()).collect::<Vec<_>>(), ids);
+    client.ack(&[first[2].clone(), first[0].clone()]).await.unwrap();
+    client.set_deadline(&first, 1).await.unwrap();
+    let second = client.take(1).await;
+    assert_eq!((inner(&second[0]), second[0].delivery_attempt), (inner(&first[1]), 0));
+    // Without exactly-once delivery, a late acknowledgement counts.
+    client.set_deadline(&second, 0).await.unwrap();
+    client.ack(&first).await.unwrap();
+    client.assert_nothing_ready().await;
+
+    let pull = pb::PullRequest { subscription: SUBSCRIPTION.into(), max_messages: 1, ..Default::default() };
+    let mut pull = tonic::Request::new(pull);
+    pull.set_timeout(Duration::from_secs(4));
+    assert_eq!(client.subscriber().pull(pull).await.unwrap().get_ref().received_messages, []);
+}
+
+#[tokio::test]
+async fn a_new_subscription_starts_at_the_end_and_applies_its_filter_and_backoff() {
+    let (_stage, client) = start(subscription()).await;
+    client.send(&["old"]).await;
+    client.unsubscribe().await.unwrap();
+    let filter = "NOT attributes:skip".into();
+    client
+        .subscribe(Subscription { filter, retry_policy: backoff(600, 600), ..subscription() })
+        .await
+        .unwrap();
+    let skipped = PubsubMessage { attributes: map(&[("skip", "")]), ..message("skipped") };
+    client.publish(vec![skipped, message("new")]).await.unwrap();
+    let received = client.take(1).await;
+    assert_eq!(texts(&received), ["new"]);
+    client.set_deadline(&received, 0).await.unwrap();
+    client.assert_nothing_ready().await;
+}
+
+#[tokio::test]
+async fn exactly_once_delivery_reports_each_failed_ack_id_and_applies_the_others() {
+    let (_stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
+    client.send(&["a", "b", "c"]).await;
+    let first = client.take(3).await;
+    client.set_deadline(&first[1..2], 0).await.unwrap();
+    let expected = map(&[(&first[1].ack_id, "PERMANENT_FAILURE_INVALID_ACK_ID")]);
+    for result in [client.set_deadline(&first, 600).await, client.ack(&first).await, client.ack(&first).await]
+    {
+        let status = result.unwrap_err();
+        assert_eq!(status.code(), Code::InvalidArgument);
+        assert_eq!(status.get_details_error_info().unwrap().metadata, expected);
+    }
+    assert_fails(client.set_deadline(&first[1..2], 600).await, Code::InvalidArgument, "expired");
+    drop(client.set_deadline(&first, 0).await);
+    assert_eq!(texts(&client.take(1).await), ["b"]);
+    client.assert_nothing_ready().await;
+}
+
+#[tokio::test]
+async fn a_nack_redelivers_the_later_messages_of_its_ordering_key() {
+    let strict =
+        Subscription { enable_message_ordering: true, enable_exactly_once_delivery: true, ..subscription() };
+    let (_stage, client) = start(strict).await;
+    client.publish(vec![keyed("k", "1"), keyed("k", "2")]).await.unwrap();
+    let first = client.take(2).await;
+    let reasons = client.ack(&first[1..]).await.unwrap_err().get_details_error_info().unwrap().metadata;
+    assert!(reasons[&first[1].ack_id].starts_with("TRANSIENT_"));
+    client.publish(vec![keyed("k", "3")]).await.unwrap();
+    client.assert_nothing_ready().await;
+    client.set_deadline(&first[..1], 0).await.unwrap();
+    for expected in ["1", "2", "3"] {
+        let received = client.take(1).await;
+        assert_eq!((texts(&received), &*inner(&received[0]).ordering_key), (vec![expected], "k"));
+        client.ack(&received).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_dead_letter_names_its_source_and_removing_the_policy_removes_the_limit() {
+    let (_stage, client) = start(subscription()).await;
+    let dead = Client {
+        topic: "projects/shop/topics/dead",
+        subscription: "projects/shop/subscriptions/dead",
+        ..client.clone()
+    };
+    client.create_topic(dead.topic).await.unwrap();
+    dead.subscribe(Subscription {
+        name: dead.subscription.into(),
+        topic: dead.topic.into(),
+        ..subscription()
+    })
+    .await
+    .unwrap();
+    let change = Subscription { dead_letter_policy: dead_letters(dead.topic, 0), ..subscription() };
+    client.update(change, &["dead_letter_policy"]).await.unwrap();
+    client
+        .publish(vec![PubsubMessage { attributes: map(&[("kind", "x")]), ..message("poison") }])
+        .await
+        .unwrap();
+    let mut published = None;
+    for attempt in 1..=5 {
+        let received = client.take(1).await;
+        assert_eq!(received[0].delivery_attempt, attempt);
+        published = inner(&received[0]).publish_time;
+        client.set_deadline(&received, 0).await.unwrap();
+    }
+    let mut letter = dead.take(1).await.remove(0).message.unwrap();
+    let time = letter.attributes.remove("CloudPubSubDeadLetterSourceTopicPublishTime").unwrap();
+    assert_eq!(time.parse().ok(), published);
+    let expected = map(&[
+        ("kind", "x"),
+        ("CloudPubSubDeadLetterSourceDeliveryCount", "5"),
+        ("CloudPubSubDeadLetterSourceSubscription", "billing"),
+        ("CloudPubSubDeadLetterSourceSubscriptionProject", "shop"),
+    ]);
+    assert_eq!((&letter.data[..], letter.attributes), (&b"poison"[..], expected));
+
+    client.update(subscription(), &["dead_letter_policy"]).await.unwrap();
+    client.send(&["kept"]).await;
+    for _ in 0..7 {
+        let received = client.take(1).await;
+        assert_eq!(texts(&received), ["kept"]);
+        client.set_deadline(&received, 0).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn seek_restores_a_snapshot_or_a_time() {
+    let (_stage, client) = start(subscription()).await;
+    client.send(&["a", "b", "c"]).await;
+    let first = client.take(3).await;
+    client.ack(&first[1..2]).await.unwrap();
+    assert_eq!(client.snapshot().await.unwrap().topic, TOPIC);
+    client.ack(&first).await.unwrap();
+    let time = inner(&first[0]).publish_time.unwrap();
+    client.seek(Target::Time(time)).await.unwrap();
+    assert_eq!(texts(&client.take(3).await), ["a", "b", "c"]);
+    client.seek(Target::Time(prost_types::Timestamp { nanos: time.nanos + 1, ..time })).await.unwrap();
+    client.assert_nothing_ready().await;
+
+    client.seek(Target::Snapshot(SNAPSHOT.into())).await.unwrap();
+    // An acknowledgement from before the seek must not undo it.
+    client.ack(&first).await.unwrap();
+    assert_eq!(texts(&client.take(3).await), ["a", "c", "marker"]);
+
+    let topic = "projects/shop/topics/other";
+    client.create_topic(topic).await.unwrap();
+    client.unsubscribe().await.unwrap();
+    client.subscribe(Subscription { topic: topic.into(), ..subscription() }).await.unwrap();
+    assert_fails(
+        client.seek(Target::Snapshot(SNAPSHOT.into())).await,
+        Code::FailedPrecondition,
+        "different topics",
+    );
+}
