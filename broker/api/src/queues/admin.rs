@@ -1,6 +1,6 @@
 //! Creates, alters and deletes queues.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +32,17 @@ struct Change<'a> {
     what: String,
 }
 
+/// What a change concerns. The values of annotations are left out, because a push endpoint can contain a secret.
+fn audited<'a>(
+    topics: impl IntoIterator<Item = &'a String>,
+    settings: impl IntoIterator<Item = (&'a String, &'a String)>,
+    keys: impl Iterator<Item = &'a String>,
+) -> String {
+    let (topics, keys) = (BTreeSet::from_iter(topics), BTreeSet::from_iter(keys));
+    let [topics, keys] = [topics, keys].map(|names| shown(&format!("{names:?}")));
+    format!("topics {topics}, keys {keys}, settings {:?}", BTreeMap::from_iter(settings))
+}
+
 impl RequestContext {
     /// # Errors
     /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
@@ -49,9 +60,8 @@ impl RequestContext {
         }
         definition.settings.extend(request.settings);
         definition.annotations.extend(request.annotations);
-        let subjects: Vec<_> = definition.settings.keys().chain(definition.annotations.keys()).collect();
-        let (start, what) =
-            (request.start.as_ref(), format!("created queue {name:?}: {}", shown(&format!("{subjects:?}"))));
+        let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
+        let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
         let change = Change { name, definition, added, start, takes_over: true, validate_only, what };
         self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
     }
@@ -73,9 +83,7 @@ impl RequestContext {
         }
         reset.iter().try_for_each(|key| check_key(key))?;
         let added: Vec<_> = self.readable_topics(add_topics).await?.into_iter().collect::<Result<_, _>>()?;
-        let subjects =
-            set.keys().chain(reset).chain(annotations.keys()).chain(add_topics).chain(remove_topics);
-        let subjects = shown(&format!("{:?}", subjects.collect::<BTreeSet<_>>()));
+        let subjects = audited(add_topics.iter().chain(remove_topics), set, annotations.keys().chain(reset));
         let removed: BTreeSet<&String> = remove_topics.iter().collect();
         loop {
             let mut definition = self.definition(name).await?;

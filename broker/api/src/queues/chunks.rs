@@ -40,7 +40,7 @@ impl Chunk {
     }
 
     /// Takes batches until they fill `bytes_max` when decompressed.
-    fn index(batches: &[Bytes], bytes_max: usize) -> Chunk {
+    pub(super) fn index(batches: &[Bytes], bytes_max: usize) -> Chunk {
         let mut chunk = Chunk { bytes: size_of::<Chunk>(), ..Chunk::default() };
         for (bytes, header) in batches.iter().map_while(|bytes| Some((bytes, Header::parse(bytes).ok()?))) {
             if header.count > 0 && !header.is_control() {

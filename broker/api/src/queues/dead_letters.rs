@@ -7,7 +7,7 @@ use caudal_broker_base::rights::Operation;
 use caudal_broker_queues::{
     Action, DeadRecord, DeadRecords, Definition, Leased, Outcome, Request, Span, Status,
 };
-use caudal_broker_state::{QUEUES_LEVEL, Topic};
+use caudal_broker_state::Topic;
 use caudal_proto::batch::HEADER_BYTES;
 use caudal_proto::{partitioner, v1};
 use parking_lot::Mutex;
@@ -55,9 +55,6 @@ pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(DEAD_LETTER_INTERVAL).await;
         while movers.try_join_next().is_some() {}
-        if context.views.catalog().level_in_use() < QUEUES_LEVEL {
-            continue;
-        }
         context.queues.chunks.evict(context.clock.now().mono_ms);
         for home in context.local_homes() {
             let dead = context.coordinate_here(Request::new("", Action::ListDead(home))).await;

@@ -49,7 +49,7 @@ impl RequestContext {
         loop {
             let status = self.status(name, false).await?;
             let definition = &status.definition;
-            if !matches!(to, To::Offsets(_)) {
+            if !matches!(&to, To::Offsets(named) if !named.offsets.is_empty()) {
                 self.check_reader(definition.topics.iter())?;
             }
             let topics = self.live_topics(definition);

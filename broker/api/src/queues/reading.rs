@@ -153,3 +153,26 @@ impl RequestContext {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use caudal_proto::batch::{Builder, Codec, Unpacked};
+
+    use super::*;
+
+    #[test]
+    fn only_the_offsets_that_compaction_has_removed_are_gone() {
+        let mut builder = Builder::new();
+        (0..8).for_each(|_| builder.push(0, None, None, []).unwrap());
+        let whole = Unpacked::new(&builder.finish(Codec::None, None).unwrap(), 1000).unwrap();
+        let compacted = whole.retain(|record| [1, 2, 4, 5, 7].contains(&record.offset)).unwrap();
+        let leased = |(first, last)| Leased { span: Span { first, last }, ..Leased::default() };
+        let mut reading = Reading { unread: [(0, 4), (6, 9)].map(leased).into(), ..Reading::default() };
+        reading.take(&Chunk::index(&compacted, 1000));
+        assert_eq!(reading.records().map(|record| record.offset).collect::<Vec<_>>(), [1, 2, 4, 7]);
+        let found: Vec<_> = reading.found.iter().map(|span| (span.first_offset, span.last_offset)).collect();
+        assert_eq!(found, [(1, 2), (4, 4), (7, 7)]);
+        assert_eq!(reading.missing, [0, 3, 6].map(|offset| (Span::of(offset), Outcome::Gone)));
+        assert_eq!(reading.unread, [leased((8, 9))]);
+    }
+}

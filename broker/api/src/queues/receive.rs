@@ -100,7 +100,12 @@ impl RequestContext {
         &self,
         mut topics: impl Iterator<Item = &'a Topic>,
     ) -> Result<(), Refusal> {
-        topics.try_for_each(|topic| self.check(Right::topic(Operation::Read, &topic.name)).map(drop))
+        topics.try_for_each(|topic| self.check_read(topic.id.into(), &topic.name))
+    }
+
+    pub(super) fn check_read(&self, id: TopicId, name: &str) -> Result<(), Refusal> {
+        let checked = self.check(Right::topic(Operation::Read, name));
+        checked.map(drop).map_err(|refusal| self.without_hidden_name(refusal, id, name))
     }
 
     /// A caller is held back before it leases anything, so that it keeps no records from others.
@@ -152,7 +157,7 @@ impl RequestContext {
         for named in named {
             let id = TopicId::from_slice(&named.topic_id).or_else(|| self.topic_id(&named.topic));
             let Some(topic) = id.and_then(|id| definition.topic(id.into())) else { continue };
-            self.check(Right::topic(Operation::Read, &topic.name))?;
+            self.check_read(topic.id.into(), &topic.name)?;
             partitions.extend(named.partitions.iter().map(|&number| Partition { topic: topic.id, number }));
         }
         partitions.sort_unstable();

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_base::rights::Operation;
 use caudal_broker_queues::{Action, Exchange, Failure, Outcome, Request, SettleError, Settlement, Span};
 use caudal_proto::v1;
 
@@ -129,7 +129,7 @@ impl RequestContext {
             return Ok((NO_LEASE, PartitionId::CONTROL));
         };
         match self.topic_name(partition.topic) {
-            Some(name) => self.check(Right::topic(Operation::Read, &name)).map(|_| (lease, partition)),
+            Some(name) => self.check_read(partition.topic, &name).map(|()| (lease, partition)),
             None if self.is_deleted(partition.topic) => Ok((lease, partition)),
             None if self.views.topics_are_known() => Ok((NO_LEASE, partition)),
             None => Err(Refusal::LeaderNotReady),

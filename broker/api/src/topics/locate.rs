@@ -63,15 +63,18 @@ impl RequestContext {
         }
         let unknown = || Refusal::UnknownTopicId { id: id.to_string() };
         let topic = found(|| self.views.topic_by_id(id), || missing(&self.views, unknown()))?;
-        self.on_topic(&topic.name).map_err(|mut refusal| {
-            if let Refusal::Access(AccessRefusal::NotAllowed { name, .. }) = &mut refusal
-                && !self.may(Right::topic(Operation::Describe, &topic.name))
-            {
-                *name = id.to_string();
-            }
-            refusal
-        })?;
+        self.on_topic(&topic.name).map_err(|refusal| self.without_hidden_name(refusal, id, &topic.name))?;
         usable(topic)
+    }
+
+    /// A rejection names a topic by its id if the caller may not describe it.
+    pub(crate) fn without_hidden_name(&self, mut refusal: Refusal, id: TopicId, topic: &str) -> Refusal {
+        if let Refusal::Access(AccessRefusal::NotAllowed { name, .. }) = &mut refusal
+            && !self.may(Right::topic(Operation::Describe, topic))
+        {
+            *name = id.to_string();
+        }
+        refusal
     }
 
     /// The topics that the caller may see, by name; internal ones only if asked for.
