@@ -1,0 +1,116 @@
+//! Queues through `QueueService`, without the SDK's receiver.
+
+mod dead_letters;
+mod delivery;
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use caudal_harness::broker_bin::caudal;
+use caudal_harness::wait::done;
+use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_proto::v1::{self, Outcome, SettleError};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::api::Stage;
+
+/// A broker with the topics `t` and `dead`, and the queue `q` on `t`.
+struct Setup {
+    stage: Stage,
+}
+
+impl Setup {
+    async fn start(settings: &[(&str, &str)]) -> Setup {
+        let setup = Setup { stage: Stage::with(&[]).await };
+        setup.stage.api.create("t", 1, &[]).await;
+        setup.stage.api.create("dead", 1, &[]).await;
+        setup.create("q", "t", settings).await.unwrap();
+        setup
+    }
+
+    fn service(&self) -> QueueServiceClient<Channel> {
+        QueueServiceClient::new(Channel::from_shared(self.stage.broker.uri()).unwrap().connect_lazy())
+    }
+
+    fn command(&self, line: &str) {
+        let output = caudal(self.stage.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// The queue has no backoff, and its leases do not expire during a test.
+    async fn create(&self, queue: &str, topic: &str, settings: &[(&str, &str)]) -> Result<(), Status> {
+        let all =
+            [("backoff.min.ms", "0"), ("share.record.lock.duration.ms", "3600000")].iter().chain(settings);
+        let settings = all.map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        let request = v1::CreateQueueRequest {
+            queue: queue.into(),
+            topics: vec![topic.into()],
+            settings,
+            ..Default::default()
+        };
+        self.service().create_queue(request).await.map(drop)
+    }
+
+    async fn receive(&self, queue: &str, records: u32) -> v1::LeasedRecords {
+        self.receive_with(request(queue, records)).await
+    }
+
+    async fn receive_with(&self, request: v1::ReceiveRequest) -> v1::LeasedRecords {
+        self.service().receive(request).await.unwrap().into_inner().leased.pop().expect("records")
+    }
+
+    async fn settle(
+        &self,
+        queue: &str,
+        lease: &v1::LeasedRecords,
+        offsets: RangeInclusive<i64>,
+        outcome: Outcome,
+    ) -> Vec<SettleError> {
+        let ((first_offset, last_offset), token) = (offsets.into_inner(), lease.token.clone());
+        let settlements = vec![v1::Settlement {
+            token,
+            first_offset,
+            last_offset,
+            outcome: outcome.into(),
+            duration_ms: None,
+        }];
+        let request = v1::SettleRequest { queue: queue.into(), settlements, ..Default::default() };
+        self.service().settle(request).await.unwrap().get_ref().failures.iter().map(|it| it.error()).collect()
+    }
+
+    async fn describe(&self, queue: &str) -> v1::QueueDescription {
+        let request = v1::DescribeQueueRequest { queue: queue.into(), with_finished: false };
+        self.service().describe_queue(request).await.unwrap().into_inner()
+    }
+
+    async fn until(
+        &self,
+        queue: &str,
+        condition: impl Fn(&v1::QueueDescription) -> bool,
+    ) -> v1::QueueDescription {
+        done("the queue's state", async {
+            loop {
+                match self.describe(queue).await {
+                    description if condition(&description) => return description,
+                    _ => tokio::time::sleep(Duration::from_millis(50)).await,
+                }
+            }
+        })
+        .await
+    }
+}
+
+fn request(queue: &str, max_records: u32) -> v1::ReceiveRequest {
+    let (queue, receiver, format) = (queue.into(), "worker".into(), v1::FetchFormat::Records.into());
+    v1::ReceiveRequest { queue, receiver, max_records, max_wait_ms: 60_000, format, ..Default::default() }
+}
+
+fn offsets(lease: &v1::LeasedRecords) -> Vec<i64> {
+    lease.records.iter().map(|record| record.offset).collect()
+}
+
+fn values(lease: &v1::LeasedRecords) -> Vec<&str> {
+    let values = lease.records.iter().map(|record| record.record.as_ref().unwrap().value.as_ref().unwrap());
+    values.map(|value| str::from_utf8(value).unwrap()).collect()
+}
