@@ -172,3 +172,37 @@ async fn the_metrics_of_a_group_follow_it_and_go_with_it() {
     until(&stage.broker, &of("caudal_group_lag_records"), None);
     assert_eq!(scrape(&stage.broker)["caudal_groups"], 0.0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_metrics_of_a_queue_count_its_records_until_it_is_deleted() {
+    let stage = Stage::new().await;
+    stage.api.create("t", 1, &[]).await;
+    stage.api.send_values("t", 0, &["task"; 10]).await;
+    let client = caudal_client::Client::builder(stage.broker.address()).connect().await.unwrap();
+    client.admin().new_queue("q").topic("t").create().await.unwrap();
+    let (receiver, mut held) = (client.queue_receiver("q").build().await.unwrap(), Vec::new());
+    for offset in 0..10 {
+        let message = receiver.next().await.unwrap();
+        match offset {
+            0..2 => held.push(message),
+            2..5 => message.release_after(std::time::Duration::from_secs(3600)).await.unwrap(),
+            5..9 => message.accept().await.unwrap(),
+            _ => message.reject().await.unwrap(),
+        }
+    }
+    for (series, value) in [
+        ("caudal_queues", 1.0),
+        ("caudal_groups", 0.0),
+        (r#"caudal_queue_lag_records{queue="q"}"#, 5.0),
+        (r#"caudal_queue_deliveries_total{queue="q"}"#, 10.0),
+        (r#"caudal_queue_open_records{queue="q",state="leased"}"#, 2.0),
+        (r#"caudal_queue_open_records{queue="q",state="delayed"}"#, 3.0),
+        (r#"caudal_queue_outcomes_total{queue="q",outcome="accepted"}"#, 4.0),
+        (r#"caudal_queue_outcomes_total{queue="q",outcome="dropped"}"#, 1.0),
+        (r#"caudal_queue_outcomes_total{queue="q",outcome="removed"}"#, 0.0),
+    ] {
+        until(&stage.broker, series, Some(value));
+    }
+    client.admin().delete_queue("q", false).await.unwrap();
+    until(&stage.broker, r#"caudal_queue_lag_records{queue="q"}"#, None);
+}

@@ -1,12 +1,13 @@
-//! Surveys all groups that this broker coordinates every few seconds: for the metrics, and for `ExplainGroup`.
+//! Surveys all groups and queues that this broker coordinates every few seconds: for the metrics, and for `ExplainGroup`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::PartitionId;
-use caudal_broker_runtime::meters::groups::{GroupLook, GroupsLook, PartitionLook};
+use caudal_broker_runtime::meters::groups::{GroupLook, GroupsLook, PartitionLook, QueueSample, QueueSurvey};
 use caudal_broker_state::GroupSummary;
+use caudal_proto::v1::QueueDescription;
 use caudal_proto::v1::list_offsets_item::At;
 use tokio::time::sleep;
 
@@ -20,7 +21,8 @@ use crate::records::cluster_offsets;
 pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
-        context.groups.keep(look(&context).await);
+        let (groups, queues) = tokio::join!(look(&context), context.local_queues(true));
+        context.groups.keep(GroupsLook { queues: sample_queues(queues), ..groups });
     }
 }
 
@@ -71,5 +73,28 @@ async fn look(context: &RequestContext) -> GroupsLook {
             group.partitions.insert(id, partition);
         }
     }
-    GroupsLook { at_ms: now.mono_ms, coordinated, groups }
+    GroupsLook { at_ms: now.mono_ms, coordinated, groups, ..GroupsLook::default() }
+}
+
+/// Keeps as many queues as groups, to limit the number of series.
+fn sample_queues(queues: Vec<QueueDescription>) -> QueueSurvey {
+    let coordinated = queues.len();
+    let sample = |description: QueueDescription| QueueSample {
+        name: description.queue.unwrap_or_default().name,
+        lag: description.lag,
+        counts: description.counts.unwrap_or_default(),
+        totals: description.totals.unwrap_or_default(),
+    };
+    let mut samples: Vec<QueueSample> = queues.into_iter().map(sample).collect();
+    samples.sort_by(|a, b| (a.lag == Some(0), &a.name).cmp(&(b.lag == Some(0), &b.name)));
+    samples.truncate(GROUPS_LOOKED_AT_MAX);
+    QueueSurvey { coordinated, samples }
+}
+
+#[test]
+fn idle_queues_are_omitted_first() {
+    let lags = std::iter::repeat_n(Some(0), GROUPS_LOOKED_AT_MAX).chain([Some(7), None]);
+    let survey = sample_queues(lags.map(|lag| QueueDescription { lag, ..Default::default() }).collect());
+    assert_eq!((survey.coordinated, survey.samples.len()), (GROUPS_LOOKED_AT_MAX + 2, GROUPS_LOOKED_AT_MAX));
+    assert_eq!([survey.samples[0].lag, survey.samples[1].lag], [Some(7), None]);
 }

@@ -116,6 +116,13 @@ families! {
     GROUP_MEMBERS Gauge "caudal_group_members" "Members of a consumer group that this broker coordinates";
     GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Consumer lag: records in the partition that the group has not committed";
     GROUP_LAG_SECONDS Gauge "caudal_group_lag_seconds" "Age of the oldest record that the group has not committed, since the leader appended it; 0 if there is no lag";
+
+    QUEUES Gauge "caudal_queues" "Queues, including share groups, that this broker coordinates";
+    QUEUE_LAG Gauge "caudal_queue_lag_records" "Records that the queue has not finished, including those that it has not read yet";
+    QUEUE_PARKED_KEYS Gauge "caudal_queue_parked_keys" "Keys of an ordered queue with so many unfinished records that their further ones stay in the log";
+    QUEUE_DELIVERIES Counter "caudal_queue_deliveries_total" "Records delivered since the queue was created, including redeliveries";
+    QUEUE_OPEN Gauge "caudal_queue_open_records" "Unfinished records that the queue has read, by state: ready, leased, delayed or dead";
+    QUEUE_OUTCOMES Counter "caudal_queue_outcomes_total" "Records since the queue was created, by outcome: accepted, released, expired, dead_lettered, dropped or removed";
 }
 
 #[cfg(test)]

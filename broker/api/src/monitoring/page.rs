@@ -26,6 +26,7 @@ mod compaction;
 mod expected;
 mod groups;
 mod partitions;
+mod queues;
 mod requests;
 mod transactions;
 
@@ -102,6 +103,7 @@ impl Collector for MetricsInput {
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
             compaction::write(broker, &mut writer)?;
             groups::write(broker, &self.state.meters.groups, &mut writer)?;
+            queues::write(broker, &self.state.meters.groups, &mut writer)?;
             transactions::write(&self.stats, self.state.clock.now().wall_ms, &mut writer)?;
         }
         Ok(())

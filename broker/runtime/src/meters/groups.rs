@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
+use caudal_proto::v1::{QueueCounts, QueueTotals};
 use parking_lot::Mutex;
 
 /// Surveys that are kept: the last one may be too recent to compare with.
@@ -23,6 +24,30 @@ pub struct GroupsLook {
     pub coordinated: usize,
     /// By name.
     pub groups: BTreeMap<Arc<str>, GroupLook>,
+    /// The queues, which have the same coordinators as groups.
+    pub queues: QueueSurvey,
+}
+
+/// The queues that this broker coordinates.
+#[derive(Debug, Default)]
+pub struct QueueSurvey {
+    /// Their number. `samples` has fewer if there are very many.
+    pub coordinated: usize,
+    /// Those with unfinished records come first.
+    pub samples: Vec<QueueSample>,
+}
+
+/// One queue.
+#[derive(Debug)]
+pub struct QueueSample {
+    /// Its name.
+    pub name: String,
+    /// Its unfinished records; `None` if the leader of a partition did not respond.
+    pub lag: Option<i64>,
+    /// The unfinished records that it has read, by state.
+    pub counts: QueueCounts,
+    /// Counts since it was created.
+    pub totals: QueueTotals,
 }
 
 /// One group.
@@ -101,7 +126,8 @@ mod tests {
         };
         let home = PartitionId { topic: TopicId::GROUPS, partition: 3 };
         let group = GroupLook { home, members: 1, partitions: BTreeMap::from([(home, partition)]) };
-        GroupsLook { at_ms, coordinated: 1, groups: BTreeMap::from([("g".into(), group)]) }
+        let groups = BTreeMap::from([("g".into(), group)]);
+        GroupsLook { at_ms, coordinated: 1, groups, ..GroupsLook::default() }
     }
 
     #[test]

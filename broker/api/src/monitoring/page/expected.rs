@@ -9,11 +9,12 @@ type Reasons = RangeInclusive<usize>;
 const COMMON: [Reasons; 3] = [1..=5, 40..=44, 60..=65];
 
 /// Further reasons of single services.
-const OWN: [(&str, Reasons); 7] = [
+const OWN: [(&str, Reasons); 8] = [
     ("ClusterService", 70..=75),
     ("FetchService", 50..=51),
     ("GroupService", 80..=93),
     ("ProduceService", 30..=31),
+    ("QueueService", 120..=121),
     ("TopicService", 6..=14),
     ("TransactionService", 110..=116),
     ("TransferService", 15..=15),
