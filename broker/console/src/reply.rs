@@ -130,6 +130,7 @@ impl From<PartitionError> for Failure {
             | Reason::UnknownTopicId
             | Reason::UnknownPartition
             | Reason::UnknownGroup
+            | Reason::UnknownQueue
             | Reason::UnknownTransactionalId
             | Reason::OffsetOutOfRange => StatusCode::NOT_FOUND,
             Reason::TopicExists | Reason::GroupNotEmpty => StatusCode::CONFLICT,

@@ -48,9 +48,12 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Page "/topics/{topic}/record/download" => pages::records::single::download,
     Page "/topics/{topic}/partitions" => pages::topic::partitions,
     Page "/topics/{topic}/groups" => pages::topic::groups,
+    Page "/topics/{topic}/queues" => pages::queues::of_topic,
     Page "/topics/{topic}/settings" => pages::settings::page,
     Page "/groups" => pages::groups::page,
     Page "/group" => pages::group::page,
+    Page "/queues" => pages::queues::page,
+    Page "/queue" => pages::queue::page,
     Page "/transactions" => pages::transactions::list,
     Page "/transaction" => pages::transactions::single,
     Page "/users" => pages::security::users,
@@ -64,6 +67,8 @@ const TABLE: &[(Kind, &str, Handler)] = table! {
     Change "/topics/{topic}/delete" => changes::delete::topic,
     Change "/group/seek" => changes::seek::handle,
     Change "/group/delete" => changes::delete::group,
+    Change "/queue/seek" => changes::queue::seek,
+    Change "/queue/delete" => changes::queue::delete,
     Change "/transaction/abort" => changes::delete::transaction,
 };
 

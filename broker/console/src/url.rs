@@ -31,6 +31,10 @@ impl Options {
         self.url(&format!("/group{page}")).with("id", group)
     }
 
+    pub(crate) fn queue_url(&self, queue: &str, page: &str) -> Url {
+        self.url(&format!("/queue{page}")).with("id", queue)
+    }
+
     pub(crate) fn transaction_url(&self, id: &str, page: &str) -> Url {
         self.url(&format!("/transaction{page}")).with("id", id)
     }

@@ -13,12 +13,13 @@ use super::client::{Client, Response, encode};
 const EXISTING: [&str; 2] = ["secret-topic", "secret-id"];
 const ABSENT: [&str; 2] = ["absent-topic", "absent-id"];
 
-/// Three brokers with a record, a group, an open transaction, users and an ACL. Each has a name that begins with `secret`.
+/// Three brokers with a record, a group, a queue, an open transaction, users and an ACL. Each has a name that begins with `secret`.
 async fn with_secrets() -> Secured {
     let (secured, [topic, id]) = (Secured::start(3, &[]), EXISTING);
     secured.run(&["topic", "create", topic], "");
     secured.run(&["produce", topic, "-k", "secret-record", "-H", "h=secret-record"], "secret-record\n");
     secured.run(&["group", "seek", id, "--to", "start", "--topic", topic, "--execute"], "");
+    secured.run(&["queue", "create", &format!("{id}-queue"), "--topic", topic], "");
     secured.create_user("secret-admin", &["--admin"]);
     secured.run(&["access", "allow", "secret-admin", "read", "secret-acl"], "");
     let client = caudal_client::Client::builder(&secured.cluster.addresses()).request_timeout(PATIENCE);
@@ -33,8 +34,14 @@ async fn with_secrets() -> Secured {
     secured
 }
 
+/// The name of the route's group, queue or transaction. A queue cannot have the name of a group.
+fn name_for(route: &Route, id: &str) -> String {
+    if route.path.starts_with("/queue") { format!("{id}-queue") } else { id.to_owned() }
+}
+
 /// Sends a request that is valid for the route. `more` are further fields of a form.
 fn request(client: &Client, route: &Route, [topic, id]: [&str; 2], more: &[(&str, &str)]) -> Response {
+    let id = &*name_for(route, id);
     let query = [
         [("id", id), ("topic", topic), ("name", "planted"), ("partition", "0"), ("offset", "0")],
         [("before", "offset"), ("to", "end"), ("count", "1"), ("key", "retention.ms"), ("value", "1d")],
@@ -55,10 +62,11 @@ fn hidden_fields(page: &str) -> Vec<(&str, &str)> {
 /// Calls `check` with each route, and with the form that applies its change for an administrator.
 fn each_route(secured: &Secured, check: impl Fn(&Route, &[(&str, &str)])) {
     let state = || {
-        let commands: [&[&str]; 4] = [
+        let commands: [&[&str]; 5] = [
             &["topic", "list"],
             &["consume", EXISTING[0], "-e", "--isolation", "uncommitted"],
             &["group", "list"],
+            &["queue", "list"],
             &["transaction", "list"],
         ];
         commands.map(|command| secured.run(command, "").matches("secret").count())
@@ -67,7 +75,8 @@ fn each_route(secured: &Secured, check: impl Fn(&Route, &[(&str, &str)])) {
     for route in routes() {
         let preview = request(&admin, &route, EXISTING, &[("step", "preview")]);
         assert_eq!(preview.status, 200, "the test's request must be valid for {route:?}: {}", preview.body);
-        let name = if route.path.contains("{topic}") { EXISTING[0] } else { EXISTING[1] };
+        let id = name_for(&route, EXISTING[1]);
+        let name = if route.path.contains("{topic}") { EXISTING[0] } else { &id };
         check(&route, &[&hidden_fields(&preview.body)[..], &[("step", "apply"), ("confirm", name)]].concat());
     }
     assert_eq!(state(), before);

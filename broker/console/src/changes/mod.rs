@@ -8,6 +8,7 @@ mod command;
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod produce;
+pub(crate) mod queue;
 pub(crate) mod seek;
 pub(crate) mod trim;
 

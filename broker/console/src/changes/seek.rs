@@ -141,7 +141,7 @@ fn fingerprint(partitions: &[v1::SoughtPartition]) -> u32 {
     })
 }
 
-fn row(one: &v1::SoughtPartition) -> [Markup; 4] {
+pub(super) fn row(one: &v1::SoughtPartition) -> [Markup; 4] {
     let change = one.before.map(|before| one.after - before);
     [
         html! { span.name { (one.topic) ":" (one.partition) } },

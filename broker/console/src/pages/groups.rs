@@ -14,7 +14,7 @@ use crate::view::text::{count, known, plural};
 use crate::view::widgets::{Tone, badge, command, empty, message, name_link};
 
 /// Topics that a row names; further ones are only counted.
-const TOPICS_NAMED: usize = 3;
+pub(super) const TOPICS_NAMED: usize = 3;
 
 /// A time lag above this is highlighted.
 const LAG_NOTABLE_MS: i64 = 60_000;

@@ -5,6 +5,8 @@ pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod overview;
 mod problems;
+pub(crate) mod queue;
+pub(crate) mod queues;
 pub(crate) mod records;
 pub(crate) mod security;
 pub(crate) mod settings;

@@ -45,6 +45,7 @@ impl Heading {
             may(Operation::Read).then(|| ("Records", url(""))),
             Some(("Partitions", url("/partitions"))),
             Some(("Groups", url("/groups"))),
+            Some(("Queues", url("/queues"))),
             Some(("Settings", url("/settings"))),
         ];
         let body = html! {

@@ -14,15 +14,17 @@ pub(crate) enum Section {
     Overview,
     Topics,
     Groups,
+    Queues,
     Transactions,
     Security,
 }
 
 /// Each section with its label, its path, its icon, and the key that opens it after `g`.
-const SECTIONS: [(Section, &str, &str, Icon, &str); 5] = [
+const SECTIONS: [(Section, &str, &str, Icon, &str); 6] = [
     (Section::Overview, "Overview", "/", Icon::OVERVIEW, "o"),
     (Section::Topics, "Topics", "/topics", Icon::TOPICS, "t"),
     (Section::Groups, "Groups", "/groups", Icon::GROUPS, "g"),
+    (Section::Queues, "Queues", "/queues", Icon::QUEUES, "q"),
     (Section::Transactions, "Transactions", "/transactions", Icon::TRANSACTIONS, "x"),
     (Section::Security, "Security", "/users", Icon::SECURITY, "s"),
 ];

@@ -1,0 +1,91 @@
+//! Moves a queue to another position, and deletes a queue.
+
+use caudal_broker_api::access::Operation;
+use caudal_display::time::show_time;
+use caudal_proto::v1;
+use caudal_proto::v1::queue_position::To;
+use maud::{Markup, html};
+
+use super::seek::row;
+use super::{Change, Command, Effect, TIME_HINT, partition_table};
+use crate::call::Call;
+use crate::reply::{Failure, Outcome};
+use crate::view::layout::Section;
+use crate::view::table::{numeric, text};
+use crate::view::text::plural;
+
+const POSITIONS: [(&str, &str); 3] = [("start", "The oldest record"), ("end", "The end"), ("time", "A time")];
+
+fn change<'a>(call: &'a Call, title: &'a str, page: &str, fields: Option<Markup>) -> Change<'a> {
+    let name = call.parameters.text("id");
+    let url = |page| call.options.queue_url(name, page);
+    let parents = vec![("Queues".to_owned(), call.options.url("/queues")), (name.to_owned(), url(""))];
+    Change { call, section: Section::Queues, title, parents, action: url(page), fields, is_harmless: false }
+}
+
+/// Changes if the queue is altered or created again, but not with its progress: its receivers may keep running.
+fn pin(queue: &v1::Queue) -> (&'static str, String) {
+    ("revision", format!("{}-{}", queue.created_ms, queue.revision))
+}
+
+pub(crate) async fn delete(call: &Call) -> Outcome {
+    let name = call.parameters.text("id");
+    let run = |validate_only| async move {
+        let request = v1::DeleteQueueRequest { queue: name.to_owned(), validate_only };
+        let queue = call.context.delete_queue(request).await?;
+        let will = format!(
+            "This permanently deletes queue {name} with its settings and its progress. Its topics keep their records."
+        );
+        Ok(Effect {
+            confirm: Some(name.to_owned()),
+            pinned: vec![pin(&queue)],
+            next: vec![("Back to queues", call.options.url("/queues"))],
+            ..Effect::new(will, format!("Deleted queue {name}."), Command::new("queue delete").on(name))
+        })
+    };
+    change(call, "Delete queue", "/delete", None).respond(run).await
+}
+
+pub(crate) async fn seek(call: &Call) -> Outcome {
+    let name = call.parameters.text("id");
+    call.groups(Operation::Read).on_group(name)?;
+    let queue = call.context.queue(name).await?;
+    let fields = html! {
+        (call.parameters.field("to", "New position").select(&POSITIONS))
+        (call.parameters.field("time", "Time").only_if("time").placeholder("-1h").hint(TIME_HINT).input())
+    };
+    change(call, "Seek", "/seek", Some(fields))
+        .respond(|validate_only| run_seek(call, &queue, validate_only))
+        .await
+}
+
+async fn run_seek(call: &Call, queue: &v1::Queue, validate_only: bool) -> Result<Effect, Failure> {
+    let (name, mut pinned) = (&queue.name, vec![pin(queue)]);
+    let (to, option) = match call.parameters.text("to") {
+        "start" => (To::Anchor(v1::SeekAnchor::Start.into()), "start".to_owned()),
+        "end" => (To::Anchor(v1::SeekAnchor::End.into()), "end".to_owned()),
+        "time" => {
+            let ms = call.parameters.time("time", call.now_ms())?;
+            pinned.push(("time", show_time(ms)));
+            (To::TimestampMs(ms), format!("@{}", show_time(ms)))
+        }
+        _ => return Err(Failure::invalid("the new position is required")),
+    };
+    let to = Some(v1::QueuePosition { to: Some(to) });
+    let request = v1::SeekQueueRequest { queue: name.clone(), to, validate_only };
+    let partitions = call.context.seek_queue(request).await?.partitions;
+    let what = format!("queue {name} in {}", plural(partitions.len(), "partition"));
+    let will = format!(
+        "This moves {what} and ends its leases. Records before the new offsets are skipped, and the others are delivered \
+         even if they were accepted before."
+    );
+    let columns = [text("Partition"), numeric("First unfinished"), numeric("New offset"), numeric("Change")];
+    let command = Command::new("queue seek").option("--to", option).flag("--execute").on(name);
+    Ok(Effect {
+        details: partition_table(columns, partitions.iter().map(row)),
+        confirm: Some(name.clone()),
+        pinned,
+        next: vec![("Back to the queue", call.options.queue_url(name, ""))],
+        ..Effect::new(will, format!("Moved {what}."), command)
+    })
+}

@@ -1,0 +1,97 @@
+//! The list of all queues, and that of a topic's queues.
+
+use std::cmp::Reverse;
+
+use caudal_proto::v1;
+use maud::{Markup, html};
+
+use super::groups::TOPICS_NAMED;
+use super::topic::Heading;
+use crate::call::Call;
+use crate::changes::Command;
+use crate::reply::{Failure, Outcome};
+use crate::url::Url;
+use crate::view::layout::{Page, Section};
+use crate::view::table::{Paging, filter, numeric, table, text};
+use crate::view::text::{count, known, plural};
+use crate::view::widgets::{Tone, badge, command, empty, message, name_link};
+
+pub(crate) async fn page(call: &Call) -> Outcome {
+    let body = list(call, call.options.url("/queues"), None).await?;
+    Ok(Page { refreshes: true, ..Page::new(Section::Queues, "Queues", body) }.into())
+}
+
+pub(crate) async fn of_topic(call: &Call) -> Outcome {
+    let heading = Heading::load(call, false).await?;
+    let content = list(call, call.options.topic_url(&call.topic, "/queues"), Some(&call.topic)).await?;
+    Ok(Page { refreshes: true, ..heading.page(call, "Queues", content) }.into())
+}
+
+async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Failure> {
+    let (contains, sort) = (call.parameters.text("q").trim(), call.parameters.get("sort").unwrap_or("name"));
+    let (paging, lower_case) = (Paging::parse(&call.parameters)?, contains.to_lowercase());
+    let response = call.context.list_queues(v1::ListQueuesRequest { with_lag: true }).await?;
+    let mut queues: Vec<_> = response.queues.iter().filter_map(|it| Some((it.queue.as_ref()?, it))).collect();
+    queues.retain(|(queue, _)| {
+        queue.name.to_lowercase().contains(&lower_case)
+            && topic.is_none_or(|topic| queue.topics.iter().any(|it| it.topic == topic && !it.deleted))
+    });
+    if sort == "lag" {
+        queues.sort_by_key(|(_, description)| Reverse(description.lag));
+    }
+    let list = all.clone().with("q", contains);
+    let columns = [
+        text("Queue").sorts(&list, "name", sort),
+        text("Topics").wide(),
+        numeric("Lag").sorts(&list, "lag", sort),
+        numeric("Leased"),
+        numeric("Delayed").wide(),
+        numeric("Dead-lettered").wide(),
+    ];
+    Ok(html! {
+        @if let Some(error) = response.errors.first() {
+            (message(Tone::Warning, &format!("some queues may be missing: {}", error.message)))
+        }
+        @if queues.is_empty() && contains.is_empty() {
+            (empty("No queues to show", html! {
+                p { "A queue hands the records of a topic to any number of workers, which acknowledge each one." }
+                (command(&Command::new("queue create").option("--topic", topic.unwrap_or("tasks")).on("jobs")))
+            }))
+        } @else {
+            div.card {
+                header { (filter("Filter queues", all.clone(), &call.parameters)) span.hint { (plural(queues.len(), "queue")) } }
+                @if queues.is_empty() {
+                    p.blank { "No queue matches the filter. " a href=(all) { "Show all queues" } }
+                } @else {
+                    (table("Queues", columns, paging.of(&queues).map(|(queue, description)| row(call, queue, description))))
+                    (paging.links(queues.len(), &list.keeping(&call.parameters, &["sort"])))
+                }
+            }
+        }
+    })
+}
+
+fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [Markup; 6] {
+    let counts = description.counts.unwrap_or_default();
+    [
+        html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, counts)) },
+        html! {
+            @for v1::QueueTopic { topic, deleted, .. } in queue.topics.iter().take(TOPICS_NAMED) {
+                @if *deleted { span.tag { (topic) " (deleted)" } } @else { a.tag href=(call.options.topic_url(topic, "")) { (topic) } }
+                " "
+            }
+            @if queue.topics.len() > TOPICS_NAMED { span.hint { "and " (count(queue.topics.len() - TOPICS_NAMED)) " more" } }
+        },
+        known(description.lag.map(count)),
+        html! { (count(counts.leased)) },
+        html! { (count(counts.delayed)) },
+        known(description.totals.map(|totals| count(totals.dead_lettered))),
+    ]
+}
+
+pub(super) fn badges(queue: &v1::Queue, counts: v1::QueueCounts) -> Markup {
+    html! {
+        @if queue.share_group { " " span.tag { "share group" } }
+        @if counts.dead > 0 { " " (badge(Tone::Warning, &format!("{} dead", count(counts.dead)))) }
+    }
+}

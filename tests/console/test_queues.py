@@ -1,0 +1,72 @@
+"""Queues."""
+
+import shlex
+from urllib.parse import quote
+
+from playwright.sync_api import expect
+from test_groups import AWKWARD
+
+
+def figure(tab, label):
+    return tab.main.locator(f'dt:text-is("{label}") + dd')
+
+
+def test_a_queue_shows_its_progress(tab, site, topic):
+    queue, failed = f"jobs {AWKWARD}", f"{topic}-failed"
+    site.must("topic", "create", failed)
+    site.must("queue", "create", queue, "--topic", topic, "-c", f"errors.deadletterqueue.topic.name={failed}")
+    site.produce(topic, range(3))
+    site.must("consume", "--queue", queue, "-n", "3")
+    site.produce(topic, range(7))
+
+    tab.open("queues?q=JOBS&sort=lag")
+    expect(tab.rows("Queues").get_by_role("cell", name="7", exact=True)).to_be_visible()
+    tab.open("queues?q=absent")
+    tab.shows("No queue matches the filter")
+    tab.open(f"topics/{failed}/queues")
+    tab.shows("No queues to show")
+    tab.open(f"topics/{topic}/queues")
+    tab.follow(queue)
+    expect(tab.page.get_by_role("heading", level=1)).to_have_text(queue)
+    expect(figure(tab, "Lag")).to_have_text("7")
+    expect(figure(tab, "Accepted")).to_have_text("3")
+    expect(tab.main.get_by_role("status").first).to_contain_text("receiver")
+    expect(tab.rows("Settings").filter(has_text="deadletterqueue")).to_contain_text(failed)
+    tab.page.set_viewport_size({"width": 375, "height": 700})
+    assert tab.page.evaluate("document.documentElement.scrollWidth") <= 375
+
+    tab.follow(f"{topic}:0")
+    expect(tab.rows("Records")).to_have_count(7)
+    tab.open(f"queue?id={quote(queue)}")
+    tab.follow("Dead letters")
+    expect(tab.page.get_by_role("heading", level=1)).to_have_text(failed)
+
+
+def test_a_queue_is_moved_and_deleted(tab, site, topic):
+    queue = f"moved {AWKWARD}"
+    site.must("queue", "create", queue, "--topic", topic)
+    site.produce(topic, range(10))
+    tab.open(f"queue?id={quote(queue)}")
+    tab.follow("Seek")
+    tab.fill({"New position": "The end"})
+    tab.press("Preview")
+    expect(tab.rows("Partitions")).to_contain_text("+10")
+    tab.confirm(queue, "Seek")
+    tab.follow("Back to the queue")
+    expect(figure(tab, "Lag")).to_have_text("0")
+
+    tab.follow("Seek")
+    tab.fill({"New position": "A time", "Time": "-1h"})
+    tab.press("Preview")
+    site.must(*shlex.split(tab.equivalent_command())[1:])
+    tab.follow("Cancel")
+    expect(figure(tab, "Lag")).to_have_text("10")
+
+    tab.follow("Delete queue")
+    site.must("queue", "delete", queue, "--yes")
+    site.must("queue", "create", queue, "--topic", topic)
+    tab.confirm(queue, "Delete queue")
+    tab.shows("the preview was out of date")
+    tab.confirm(queue, "Delete queue")
+    tab.shows("Deleted queue")
+    assert tab.page.goto(f"{site.url}queue?id={quote(queue)}").status == 404
