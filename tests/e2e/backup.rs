@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod incremental;
+mod queues;
 mod users;
 
 use std::path::PathBuf;

@@ -12,6 +12,7 @@ mod files;
 mod limits;
 mod manifest;
 mod partition;
+mod queues;
 mod reader;
 mod replay;
 mod restore;
@@ -23,7 +24,7 @@ pub use create::{CreateOptions, Created, Users, create};
 pub use directory::Backup;
 pub use error::{Damage, Error};
 pub use manifest::{Manifest, Partition, Topic};
-pub use restore::{Restore, RestoreOptions, RestoredTopic, Summary};
+pub use restore::{Queues, Restore, RestoreOptions, RestoredTopic, Summary};
 pub use verify::{Verified, verify};
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ const EXAMPLES: &str = "Examples:
   caudal backup create /backups/prod
   caudal backup create /backups/orders --topic 'orders*' --no-users";
 
-/// Back up records, topic settings, group offsets, users and ACLs; a later run copies only what is new
+/// Back up records, topic settings, group offsets, queues, users and ACLs; a later run copies only what is new
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -30,13 +30,13 @@ pub(crate) struct Args {
     directory: PathBuf,
     #[command(flatten)]
     selection: Selection,
-    /// Omit group offsets
+    /// Omit group offsets and queues
     #[arg(long)]
     no_groups: bool,
     /// Omit users and ACLs
     #[arg(long)]
     no_users: bool,
-    /// Omit the users' password hashes
+    /// Omit the users' password hashes and keys
     #[arg(long)]
     no_credentials: bool,
     /// How long to wait for transactions that are open when the run begins

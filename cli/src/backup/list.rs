@@ -35,6 +35,7 @@ pub(super) struct Run {
     cluster_id: String,
     topics: usize,
     groups: usize,
+    queues: usize,
     users: Option<usize>,
     bytes: u64,
 }
@@ -47,6 +48,7 @@ impl Run {
             cluster_id: manifest.cluster_id.clone(),
             topics: manifest.topics.len(),
             groups: manifest.groups(),
+            queues: manifest.queues(),
             users: manifest.users(),
             bytes: manifest.bytes(),
         }
@@ -72,13 +74,15 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
 }
 
 pub(super) fn table(runs: &[Run]) -> Table {
-    let mut table = Table::new(&["run", "time", "topics", "groups", "users", "size"]).right(&[0, 2, 3, 4, 5]);
+    let mut table = Table::new(&["run", "time", "topics", "groups", "queues", "users", "size"])
+        .right(&[0, 2, 3, 4, 5, 6]);
     for run in runs {
         table.row([
             run.run.to_string(),
             show_time(run.time_ms),
             run.topics.to_string(),
             run.groups.to_string(),
+            run.queues.to_string(),
             run.users.map_or("-".to_owned(), |users| users.to_string()),
             show_size(run.bytes),
         ]);

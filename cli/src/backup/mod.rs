@@ -78,6 +78,7 @@ impl From<Error> for Failure {
             | Error::Import(import::Error::Client(cause))
             | Error::Fetch { cause, .. }
             | Error::Groups { cause }
+            | Error::Queue { cause, .. }
             | Error::Users { cause }
             | Error::Credentials { cause } => code_of(cause),
             _ => Code::Refused,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use caudal_transfer::backup::{Backup, Manifest, Restore, RestoreOptions, Summary};
+use caudal_transfer::backup::{Backup, Manifest, Queues, Restore, RestoreOptions, Summary};
 use serde::Serialize;
 
 use super::{Selection, warn};
@@ -46,6 +46,9 @@ pub(crate) struct Args {
     /// The replication factor [default: the original one, if the cluster has enough brokers]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     replicas: Option<i32>,
+    /// Do not restore the queues of the topics
+    #[arg(long)]
+    no_queues: bool,
     /// Do not restore users and ACLs; implied by --topic
     #[arg(long)]
     no_users: bool,
@@ -76,6 +79,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         topics: topics(&backup, &manifest, &args)?,
         until_ms: args.until.map(|time| time.resolve(clock::wall_ms())),
         replicas: args.replicas,
+        queues: match (args.no_queues, args.selection.topics.is_empty()) {
+            (true, _) => Queues::None,
+            (false, true) => Queues::All,
+            (false, false) => Queues::OfTopics,
+        },
         users: !args.no_users && args.selection.topics.is_empty(),
         skip_existing: args.skip_existing,
         skip_offsets: args.skip_offsets,
@@ -95,13 +103,17 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return context.print_json(&Document { dry_run, run, summary, restored_records });
     }
     context.print_table(&table(summary))?;
-    let [topics, users, acls] =
-        [(summary.topics.len(), "topic"), (summary.users, "user"), (summary.acls, "ACL")]
-            .map(|(count, noun)| counted(count as u64, noun));
+    let [topics, queues, users, acls] = [
+        (summary.topics.len(), "topic"),
+        (summary.queues.len(), "queue"),
+        (summary.users, "user"),
+        (summary.acls, "ACL"),
+    ]
+    .map(|(count, noun)| counted(count as u64, noun));
     context.note(&match dry_run {
-        true => format!("would restore {topics}, {users} and {acls} from run {run}"),
+        true => format!("would restore {topics}, {queues}, {users} and {acls} from run {run}"),
         false => format!(
-            "restored {topics}, {}, {users} and {acls} from run {run}",
+            "restored {topics}, {}, {queues}, {users} and {acls} from run {run}",
             counted(restored_records, "record")
         ),
     });

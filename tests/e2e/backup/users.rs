@@ -60,6 +60,10 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     source.ok("topic create t", "");
     source.ok("user create ann --password-stdin --fetch-quota 5MiB --oidc-subject ann-1", "first-password");
     source.ok("user create root --admin --no-password --certificate-subject CN=root", "");
+    source.ok(&format!("user key ann --for pubsub --file {backup}-key.json"), "");
+    let keys = |site: &Secured| {
+        serde_json::from_str::<Value>(&site.ok("user keys --json", "")).unwrap()["keys"].take()
+    };
     source.ok("access allow ann read t* --group g", "");
     source.ok("access deny * write t --host 192.0.2.1", "");
     let denied = source.error_as_ann("first-password", &format!("backup create {backup}")).unwrap();
@@ -75,14 +79,17 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     let target = Secured::start();
     target.ok(&format!("backup restore {backup} --run 1"), "");
     assert_eq!(target.users_and_acls(), source.users_and_acls());
+    assert_eq!(keys(&target), keys(&source));
     assert_eq!(target.error_as_ann("first-password", "consume t -e"), None);
 
     target.ok(&format!("backup restore {backup} --topic __audit --as old-audit"), "");
 
     // An existing user is not overwritten.
+    target.ok(&format!("user revoke-key ann {} --yes", keys(&source)[0]["id"].as_str().unwrap()), "");
     target.ok("user password ann --password-stdin", "second-password");
     target.ok(&format!("backup restore {backup} --run 1 --skip-existing"), "");
     assert_eq!(target.error_as_ann("second-password", "consume t -e"), None);
+    assert_eq!(keys(&target), json!([]));
 
     // Protected topics do not reach an open cluster unnoticed.
     let open = Site::start(1, &[]);

@@ -1,10 +1,10 @@
-//! Users, their password hashes, and ACLs: their form in a backup, and how they are exported and restored.
+//! Users, their password hashes and public keys, and ACLs: their form in a backup, and how they are exported and restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use caudal_client::{Admin, Credential, Operation, Quota, Reason, Resource, Rule};
+use caudal_client::{Admin, Credential, Operation, Quota, Reason, Resource, Rule, UserKey};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -33,6 +33,17 @@ pub(super) struct User {
     fetch_bytes_per_second: u64,
     requests_per_second: u64,
     connections: u64,
+    #[serde(default)]
+    keys: Vec<Key>,
+}
+
+/// The public half of a key from `caudal user key`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Key {
+    id: String,
+    kind: String,
+    public_key: Base64,
+    created_ms: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +93,7 @@ pub(super) struct Password {
     server_key: Base64,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Base64(Vec<u8>);
 
 impl Serialize for Base64 {
@@ -116,9 +128,16 @@ pub(super) async fn export(
     let names: BTreeSet<&str> = users.iter().map(|user| user.name.as_str()).chain(["*"]).collect();
     let rules = admin.list_rules(None).await.map_err(failed)?;
     let acls = rules.into_iter().filter(|rule| names.contains(rule.user.as_str())).map(Acl).collect();
-    let access = Access { users, acls, credentials: wanted == Users::All };
+    let mut access = Access { users, acls, credentials: wanted == Users::All };
     if !access.credentials {
         return Ok((Some(access), None));
+    }
+    let mut users: BTreeMap<String, &mut User> =
+        access.users.iter_mut().map(|it| (it.name.clone(), it)).collect();
+    for UserKey { user, id, kind, public_key, created_ms } in admin.list_user_keys().await.map_err(failed)? {
+        if let Some(user) = users.get_mut(&user) {
+            user.keys.push(Key { id, kind, public_key: Base64(public_key), created_ms });
+        }
     }
     let credentials = admin.export_credentials().await.map_err(|cause| Error::Credentials { cause })?;
     let passwords = credentials.into_iter().map(|credential| Password {
@@ -143,6 +162,7 @@ fn user(user: caudal_client::User) -> User {
         admin: user.admin,
         certificate_subjects: user.certificate_subjects,
         oidc_subjects: user.oidc_subjects,
+        keys: Vec::new(),
     }
 }
 
@@ -159,6 +179,7 @@ impl Missing {
         admin: &Admin,
         access: &Access,
         passwords: Vec<Password>,
+        warnings: &mut Vec<String>,
     ) -> Result<Missing, Error> {
         let mut missing = Missing::default();
         if access.users.is_empty() && access.acls.is_empty() {
@@ -167,6 +188,15 @@ impl Missing {
         let users = admin.list_users().await.map_err(failed)?;
         let users: BTreeSet<String> = users.into_iter().map(|user| user.name).collect();
         missing.users.extend(access.users.iter().filter(|user| !users.contains(&user.name)).cloned());
+        // An existing user gains no keys, because they may have been revoked since.
+        let keys: BTreeSet<String> =
+            admin.list_user_keys().await.map_err(failed)?.into_iter().map(|key| key.id).collect();
+        for user in access.users.iter().filter(|user| users.contains(&user.name)) {
+            for Key { id, .. } in user.keys.iter().filter(|key| !keys.contains(&key.id)) {
+                warnings
+                    .push(format!("key {id:?} is not restored, because user {:?} already exists", user.name));
+            }
+        }
         let rules: BTreeSet<Rule> = admin.list_rules(None).await.map_err(failed)?.into_iter().collect();
         missing.acls.extend(access.acls.iter().map(|acl| acl.0.clone()).filter(|rule| !rules.contains(rule)));
         // Denials come first, so that an interrupted restore grants nothing that the backup does not.
@@ -192,6 +222,10 @@ impl Missing {
                 .quota(Quota::Connections, user.connections);
             let credentials = self.passwords.get(&user.name).into_iter().flatten();
             credentials.fold(builder, |builder, it| builder.credential(it)).create().await.map_err(failed)?;
+            for Key { id, kind, public_key: Base64(public_key), created_ms } in user.keys.clone() {
+                let key = UserKey { user: user.name.clone(), id, kind, public_key, created_ms };
+                admin.restore_user_key(&key).await.map_err(failed)?;
+            }
         }
         for rules in self.acls.chunks(ITEMS_PER_REQUEST) {
             admin.alter_rules(&[], rules).await.map_err(failed)?;

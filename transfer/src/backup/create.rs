@@ -13,6 +13,7 @@ use super::directory::Backup;
 use super::limits::{ITEMS_PER_REQUEST, POLL, READ_PARTITIONS};
 use super::manifest::{GroupOffset, Manifest, Topic};
 use super::partition::Job;
+use super::queues::{self, Queue};
 use super::{Error, access};
 use crate::tasks::concurrently;
 
@@ -34,7 +35,7 @@ pub struct CreateOptions {
     pub topics: Vec<String>,
     /// What is copied about users.
     pub users: Users,
-    /// Whether group offsets are copied.
+    /// Whether group offsets and queues are copied.
     pub groups: bool,
     /// How long transactions that are open at the beginning may take.
     pub wait: Duration,
@@ -83,10 +84,11 @@ pub async fn create(
     let run = previous.as_ref().map_or(1, |manifest| manifest.run + 1);
     let mut defaults = BTreeMap::new();
     let mut sources = describe(&admin, &options.topics, &mut defaults).await?;
-    // Group offsets come before the ends, so that the backup has every record that a group had processed.
-    if options.groups {
-        add_groups(client, &mut sources).await.map_err(|cause| Error::Groups { cause })?;
-    }
+    // Progress is read before the ends, so that the backup has every record that was processed, and every dead letter.
+    let queues = match options.groups {
+        true => read_progress(client, &mut sources).await.map_err(|cause| Error::Groups { cause })?,
+        false => BTreeMap::new(),
+    };
     add_ends(&admin, &mut sources).await?;
 
     let (waiting, waits) = watch::channel(true);
@@ -97,13 +99,15 @@ pub async fn create(
         std::future::pending().await
     };
     let (topics, warnings) = tokio::select! { copied = copy => copied?, never = end_wait => never };
-    let manifest = Manifest { run, time_ms: options.now_ms, cluster_id, defaults, topics, access };
+    let manifest = Manifest { run, time_ms: options.now_ms, cluster_id, defaults, topics, queues, access };
     backup.commit(&manifest, passwords.as_deref())?;
     Ok(Created { manifest, warnings })
 }
 
 /// `None` if a topic or a group has been deleted since it was listed.
-fn unless_deleted<T>(result: Result<T, caudal_client::Error>) -> Result<Option<T>, caudal_client::Error> {
+pub(super) fn unless_deleted<T>(
+    result: Result<T, caudal_client::Error>,
+) -> Result<Option<T>, caudal_client::Error> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
@@ -115,7 +119,7 @@ async fn describe(
     names: &[String],
     defaults: &mut BTreeMap<String, String>,
 ) -> Result<Vec<Source>, Error> {
-    let mut sources = Vec::new();
+    let (mut sources, mut annotations) = (Vec::new(), admin.topic_annotations().await?);
     for names in names.chunks(ITEMS_PER_REQUEST) {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         for (_, described) in admin.describe_topics(&names).await? {
@@ -130,6 +134,7 @@ async fn describe(
                 }
             }
             let entry = Topic {
+                annotations: annotations.remove(&topic.name).unwrap_or_default(),
                 name: topic.name,
                 id: topic.id.to_string(),
                 replicas: topic.replicas,
@@ -145,12 +150,20 @@ async fn describe(
     Ok(sources)
 }
 
-/// Waits for coordinators that are being elected, within the request timeout.
-async fn add_groups(client: &Client, sources: &mut [Source]) -> Result<(), caudal_client::Error> {
+/// Adds the group offsets, and returns the queues. Waits for coordinators that are being elected, within the request timeout.
+async fn read_progress(
+    client: &Client,
+    sources: &mut [Source],
+) -> Result<BTreeMap<String, Queue>, caudal_client::Error> {
     use ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
     let mut timeout = std::pin::pin!(tokio::time::sleep(client.config().request_timeout));
+    let (admin, ids) = (client.admin(), sources.iter().map(|source| source.id).collect());
     loop {
-        match try_add_groups(&client.admin(), sources).await {
+        let attempt = async {
+            try_add_groups(&admin, sources).await?;
+            queues::export(&admin, &ids).await
+        };
+        match attempt.await {
             Err(error) if matches!(error.kind(), Busy | TimedOut | UnknownOutcome | Unreachable) => {
                 if tokio::time::timeout(POLL, &mut timeout).await.is_ok() {
                     return Err(error);

@@ -16,8 +16,14 @@ pub enum Error {
     Import(#[from] import::Error),
     #[error("cannot back up partition {partition} of topic {topic:?}: {cause}")]
     Fetch { topic: String, partition: i32, cause: caudal_client::Error },
-    #[error("cannot read group offsets: {cause}; pass --no-groups to omit them")]
+    #[error("cannot read group offsets and queues: {cause}; pass --no-groups to omit them")]
     Groups { cause: caudal_client::Error },
+    #[error("cannot restore queue {queue:?}: {cause}; pass --no-queues to omit queues")]
+    Queue { queue: String, cause: caudal_client::Error },
+    #[error(
+        "queue {queue:?} needs its dead letter topic {topic:?}: restore or create that topic too, or pass --no-queues"
+    )]
+    DeadLetterTopic { queue: String, topic: String },
     #[error("cannot copy users and ACLs: {cause}; pass --no-users to omit them")]
     Users { cause: caudal_client::Error },
     #[error("cannot export password hashes: {cause}; pass --no-credentials to omit them")]

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::Access;
 use super::error::{Damage, Error};
+use super::queues::Queue;
 
 /// The version of the format. It rises with every change that an older release would misread.
 pub(super) const FORMAT: u32 = 1;
@@ -26,6 +27,9 @@ pub struct Manifest {
     pub(super) defaults: BTreeMap<String, String>,
     /// Sorted by name.
     pub topics: Vec<Topic>,
+    /// By name.
+    #[serde(default)]
+    pub(super) queues: BTreeMap<String, Queue>,
     /// `None` if users were omitted, or the cluster is not secured.
     pub(super) access: Option<Access>,
 }
@@ -41,6 +45,8 @@ pub struct Topic {
     pub replicas: i32,
     /// The values that were set on the topic or came from the broker's configuration.
     pub(super) settings: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(super) annotations: BTreeMap<String, String>,
     /// In the order of their numbers.
     pub partitions: Vec<Partition>,
     /// Committed offsets by group and partition.
@@ -79,6 +85,11 @@ impl Manifest {
     pub fn groups(&self) -> usize {
         let names = self.topics.iter().flat_map(|topic| topic.groups.keys());
         names.collect::<std::collections::BTreeSet<_>>().len()
+    }
+
+    /// The number of queues.
+    pub fn queues(&self) -> usize {
+        self.queues.len()
     }
 
     /// The number of users; `None` if the run has no users and ACLs.

@@ -1,4 +1,4 @@
-//! Restores a run: checks the backup and the cluster, imports records, group offsets and users, and makes the topics writable.
+//! Restores a run: checks the backup and the cluster, imports records, group offsets, queues and users, and makes the topics writable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,12 +13,25 @@ use super::directory::Backup;
 use super::files::Files;
 use super::limits::{ITEMS_PER_REQUEST, RESTORE_BYTES, RESTORE_PARTITIONS};
 use super::manifest::{Manifest, Topic};
+use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
 use super::rewind::TopicState;
 use crate::import::{self, Target, TargetSpec, TargetState};
 use crate::tasks::concurrently;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// Which queues are restored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Queues {
+    /// Those of the restored topics, and share groups that have no topic yet.
+    All,
+    /// Those of the restored topics.
+    OfTopics,
+    /// None.
+    #[default]
+    None,
+}
 
 /// What to restore.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +42,8 @@ pub struct RestoreOptions {
     pub until_ms: Option<i64>,
     /// The replication factor; by default the original one, as far as the cluster has brokers.
     pub replicas: Option<i32>,
+    /// Which queues to restore.
+    pub queues: Queues,
     /// Whether to create the users and ACLs that the cluster lacks.
     pub users: bool,
     /// Whether a topic that exists is left alone instead of being an error.
@@ -42,6 +57,8 @@ pub struct RestoreOptions {
 pub struct Summary {
     /// The topics that it creates or resumes.
     pub topics: Vec<RestoredTopic>,
+    /// The queues that it creates, or to which it adds restored topics.
+    pub queues: Vec<String>,
     /// The users that it creates.
     pub users: usize,
     /// The ACLs that it adds.
@@ -72,6 +89,7 @@ pub struct Restore<'a> {
     manifest: &'a Manifest,
     options: &'a RestoreOptions,
     topics: Vec<Planned<'a>>,
+    queues: Vec<PlannedQueue<'a>>,
     missing: Missing,
     summary: Summary,
 }
@@ -134,12 +152,17 @@ impl<'a> Restore<'a> {
             });
             topics.push(Planned { topic, spec, state });
         }
+        let names = topics.iter().map(|it| (&*it.topic.id, &*options.topics[&it.topic.name])).collect();
+        let warnings = &mut summary.warnings;
+        let queues =
+            queues::plan(&admin, manifest, earlier.as_ref(), &names, options.queues, warnings).await?;
+        summary.queues = queues.iter().map(|queue| queue.name.to_owned()).collect();
         let missing = match manifest.access.as_ref().filter(|_| options.users) {
-            Some(access) => Missing::find(&admin, access, backup.passwords(manifest)?).await?,
+            Some(access) => Missing::find(&admin, access, backup.passwords(manifest)?, warnings).await?,
             None => Missing::default(),
         };
         (summary.users, summary.acls) = (missing.users.len(), missing.acls.len());
-        Ok(Restore { client, backup, manifest, options, topics, missing, summary })
+        Ok(Restore { client, backup, manifest, options, topics, queues, missing, summary })
     }
 
     /// What [`Restore::run`] will do.
@@ -157,6 +180,9 @@ impl<'a> Restore<'a> {
         for Planned { topic, spec, state } in &self.topics {
             let target = Target::open(self.client, spec).await?;
             self.undo_broker_defaults(spec).await?;
+            if !topic.annotations.is_empty() {
+                self.client.admin().annotate_topic(&spec.name, &topic.annotations).await?;
+            }
             let importers = target.importers(0..spec.partitions).await?;
             for ((importer, &entry), &start) in
                 importers.into_iter().zip(&topic.partitions).zip(&state.starts)
@@ -175,7 +201,15 @@ impl<'a> Restore<'a> {
         }
         let tasks = tasks.into_iter().map(|(replay, importer)| replay.run(importer));
         let ends = concurrently(RESTORE_PARTITIONS, tasks).await?;
-        self.commit_offsets(&ends).await?;
+        let (mut rest, mut by_topic) = (&ends[..], BTreeMap::new());
+        for Planned { topic, spec, .. } in &self.topics {
+            by_topic.insert(spec.name.as_str(), &rest[..topic.partitions.len()]);
+            rest = &rest[topic.partitions.len()..];
+        }
+        self.commit_offsets(&by_topic).await?;
+        for queue in &self.queues {
+            queue.restore(&self.client.admin(), &by_topic).await?;
+        }
         self.missing.restore(&self.client.admin()).await?;
         let names: Vec<&str> = self.topics.iter().map(|planned| planned.spec.name.as_str()).collect();
         Ok(import::finish(self.client, &names).await?)
@@ -206,10 +240,11 @@ impl<'a> Restore<'a> {
         Ok(())
     }
 
-    /// `ends` are those of all partitions, topic by topic. No group continues beyond the restored records.
-    async fn commit_offsets(&self, mut ends: &[i64]) -> Result<(), Error> {
+    /// No group continues beyond the restored records.
+    async fn commit_offsets(&self, ends: &BTreeMap<&str, &[i64]>) -> Result<(), Error> {
         let mut groups: BTreeMap<&str, Vec<NewOffset>> = BTreeMap::new();
-        for Planned { topic, spec, state } in &self.topics {
+        for Planned { spec, state, .. } in &self.topics {
+            let ends = ends[spec.name.as_str()];
             for (group, offsets) in &state.groups {
                 groups.entry(group).or_default().extend(offsets.iter().map(|(&partition, committed)| {
                     let offset = committed.offset.min(ends[partition.unsigned_abs() as usize]);
@@ -219,7 +254,6 @@ impl<'a> Restore<'a> {
                     }
                 }));
             }
-            ends = &ends[topic.partitions.len()..];
         }
         for (group, offsets) in groups {
             for offsets in offsets.chunks(ITEMS_PER_REQUEST) {

@@ -1,0 +1,146 @@
+//! Queues in a backup: a restored queue delivers exactly the records that were unfinished, and all new ones.
+
+use std::collections::BTreeMap;
+
+use caudal_client::{QueueOffset, QueuePosition};
+
+use super::*;
+
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+impl Site {
+    /// Accepts records until the queue has no lag, and returns their sorted values.
+    async fn drain(&self, queue: &str) -> String {
+        let (client, mut values) = (self.client().await, Vec::new());
+        let receiver = client.queue_receiver(queue).build().await.unwrap();
+        while client.admin().describe_queue(queue).await.unwrap().lag != Some(0) {
+            let message = tokio::time::timeout(PATIENCE, receiver.next()).await.unwrap().unwrap();
+            values.push(String::from_utf8(message.record().value.clone().unwrap().to_vec()).unwrap());
+            message.accept().await.unwrap();
+        }
+        receiver.close().await.unwrap();
+        values.sort();
+        values.join(" ")
+    }
+}
+
+#[tokio::test]
+async fn a_queue_keeps_its_settings_and_its_unfinished_records() {
+    let (source, target, backup) = (Site::start(1, &[]), Site::start(1, &[]), Directory::new());
+    source.ok("topic create tasks failed");
+    source.feed("produce tasks", "a\nleased\nc\nd\ndelayed\nf\n");
+    let client = source.client().await;
+    let (admin, labels) = (client.admin(), BTreeMap::from([("team".to_owned(), "shop".to_owned())]));
+    admin.annotate_topic("tasks", &labels).await.unwrap();
+    let builder = admin.new_queue("jobs").topic("tasks").annotation("team", "billing");
+    let jobs = builder.setting(DEAD_LETTER_TOPIC, "failed").create().await.unwrap();
+    let unused = admin.new_queue("unused").share_group(true).setting("order", "key").create().await.unwrap();
+    let (receiver, mut held) = (client.queue_receiver("jobs").build().await.unwrap(), Vec::new());
+    for offset in 0..6 {
+        let message = receiver.next().await.unwrap();
+        match offset {
+            1 => held.push(message),
+            4 => message.release_after(Duration::from_secs(3600)).await.unwrap(),
+            _ => message.accept().await.unwrap(),
+        }
+    }
+    assert_eq!(source.json(&format!("backup create {backup} --no-groups"))["queues"], 0);
+    assert_eq!(source.json(&format!("backup create {backup}"))["queues"], 2);
+
+    target.fails(&format!("backup restore {backup} --topic tasks"), "needs its dead letter topic \"failed\"");
+    for (flags, queues) in [("--no-queues --dry-run", json!([])), ("", json!(["jobs", "unused"]))] {
+        assert_eq!(target.json(&format!("backup restore {backup} {flags}"))["queues"], queues);
+    }
+    let admin = target.client().await.admin();
+    for original in [jobs, unused] {
+        let restored = admin.describe_queue(&original.name).await.unwrap().queue;
+        let [restored, original] =
+            [restored, original].map(|it| (it.settings, it.annotations, it.share_group));
+        assert_eq!(restored, original);
+    }
+    assert_eq!(admin.topic_annotations().await.unwrap()["tasks"], labels);
+    target.feed("produce tasks", "new\n");
+    assert_eq!(target.drain("jobs").await, "delayed leased new");
+}
+
+#[tokio::test]
+async fn an_existing_queue_regains_its_topic_but_gets_no_copy_of_it() {
+    let (site, backup) = (Site::start(1, &[]), Directory::new());
+    site.ok("topic create t u");
+    site.feed("produce t", "t0\n");
+    let admin = site.client().await.admin();
+    // A share group would begin at the end of a topic that is merely added.
+    admin.new_queue("jobs").share_group(true).topic("t").topic("u").create().await.unwrap();
+    site.feed("produce t", "t1\n");
+    site.feed("produce u", "u0\n");
+    site.ok(&format!("backup create {backup}"));
+    let restore =
+        |flags: &str| site.json(&format!("backup restore {backup} {flags}"))["warnings"].to_string();
+
+    assert!(restore("--topic t --as copy").contains("is left as it is"));
+    site.ok("topic delete t --yes");
+    assert_eq!(restore("--topic t"), "[]");
+    assert_eq!(site.drain("jobs").await, "t1 u0");
+
+    admin.delete_queue("jobs", false).await.unwrap();
+    assert!(restore("--topic t --as renamed").contains("1 of its 2 topics"));
+    site.feed("produce renamed", "new\n");
+    assert_eq!(site.drain("jobs").await, "new t1");
+
+    admin.delete_queue("jobs", false).await.unwrap();
+    site.ok("topic delete t u --yes");
+    restore("--topic t");
+    restore("--topic u");
+    assert_eq!(site.drain("jobs").await, "t1 u0");
+
+    admin.delete_queue("jobs", false).await.unwrap();
+    admin.new_queue("jobs").topic("t").setting("filter", "attributes:urgent").create().await.unwrap();
+    site.ok("topic delete t --yes");
+    assert!(restore("--topic t").contains("is left as it is"));
+
+    admin.delete_queue("jobs", false).await.unwrap();
+    site.ok("group seek jobs --topic u --to start --execute");
+    assert!(restore("--topic t --as third").contains("a consumer group has its name"));
+}
+
+#[tokio::test]
+async fn a_queue_that_is_restored_to_a_time_skips_no_record_at_a_reused_offset() {
+    let (source, target, backup) = (Site::start(1, &[]), Site::start(1, &[]), Directory::new());
+    source.ok("topic create t -c message.timestamp.after.max.ms=9223372036854775807");
+    source.feed("produce t", "a\nb\nc\n");
+    let admin = source.client().await.admin();
+    let at = |offset| QueuePosition::Offsets(vec![offset]);
+    admin.new_queue("early").topic("t").start(at(QueueOffset::new("t", 0, 2))).create().await.unwrap();
+    let until = source.json(&format!("backup create {backup}"))["time_ms"].as_i64().unwrap();
+    source.feed(r"produce t -f %d,%v\n", &format!("{},cut\n", until + 1).repeat(3));
+    admin.seek_queue("early", QueuePosition::End, false).await.unwrap();
+    let gaps = at(QueueOffset::new("t", 0, 1).finished([2..=3, 5..=5]));
+    admin.new_queue("gaps").topic("t").start(gaps).create().await.unwrap();
+    admin.new_queue("done").topic("t").start(QueuePosition::End).create().await.unwrap();
+    source.ok(&format!("backup create {backup}"));
+
+    target.ok(&format!("backup restore {backup} --until {until}"));
+    target.feed("produce t", "x\ny\nz\n");
+    for (queue, expected) in [("early", "c x y z"), ("gaps", "b x y z"), ("done", "x y z")] {
+        assert_eq!(target.drain(queue).await, expected, "{queue}");
+    }
+}
+
+#[tokio::test]
+async fn dead_letters_are_redriven_again_only_if_their_copies_may_be_missing() {
+    let (source, backup) = (Site::start(1, &[]), Directory::new());
+    source.ok("topic create t failed");
+    source.ok("queue create jobs --topic t --dead-letter-topic failed");
+    let letter =
+        "produce failed -H __dlq.errors.group=jobs -H __dlq.errors.topic=t -H __dlq.errors.partition=0";
+    source.feed(letter, "a\nb\n");
+    source.client().await.admin().redrive_queue("jobs", false).await.unwrap();
+    source.feed(letter, "c\n");
+    source.ok(&format!("backup create {backup}"));
+    for (flags, records) in [("", 1), ("--until now", 3)] {
+        let target = Site::start(1, &[]);
+        target.ok(&format!("backup restore {backup} {flags}"));
+        let redriven = target.client().await.admin().redrive_queue("jobs", true).await.unwrap();
+        assert_eq!(redriven.records, records, "{flags}");
+    }
+}
