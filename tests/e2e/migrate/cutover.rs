@@ -54,10 +54,12 @@ fn the_dry_run_lists_what_can_and_cannot_be_copied_and_changes_nothing() {
     run(&sites.source, "topic create orders taken other -c flush.ms=5");
     write(&sites.source, "orders", 0, "a=0 b=1");
     run(&sites.source, "consume orders -g billing -n 1");
+    run(&sites.source, "queue create jobs --topic orders");
     run(&sites.target, "topic create taken");
 
     let outcome = sites.migrate("--dry-run --exclude oth* --json");
     outcome.assert_fails(4, "topic taken already exists");
+    outcome.assert_fails(4, "queue \"jobs\" is not migrated");
     let plan = outcome.json();
     let topics = plan["topics"].as_array().unwrap().iter();
     let topics: Vec<_> =

@@ -7,7 +7,7 @@ use caudal_client::{Client, ErrorKind, NewOffset, Reason};
 use caudal_transfer_kafka::Group;
 
 use super::limits::{OFFSETS_PER_COMMIT, REQUESTS};
-use super::{Error, Migration};
+use super::{Error, Event, Migration};
 use crate::tasks::concurrently;
 
 /// A group's offsets and their metadata, by topic and partition.
@@ -20,6 +20,14 @@ impl Migration {
     /// The source's groups, except those that cannot have committed offsets.
     pub(super) async fn source_groups(&self) -> Result<Vec<Group>, Error> {
         let mut groups = self.source.groups().await?;
+        for Group { id, .. } in groups.iter().filter(|group| group.protocol_type == "share") {
+            if self.share_groups.lock().is_ok_and(|mut reported| reported.insert(id.clone())) {
+                self.report(Event::Warning(format!(
+                    "share group or queue {id:?} is not migrated: let it finish its records on the source, and create it in \
+                     Caudal before producers move"
+                )));
+            }
+        }
         groups.retain(|group| !matches!(group.protocol_type.as_str(), "connect" | "share" | "sr"));
         Ok(groups)
     }

@@ -18,6 +18,7 @@ mod plan;
 mod settings;
 mod tail;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
@@ -106,6 +107,8 @@ pub struct Migration {
     bytes: AtomicU64,
     /// An error that is being retried. Many partitions fail for the same reason, so only one is kept.
     transient_error: Mutex<Option<String>>,
+    /// The source's share groups that a warning has named.
+    share_groups: Mutex<BTreeSet<String>>,
 }
 
 impl Migration {
@@ -126,6 +129,7 @@ impl Migration {
             records: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             transient_error: Mutex::new(None),
+            share_groups: Mutex::default(),
         }))
     }
 
