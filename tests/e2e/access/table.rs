@@ -20,6 +20,7 @@ macro_rules! with {
     }};
 }
 
+mod grpc_queues;
 mod grpc_transactions;
 
 /// Users that have a set of rules, each made once.
@@ -30,7 +31,8 @@ impl Users<'_> {
     async fn around(&mut self, rights: &[AccessRule]) -> Vec<(ClientConfig, Option<ResourceType>)> {
         let mut users = vec![(self.with(rights).await, None)];
         for lacked in rights {
-            let mut rules = vec![on_topic(All), on_group(All), denying(lacked.clone())];
+            let mut rules =
+                vec![on_topic(All), on_group(All), queues::on_queue(All), denying(lacked.clone())];
             // Some rights on the cluster stand for those on all topics or groups.
             let needs_cluster = rights.iter().any(|right| right.resource_type() == ResourceType::Cluster);
             rules.extend(needs_cluster.then(|| on_cluster(All)));
@@ -121,6 +123,12 @@ fn grpc_on_topics() -> Vec<GrpcCall> {
         call("DescribeTopics", &describe, with!(v1::DescribeTopicsRequest { names: [TOPIC.to_owned()] })),
         call("CreateTopics", &[on_topic(Create)], with!(v1::CreateTopicsRequest { topics: [new] })),
         call("AlterTopics", &[on_topic(AlterConfigs)], with!(v1::AlterTopicsRequest { topics: [altered] })),
+        call("AnnotateTopic", &[on_topic(AlterConfigs)], with!(v1::AnnotateTopicRequest { name: TOPIC })),
+        call(
+            "GetTopicAnnotations",
+            &describe,
+            with!(v1::GetTopicAnnotationsRequest { names: [TOPIC.to_owned()] }),
+        ),
         call("AddPartitions", &[on_topic(Alter)], with!(v1::AddPartitionsRequest { name: TOPIC, count: 1 })),
         call("TrimTopic", &delete, with!(v1::TrimTopicRequest { name: TOPIC, before: before })),
         call(
@@ -184,8 +192,11 @@ fn grpc_of_transfers() -> Vec<GrpcCall> {
 }
 
 fn grpc_on_the_cluster() -> Vec<GrpcCall> {
-    let looks = "ListProblems Scrub ListUsers ListRules ExplainAccess DescribeSecurity".split(' ');
-    let changes = "DrainNode RemoveNode CreateUser AlterUser DeleteUser AlterRules".split(' ');
+    let looks =
+        "ListProblems Scrub ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity".split(' ');
+    let changes =
+        "DrainNode RemoveNode CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
+            .split(' ');
     let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
@@ -224,13 +235,16 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
     let mut users = Users(&secured, BTreeMap::new());
     let calls = [
         grpc_transactions::calls(&secured).await,
+        grpc_queues::calls(&secured).await,
         grpc_on_topics(),
         grpc_on_groups(),
         grpc_on_the_cluster(),
         grpc_of_transfers(),
     ]
     .concat();
-    let tried: BTreeSet<&str> = calls.iter().map(|call| call.0).chain(["Authenticate", "unknown"]).collect();
+    // No permission allows CoordinateQueue, which has its own test.
+    let tried: BTreeSet<&str> =
+        calls.iter().map(|call| call.0).chain(["Authenticate", "CoordinateQueue", "unknown"]).collect();
     assert_eq!(tried, caudal_broker::grpc::METHODS.iter().map(|method| &*method.name).collect());
     assert!(secured.plaintext().ask::<()>("/grpc.health.v1.Health/Check", ()).await.is_ok());
     for path in ["/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"]
@@ -241,9 +255,10 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
         // These leave out what their caller may not see.
         let listed = match *method {
             "ListTopics" | "ListPartitions" | "GetStatistics" | "FetchOffsets" | "FetchStableOffsets"
-            | "DescribeGroup" => TOPIC,
+            | "DescribeGroup" | "DescribeQueue" => TOPIC,
             "ListTransactions" => grpc_transactions::ID,
             "ListGroups" => GROUP,
+            "ListQueues" => queues::QUEUE,
             _ => "",
         };
         for (user, lacks) in users.around(rights).await {
@@ -385,11 +400,12 @@ async fn every_kafka_request_needs_its_rights_and_no_others() {
     let mut users = Users(&secured, BTreeMap::new());
     let calls: Vec<_> =
         [kafka_on_groups(), kafka_on_the_cluster(), kafka_on_topics()].into_iter().flatten().collect();
-    let tried = calls.iter().map(|call| call.api).chain(kafka_transactions::APIS).chain([
-        Api::ApiVersions,
-        Api::SaslHandshake,
-        Api::SaslAuthenticate,
-    ]);
+    let tried = calls
+        .iter()
+        .map(|call| call.api)
+        .chain(kafka_transactions::APIS)
+        .chain(kafka_share::APIS)
+        .chain([Api::ApiVersions, Api::SaslHandshake, Api::SaslAuthenticate]);
     let offered = secured.kafka(0, secured.key.anonymous()).await.versions().await.api_keys;
     assert_eq!(
         BTreeSet::from_iter(tried.map(|api| api as i16)),
