@@ -77,10 +77,21 @@ impl Queues {
         }
         queue.advance(self.clock_ms);
         let response = self.change(&mut queue, request, is_current);
-        let share = LOST_SPANS_SHARED.saturating_sub(self.usage.lost_spans);
-        queue.ledger.forget_above(share.min(queue.definition.rules.lost_spans_max.into()));
+        queue.ledger.forget_above(queue.definition.rules.lost_spans_max.into());
         self.insert(name, queue);
+        self.limit_lost_spans();
         response
+    }
+
+    /// The queue that remembers most forgets first, so that failing queues do not take the memory of healthy ones.
+    fn limit_lost_spans(&mut self) {
+        while self.usage.lost_spans > LOST_SPANS_SHARED
+            && let Some(largest) = self.queues.values_mut().max_by_key(|queue| queue.ledger.lost.len())
+        {
+            let spans = largest.ledger.lost.len() as u64;
+            largest.ledger.forget_above(spans / 2);
+            self.usage.lost_spans -= spans - spans / 2;
+        }
     }
 
     fn insert(&mut self, name: String, queue: Queue) {

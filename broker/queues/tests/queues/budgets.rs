@@ -122,3 +122,27 @@ fn overlong_names_are_not_stored() {
     queue.name = "q".repeat(1000);
     assert!(queue.request(0, configure(definition(rules()))).is_err());
 }
+
+#[test]
+fn failing_queues_do_not_make_another_forget_its_leases() {
+    let mut scene = old_coordinator();
+    // Returns every other record, so that each is a span of its own, and accepts the second.
+    let mut lose = |number, leases, records: u32| {
+        fill(&mut scene, number, 10_000);
+        let mut last = 0;
+        for _ in 0..leases {
+            let response = scene.exchange(&[], Some(up_to(records)));
+            let lost = delivered(&response).into_iter().step_by(2);
+            let lost = lost.map(|(at, _)| settlement(response.lease, at..=at, Outcome::Return));
+            scene.exchange(&lost.collect::<Vec<_>>(), None);
+            last = response.lease;
+        }
+        let accept = [settlement(last, START + 1..=START + 1, Outcome::Accept)];
+        scene.exchange(&accept, None);
+        scene.exchange(&accept, None).failures
+    };
+    for number in 0..4 {
+        lose(number, 19, 1000);
+    }
+    assert_eq!(lose(4, 1, 2), []);
+}
