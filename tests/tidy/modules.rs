@@ -48,7 +48,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
 /// Every use of something forbidden.
 pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
-    for source in sources.iter().filter(|source| source.is_rust() && !is_test(&source.path)) {
+    for source in sources.iter().filter(|source| source.is_rust() && !is_exempt(&source.path)) {
         let tests_from = source.lines_with("mod tests {").first().copied().unwrap_or(usize::MAX);
         for (layer, words) in FORBIDDEN.iter().filter(|(layer, _)| source.path.starts_with(layer)) {
             for word in *words {
@@ -62,12 +62,13 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
     found
 }
 
-/// Tests may read files and share maps.
-fn is_test(path: &str) -> bool {
-    path.split('/').any(|part| {
-        let stem = part.trim_end_matches(".rs");
-        stem == "tests" || stem.ends_with("_tests")
-    })
+/// Tests and build scripts may read files and share maps.
+fn is_exempt(path: &str) -> bool {
+    (path.ends_with("/build.rs") && !path.contains("/src/"))
+        || path.split('/').any(|part| {
+            let stem = part.trim_end_matches(".rs");
+            stem == "tests" || stem.ends_with("_tests")
+        })
 }
 
 #[test]

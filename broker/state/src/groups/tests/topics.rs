@@ -149,8 +149,7 @@ fn a_full_group_leaves_new_topics_alone_until_there_is_room() {
     all.create(3, 2);
     all.create(4, 1);
     all.look();
-    let topics =
-        |all: &Coordinator| all.has("a").iter().map(|at| at.topic).collect::<std::collections::BTreeSet<_>>();
+    let topics = |all: &Coordinator| all.has("a").iter().map(|at| at.topic).collect::<BTreeSet<_>>();
     assert_eq!((all.has("a").len(), topics(&all)), (20_000, [topic(1), topic(2), topic(4)].into()));
     all.drop_topic(2);
     all.look();
