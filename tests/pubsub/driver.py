@@ -1,0 +1,65 @@
+"""The driver of the Python client: see programs.py."""
+
+import os
+import sys
+
+from google.api_core import exceptions, retry
+from google.cloud import pubsub_v1 as pubsub
+
+NAME, ENDPOINT = sys.argv[1:]
+# Shorter than the defaults, with which a kill can delay a message by a minute.
+LEASES = pubsub.types.FlowControl(min_duration_per_lease_extension=10, max_duration_per_lease_extension=10)
+RETRY = retry.Retry(retry.if_exception_type(exceptions.ServiceUnavailable, exceptions.Unknown, exceptions.Cancelled), initial=0.1, maximum=1)
+
+options = {"api_endpoint": ENDPOINT}
+publisher = pubsub.PublisherClient(publisher_options=pubsub.types.PublisherOptions(enable_message_ordering=True, retry=RETRY), client_options=options)
+subscriber = pubsub.SubscriberClient(client_options=options)
+
+
+def report(*words):
+    os.write(1, f"{NAME} {' '.join(words)}\n".encode())
+
+
+def topic(name):
+    report("created", publisher.create_topic(name=name).name)
+
+
+def subscription(name, topic):
+    guarantees = {"enable_message_ordering": "ordered" in name, "enable_exactly_once_delivery": "once" in name}
+    report("created", subscriber.create_subscription({"name": name, "topic": topic, **guarantees}).name)
+
+
+def publish(name, key, data):
+    def done(future):
+        if future.exception():
+            report("failed", name, repr(future.exception()))
+        else:
+            report("published", name, future.result(), data)
+
+    publisher.publish(name, data.encode(), ordering_key=key, copy=data).add_done_callback(done)
+
+
+def subscribe(name):
+    nacked = set()
+
+    def receive(message):
+        data = message.data.decode()
+        fields = name, message.message_id, message.ordering_key, data, message.attributes.get("copy", "")
+        if data.endswith("!") and data not in nacked:
+            nacked.add(data)
+            report("nack", *fields)
+            message.nack()
+        else:
+            report("ack", *fields)
+            message.ack_with_response().add_done_callback(lambda future: future.exception() or report("confirmed", *fields[:2]))
+
+    subscriber.subscribe(name, receive, LEASES).add_done_callback(lambda future: report("failed", name, repr(future.exception())))
+
+
+COMMANDS = {command.__name__: command for command in (topic, subscription, publish, subscribe)}
+for line in sys.stdin:
+    command, *arguments = line.split()
+    try:
+        COMMANDS[command](*arguments)
+    except exceptions.GoogleAPIError as error:
+        report("failed", arguments[0], repr(error))

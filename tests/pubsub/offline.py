@@ -1,0 +1,29 @@
+"""The environment that keeps Google's libraries away from Google, and from the credentials of the user who runs them."""
+
+import os
+
+from cluster import free_ports
+
+_INHERITED = ("GOOGLE_", "GCLOUD_", "GCE_", "CLOUDSDK_", "GRPC_", "OTEL_", "PUBSUB_EMULATOR_")
+
+
+def isolate() -> None:
+    """Changes the environment of this process and its children. A request to any other host ends at a closed loopback port."""
+    for name in list(os.environ):
+        if name.upper().startswith(_INHERITED) or name.upper().endswith("_PROXY"):
+            del os.environ[name]
+    port = free_ports(1)[0]
+    closed = f"127.0.0.1:{port}"
+    os.environ.update(
+        GOOGLE_APPLICATION_CREDENTIALS=os.devnull,
+        GOOGLE_CLOUD_PROJECT="shop",
+        NO_GCE_CHECK="true",
+        METADATA_SERVER_DETECTION="none",
+        GCE_METADATA_HOST=closed,
+        GCE_METADATA_IP=closed,
+        OTEL_SDK_DISABLED="true",
+        http_proxy=f"http://{closed}",
+        https_proxy=f"http://{closed}",
+        no_proxy="127.0.0.1",
+        JAVA_TOOL_OPTIONS=" ".join(f"-D{scheme}.proxyHost=127.0.0.1 -D{scheme}.proxyPort={port}" for scheme in ("http", "https")),
+    )
