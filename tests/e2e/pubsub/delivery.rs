@@ -162,3 +162,16 @@ async fn seek_restores_a_snapshot_or_a_time() {
         "different topics",
     );
 }
+
+#[tokio::test]
+async fn only_python_without_tls_gets_a_shortened_list_of_failed_ack_ids() {
+    let (stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
+    client.send(&["x"; 80]).await;
+    let stale = client.take(80).await;
+    client.set_deadline(&stale, 0).await.unwrap();
+    for (agent, listed) in [("grpc-python/1.0", 50), ("grpc-java-netty/1.0", 80)] {
+        let endpoint = Channel::from_shared(stage.broker.uri()).unwrap().user_agent(agent).unwrap();
+        let status = Client::over(endpoint.connect_lazy()).ack(&stale).await.unwrap_err();
+        assert_eq!(status.get_details_error_info().unwrap().metadata.len(), listed);
+    }
+}

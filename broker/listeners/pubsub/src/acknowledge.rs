@@ -38,16 +38,18 @@ pub(crate) fn deadline_action(field: &str, seconds: i32) -> Result<Action, Statu
 pub(crate) async fn acknowledge(
     context: &RequestContext,
     request: wire::AcknowledgeRequest,
+    listed_max: usize,
 ) -> Result<(), Status> {
-    unary(context, &request.subscription, &request.ack_ids, ACCEPT).await
+    unary(context, &request.subscription, &request.ack_ids, ACCEPT, listed_max).await
 }
 
 pub(crate) async fn modify_deadline(
     context: &RequestContext,
     request: wire::ModifyAckDeadlineRequest,
+    listed_max: usize,
 ) -> Result<(), Status> {
     let action = deadline_action("ack_deadline_seconds", request.ack_deadline_seconds)?;
-    unary(context, &request.subscription, &request.ack_ids, action).await
+    unary(context, &request.subscription, &request.ack_ids, action, listed_max).await
 }
 
 async fn unary(
@@ -55,21 +57,25 @@ async fn unary(
     subscription: &str,
     ids: &[String],
     action: Action,
+    listed_max: usize,
 ) -> Result<(), Status> {
     let queue = Kind::Subscription.parse("subscription", subscription)?.local;
     if ids.is_empty() {
         return Err(invalid("ack_ids", "at least one ack ID is required"));
     }
     check_count("ack_ids", ids.len(), ACK_IDS_MAX).map_err(failed)?;
-    let errors =
-        settle(context, &queue, ids, &vec![action; ids.len()]).await.map_err(|it| none_applied(it, ids))?;
+    let errors = settle(context, &queue, ids, &vec![action; ids.len()])
+        .await
+        .map_err(|it| none_applied(it, ids, listed_max))?;
     let failures = ids.iter().zip(errors).filter_map(|(id, error)| match error? {
         SettleError::InvalidToken => Some((id, INVALID)),
         _ if !is_exactly_once(id) => None,
         SettleError::Waiting => Some((id, UNORDERED)),
         _ => Some((id, INVALID)),
     });
-    let failures: Vec<_> = failures.collect();
+    let mut failures: Vec<_> = failures.collect();
+    // If the list is cut, those that the client can retry matter most.
+    failures.sort_by_key(|(_, reason)| *reason != UNORDERED);
     let Some((first, reason)) = failures.first() else {
         return Ok(());
     };
@@ -80,6 +86,7 @@ async fn unary(
         _ => "has expired, or was not issued by this subscription",
     };
     let message = format!("{} of {} ack IDs failed: {:?} {why}", failures.len(), ids.len(), shown(first));
+    failures.truncate(listed_max);
     Err(with_failures(Code::InvalidArgument, &message, &failures))
 }
 
@@ -88,10 +95,11 @@ pub(crate) fn is_exactly_once(id: &str) -> bool {
 }
 
 /// The error of a whole request. A client may report success for an ID that the details do not list.
-fn none_applied(status: Status, ids: &[String]) -> Status {
+fn none_applied(status: Status, ids: &[String], listed_max: usize) -> Status {
     let is_transient = matches!(status.code(), Code::Unavailable | Code::ResourceExhausted);
     let reason = if is_transient { UNAVAILABLE } else { REJECTED };
-    let failures: Vec<_> = ids.iter().filter(|id| is_exactly_once(id)).map(|id| (id, reason)).collect();
+    let failures: Vec<_> =
+        ids.iter().filter(|id| is_exactly_once(id)).map(|id| (id, reason)).take(listed_max).collect();
     if failures.is_empty() { status } else { with_failures(status.code(), status.message(), &failures) }
 }
 
@@ -173,7 +181,7 @@ mod tests {
     #[test]
     fn an_outage_lists_every_exactly_once_id_as_transient() {
         let ids = [id(1, 0).encode(), id(1, 1).encode()];
-        let status = none_applied(Status::unavailable("election"), &ids);
+        let status = none_applied(Status::unavailable("election"), &ids, ACK_IDS_MAX);
         assert_eq!(status.code(), Code::Unavailable);
         let reasons = status.get_details_error_info().unwrap().metadata;
         assert!(ids.iter().all(|id| reasons[id].starts_with("TRANSIENT_")));

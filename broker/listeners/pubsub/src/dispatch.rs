@@ -16,7 +16,9 @@ use tonic::codegen::{Service, http};
 use tonic::server::Grpc;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::limits::{DEADLINE_MARGIN_MS, PUBLISH_BYTES_MAX, REQUEST_BYTES_MAX};
+use crate::limits::{
+    ACK_IDS_MAX, DEADLINE_MARGIN_MS, PUBLISH_BYTES_MAX, PYTHON_ACK_IDS_LISTED, REQUEST_BYTES_MAX,
+};
 use crate::push::Push;
 use crate::status::invalid;
 use crate::streaming_pull::{self, Responses};
@@ -59,8 +61,9 @@ pub(crate) fn serve(
     }
     let timeout = request.headers().get("grpc-timeout").and_then(|value| value.to_str().ok());
     let patience = timeout.and_then(patience).unwrap_or(Duration::MAX);
+    let listed_max = listed_ack_ids_max(&request);
     let handler = move |message: Bytes| -> Task<Result<Vec<u8>, Status>> {
-        Box::pin(async move { unary(&context, &push, uri.path(), patience, message).await })
+        Box::pin(async move { unary(&context, &push, uri.path(), patience, listed_max, message).await })
     };
     Box::pin(async move { grpc.unary(Once(Some(Box::new(handler))), request).await })
 }
@@ -70,6 +73,7 @@ async fn unary(
     push: &Push,
     path: &str,
     patience: Duration,
+    listed_max: usize,
     message: Bytes,
 ) -> Result<Vec<u8>, Status> {
     // A request counts against its client's memory until it is served: it may have arrived in far fewer bytes.
@@ -89,8 +93,8 @@ async fn unary(
         "Publisher/ListTopicSubscriptions" => call!(lists::topic_subscriptions),
         "Publisher/ListTopicSnapshots" => call!(lists::topic_snapshots),
         "Subscriber/Pull" => call!(pull::pull, patience),
-        "Subscriber/Acknowledge" => call!(acknowledge::acknowledge),
-        "Subscriber/ModifyAckDeadline" => call!(acknowledge::modify_deadline),
+        "Subscriber/Acknowledge" => call!(acknowledge::acknowledge, listed_max),
+        "Subscriber/ModifyAckDeadline" => call!(acknowledge::modify_deadline, listed_max),
         "Subscriber/CreateSubscription" => call!(subscriptions::create, push),
         "Subscriber/UpdateSubscription" => call!(subscriptions::update, push),
         "Subscriber/ModifyPushConfig" => call!(subscriptions::modify_push_config, push),
@@ -112,6 +116,14 @@ async fn unary(
 
 pub(crate) fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
     T::decode(message).map_err(|error| invalid("request", error.to_string()))
+}
+
+/// How many failed ack IDs an error may list. With the emulator setting, Python's client discards a large error and reports
+/// success. It never reports success for an unlisted ID, as other clients may.
+fn listed_ack_ids_max(request: &http::Request<Body>) -> usize {
+    let agent = request.headers().get(http::header::USER_AGENT).and_then(|value| value.to_str().ok());
+    let is_python = agent.is_some_and(|agent| agent.contains("grpc-python"));
+    if is_python && request.uri().scheme_str() == Some("http") { PYTHON_ACK_IDS_LISTED } else { ACK_IDS_MAX }
 }
 
 /// How long a call with this `grpc-timeout` may wait, so that its response still arrives in time.

@@ -6,7 +6,7 @@
 //! # Invariants
 //! * An unsupported field that would change behaviour is rejected by name.
 //! * Elections and shutdowns are `UNAVAILABLE`, because most other codes stop a subscriber permanently.
-//! * With exactly-once delivery, an error lists every ack ID that may not have been applied.
+//! * With exactly-once delivery, an error never lets a client conclude that a failed ack ID has succeeded.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 

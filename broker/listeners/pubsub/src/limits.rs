@@ -21,6 +21,9 @@ pub const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 /// Ack IDs in one request: what a queue settles in one call. The official clients send at most 3,000.
 pub const ACK_IDS_MAX: usize = 10_000;
 
+/// Failed ack IDs that fit in 8 KiB of metadata, which is what Python's client accepts with the emulator setting.
+pub const PYTHON_ACK_IDS_LISTED: usize = 50;
+
 /// A longer ack ID is not repeated in an error's details. Valid ones have 55 bytes.
 pub const ACK_ID_BYTES_SHOWN: usize = 256;
 
