@@ -28,12 +28,13 @@ for client in "$@"; do
     *) echo "unknown client '$client': use python, go, java or node" >&2; exit 2 ;;
     esac
 done
+# Without cached bytecode, each driver takes seconds to import the library.
+unset PYTHONDONTWRITEBYTECODE
+export PYTHONPYCACHEPREFIX=$scratch/pycache
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${packages[@]}"
 
 CAUDAL_BIN=$(realpath "$(command -v "$CAUDAL_BIN")")
 export CAUDAL_BIN PUBSUB_CLIENTS="$*" PATH=$scratch:$PATH NODE_PATH=$scratch/node_modules
-# Without cached bytecode, each driver takes seconds to import the library.
-unset PYTHONDONTWRITEBYTECODE
-export PYTHONPYCACHEPREFIX=$scratch/pycache PYTHONPATH=$here:$here/../faults
+export PYTHONPATH=$here:$here/../faults
 "$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" --tb short "${tests[@]}"

@@ -112,6 +112,17 @@ def test_exactly_once_rejects_only_the_ack_id_that_has_expired(project):
     assert project.drain(subscription) == []
 
 
+def test_the_error_for_many_stale_ack_ids_fits_the_metadata_limit_of_the_client(project):
+    """The library's subscriber reports success if it cannot read the details."""
+    subscription = project.subscribe(enable_exactly_once_delivery=True)
+    project.publish_request(*[{"data": b"a"}] * 200)
+    received = project.pull(subscription, 200)
+    project.nack(subscription, *received)
+    with pytest.raises(exceptions.InvalidArgument) as failure:
+        project.ack(subscription, *received)
+    assert set(failure.value.metadata.values()) == {"PERMANENT_FAILURE_INVALID_ACK_ID"}
+
+
 def test_without_exactly_once_a_late_acknowledgement_counts(project):
     subscription = project.subscribe()
     project.publish(b"a")
