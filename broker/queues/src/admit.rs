@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::limits::{
-    GROWN_BYTES_MAX, ITEM_BYTES, LEASE_RECORDS_MAX, OPEN_BYTES_SHARED, OPEN_RECORDS_RESERVED,
-    PARKED_KEYS_MAX, READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
+    GROWN_BYTES_MAX, ITEM_BYTES, OPEN_BYTES_SHARED, OPEN_RECORDS_MAX, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX,
+    READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
 };
 use crate::queue::{Queue, Usage};
 use crate::window::{Editor, NO_KEY, Record, State, Window};
@@ -25,10 +25,12 @@ impl Queues {
         let all = all.filter(|it| self.usage.fixed_bytes < GROWN_BYTES_MAX || queue.windows.contains_key(it));
         let (all, unread) = (all.collect::<Vec<_>>(), Window::default());
         let shares = 2 * all.len() as u64;
+        // Partitions without receivers must leave most of the queue to the others.
+        let records = (u64::from(OPEN_RECORDS_MAX) / 2 / shares.max(1)).clamp(1, READ_AHEAD_RECORDS / 2);
+        // Rounded, so that the demand does not change with every record that is finished.
+        let records = records.min(1 << space.ilog2());
         for partition in all {
             let window = queue.windows.get(&partition).unwrap_or(&unread);
-            // Rounded, so that the demand does not change with every record that is finished.
-            let records = (READ_AHEAD_RECORDS / shares).max(LEASE_RECORDS_MAX.into()).min(1 << space.ilog2());
             let has_space = |key: &u64| {
                 let open = window.keys.get(key).map_or(0, |key| key.offsets.len());
                 open <= queue.definition.rules.key_records_max as usize / 2

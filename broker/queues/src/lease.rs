@@ -3,7 +3,9 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::ledger::OpenLease;
-use crate::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, OPEN_BYTES_MAX, RECEIVER_BYTES_MAX};
+use crate::limits::{
+    LEASE_BYTES_MAX, LEASE_RECORDS_MAX, OPEN_BYTES_MAX, READ_AHEAD_BYTES, RECEIVER_BYTES_MAX,
+};
 use crate::queue::Queue;
 use crate::window::{Record, State, Window};
 use crate::{Lease, Leased, Partition, Queues, Span};
@@ -83,7 +85,10 @@ impl Selection {
             // A record that is delivered again is the only one of its key.
             let key = window.keys.get(&record.key).filter(|_| record.deliveries == 0);
             let later = key.into_iter().flat_map(|key| key.offsets.iter().skip(1));
+            // Records that lie far apart would make each lease read much of the log.
+            let reach = READ_AHEAD_BYTES / u64::from(record.bytes.max(1));
             let mut later = later
+                .take_while(|offset| offset.abs_diff(first) <= reach)
                 .map(|offset| (*offset, window.open[offset]))
                 .take_while(|(_, record)| record.state == State::Ready && record.deliveries == 0);
             self.add(partition, first, record)

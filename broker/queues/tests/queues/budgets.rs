@@ -146,3 +146,13 @@ fn failing_queues_do_not_make_another_forget_its_leases() {
     }
     assert_eq!(lose(4, 1, 2), []);
 }
+
+#[test]
+fn reading_ahead_in_many_partitions_does_not_fill_the_queue() {
+    let queue = Scene::new(rules(), &[]);
+    for partitions in [1, 200, 10_000] {
+        let scans = queue.queues.demand(&queue.name, |_| partitions).unwrap().scans;
+        assert!(scans.iter().all(|scan| scan.records > 0));
+        assert!(scans.iter().map(|scan| scan.records).sum::<u64>() <= u64::from(OPEN_RECORDS_MAX / 4));
+    }
+}
