@@ -79,37 +79,38 @@ type Letter = (DeadRecord, v1::Record);
 
 impl Mover {
     async fn run(mut self) {
-        while self.pass().await == Ok(true) {
+        while let Ok(Some(moved)) = self.pass().await {
             let error = self.error.take().unwrap_or_default();
             let before = self.context.queues.movers.0.lock().insert(self.queue.clone(), error.clone());
-            if !error.is_empty() {
-                if before.is_none_or(|before| before.is_empty()) {
-                    tracing::warn!(queue = ?self.queue, "cannot write dead letters, and keeps trying: {error}");
-                }
+            if !error.is_empty() && before.is_none_or(|before| before.is_empty()) {
+                tracing::warn!(queue = ?self.queue, "cannot write dead letters, and keeps trying: {error}");
+            }
+            if moved == 0 {
                 sleep(DEAD_LETTER_RETRY).await;
             }
         }
         self.context.queues.movers.0.lock().remove(&self.queue);
     }
 
-    /// Tries each dead record once. Returns whether there were any.
-    async fn pass(&mut self) -> Result<bool, Refusal> {
-        let mut after = None;
+    /// Tries each dead record once. Returns how many were moved; `None` if there were none to try.
+    async fn pass(&mut self) -> Result<Option<usize>, Refusal> {
+        let (mut after, mut moved) = (None, 0);
         loop {
             let request = Request::new(&self.queue, Action::Dead(after.unwrap_or_default()));
             let response = self.context.coordinate_here(request).await?;
             let (definition, dead) = response.definition.zip(response.dead).ok_or_else(mismatched_reply)?;
-            let Some(last) = dead.records.last() else { return Ok(after.is_some()) };
+            let Some(last) = dead.records.last() else { return Ok(after.map(|_| moved)) };
             after = Some(*last);
             match self.write(&definition, &dead.records).await {
                 Ok(records) if records.is_empty() => {}
                 Ok(records) => {
+                    moved += records.len();
                     let written = Action::DeadLettered(DeadRecords { mark: dead.mark, records });
                     self.context.coordinate_here(Request::new(&self.queue, written)).await?;
                 }
                 Err(refusal) => {
                     self.error = Some(refusal.to_string());
-                    return Ok(true);
+                    return Ok(Some(moved));
                 }
             }
         }
@@ -123,9 +124,16 @@ impl Mover {
     ) -> Result<Vec<DeadRecord>, Refusal> {
         let owner = self.context.as_stored_caller(&definition.owner)?.needing(Needs::Topic(Operation::Write));
         let target = owner.topic_by_name(&definition.rules.dead_letter_topic)?;
-        owner.check_reader(dead.iter().filter_map(|record| definition.topic(record.partition.topic)))?;
-        let mut written = Vec::new();
-        for (partition, letters) in batches(&target, self.letters(definition, dead).await) {
+        // A member of a share group can add a topic that the owner may not read.
+        let mut readable = Vec::new();
+        for of_topic in dead.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
+            match owner.check_reader(definition.topic(of_topic[0].partition.topic).into_iter()) {
+                Ok(()) => readable.extend_from_slice(of_topic),
+                Err(refusal) => self.error = Some(refusal.to_string()),
+            }
+        }
+        let (mut writing, mut written) = (JoinSet::new(), Vec::new());
+        for (partition, letters) in batches(&target, self.letters(definition, &readable).await) {
             let (dead, records): (Vec<_>, Vec<_>) = letters.into_iter().unzip();
             let item = v1::ProduceItem {
                 topic: Some(v1::TopicRef {
@@ -135,8 +143,11 @@ impl Mover {
                 data: Some(v1::produce_item::Data::Records(v1::PlainRecords { records })),
             };
             let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
-            match owner.relay_produce(request, PATIENCE).await?.results.pop().and_then(|result| result.result)
-            {
+            let owner = owner.for_long_poll();
+            writing.spawn(async move { (dead, owner.relay_produce(request, PATIENCE).await) });
+        }
+        for (dead, response) in writing.join_all().await {
+            match response?.results.pop().and_then(|result| result.result) {
                 Some(v1::produce_result::Result::Receipt(_)) => written.extend(dead),
                 Some(v1::produce_result::Result::Error(error)) => self.error = Some(error.message),
                 None => return Err(mismatched_reply()),
