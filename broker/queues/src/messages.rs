@@ -148,6 +148,8 @@ messages! {
         span: Span = 3 (message, required),
         outcome: i32 = 4 (enumeration = "Outcome"),
         duration_ms: Option<u32> = 5 (uint32, optional),
+        /// With lease 0: the receiver's leases after this one are not meant.
+        newest: Option<u64> = 6 (uint64, optional),
     }
 
     /// Dead records, in ascending order.

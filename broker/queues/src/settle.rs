@@ -86,6 +86,7 @@ impl Settling<'_> {
     ) {
         let is_own = |lease: u64| match settlement.lease {
             0 if self.unseen == Some(lease) => false,
+            0 if settlement.newest.is_some_and(|newest| newest < lease) => false,
             0 => editor.ledger.leases.get(&lease).is_some_and(|lease| lease.receiver == self.receiver),
             named => named == lease,
         };

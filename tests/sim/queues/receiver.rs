@@ -45,7 +45,7 @@ impl Receiver {
         for leased in &response.leased {
             for span in (leased.span.first..=leased.span.last).map(Span::of) {
                 let (lease, partition, outcome) = (response.lease, leased.partition, Outcome::Accept.into());
-                let settlement = Settlement { lease, partition, span, outcome, duration_ms: None };
+                let settlement = Settlement { lease, partition, span, outcome, ..Settlement::default() };
                 self.held.push(settlement.clone());
                 self.received.push(settlement);
             }

@@ -81,7 +81,12 @@ impl RequestContext {
     pub(super) async fn at_coordinator(&self, request: Request) -> Result<Response, Failed> {
         let (context, mut failing_since) = (self.for_queues(), None);
         loop {
-            let failed = match context.attempt(&request).await {
+            let attempt = tokio::select! {
+                biased;
+                attempt = context.attempt(&request) => attempt,
+                () = self.stopping(), if is_lease(&request) => return Err(Refusal::ShuttingDown.into()),
+            };
+            let failed = match attempt {
                 // The queue was created while its absence was being confirmed.
                 Ok(response) if response.outdated && request.revision == 0 => Refusal::LeaderNotReady.into(),
                 Ok(response) => return Ok(response),
@@ -91,7 +96,9 @@ impl RequestContext {
             let failed = match error.reason() {
                 Reason::DiskFull | Reason::Throttled => return Err(failed),
                 // The client has not chosen the broker that said this.
-                Reason::NotCoordinator | Reason::PartitionClosed => Refusal::LeaderNotReady.into(),
+                Reason::NotCoordinator | Reason::NotLeader | Reason::PartitionClosed => {
+                    Refusal::LeaderNotReady.into()
+                }
                 // A stream that was reset has no reason of its own.
                 Reason::Internal if matches!(failed, Failed::There(_)) => Refusal::UnknownOutcome.into(),
                 _ if error.retriable => failed,
@@ -138,7 +145,6 @@ impl RequestContext {
         let response = tokio::select! {
             response = timeout(COORDINATOR_WAIT, Box::pin(call)) => response.map_err(|_| Refusal::TimedOut)?,
             () = replaced => return Err(Refusal::UnknownOutcome.into()),
-            () = self.stopping(), if is_lease(request) => return Err(Refusal::ShuttingDown.into()),
         };
         match response {
             Err(Failed::There(status)) if status.code() == tonic::Code::Unimplemented => {

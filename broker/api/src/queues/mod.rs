@@ -25,7 +25,7 @@ use caudal_proto::v1;
 
 pub use self::dead_letters::headers;
 pub use self::receive::Received;
-pub use self::settle::receiver_token;
+pub use self::settle::{receiver_token, receiver_token_up_to};
 use crate::RequestContext;
 use crate::groups::coordinator::group;
 

@@ -14,16 +14,25 @@ use crate::RequestContext;
 use crate::limits::INFLATE_BYTES_MAX;
 use crate::records::convert;
 
-/// The partitions whose last read has failed, each with the time until which it is left out.
+/// The partitions whose last read for a queue has failed, each with the time until which it is left out.
 #[derive(Default)]
-pub(super) struct Unreadable(Mutex<BTreeMap<Partition, u64>>);
+pub(super) struct Unreadable(Mutex<BTreeMap<(String, Partition), u64>>);
 
 impl Unreadable {
+    /// A partition that is slow to fail takes at most half of the receivers' time.
+    pub(super) fn note(&self, queue: &str, readings: &[Reading], now_ms: u64, elapsed_ms: u64) {
+        for failed in readings.iter().filter(|reading| reading.error.is_some()) {
+            self.0
+                .lock()
+                .insert((queue.to_owned(), failed.partition), now_ms + elapsed_ms.max(UNREADABLE_MS.into()));
+        }
+    }
+
     /// In ascending order.
-    pub(super) fn at(&self, now_ms: u64) -> Vec<Partition> {
+    pub(super) fn at(&self, queue: &str, now_ms: u64) -> Vec<Partition> {
         let mut partitions = self.0.lock();
         partitions.retain(|_, until_ms| now_ms < *until_ms);
-        partitions.keys().copied().collect()
+        partitions.keys().filter(|key| key.0 == queue).map(|key| key.1).collect()
     }
 }
 
@@ -141,9 +150,6 @@ impl RequestContext {
                     failed => {
                         let behind = || "the partition's leader does not show the record yet".to_owned();
                         reading.error = Some(failed.err().unwrap_or_else(behind));
-                        // A partition that is slow to fail takes at most half of the receivers' time.
-                        let until_ms = now_ms + (now_ms - since_ms).max(UNREADABLE_MS.into());
-                        self.queues.unreadable.0.lock().insert(reading.partition, until_ms);
                     }
                 }
             }

@@ -7,7 +7,8 @@ use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{
-    Action, Definition, Exchange, Lease, Outcome, Partition, Request, Response, Settlement, Topic,
+    Action, Definition, Exchange, Lease, Outcome, Partition, Request, Response, Rules, Settlement, Span,
+    Topic,
 };
 use caudal_broker_state::Quota;
 use caudal_proto::v1;
@@ -86,7 +87,8 @@ impl RequestContext {
                     continue;
                 }
                 response.failures = failures(&exchange, &leased.failures);
-                response.leased = self.leased_records(&request, &definition, &leased).await?;
+                response.leased =
+                    self.leased_records(&request, &definition, &leased, response.lease_ms).await?;
                 abandon.dismiss();
             }
             let waits = exchange.settlements.is_empty() && self.clock.now().mono_ms < deadline_ms;
@@ -127,8 +129,7 @@ impl RequestContext {
         deadline_ms: u64,
     ) -> Result<Lease, Refusal> {
         let now_ms = self.clock.now().mono_ms;
-        let mut excluded = self.queues.unreadable.at(now_ms);
-        excluded.retain(|partition| definition.topic(partition.topic).is_some());
+        let excluded = self.queues.unreadable.at(&request.queue, now_ms);
         let wait_ms = deadline_ms.saturating_sub(now_ms) as u32;
         let or = |value: u32, default: u32| if value == 0 { default } else { value };
         Ok(Lease {
@@ -164,23 +165,47 @@ impl RequestContext {
         Ok(partitions)
     }
 
+    /// Reads a lease's records, and settles those that the receiver does not get.
+    async fn read_lease(
+        &self,
+        queue: &str,
+        rules: &Rules,
+        leased: &Response,
+        lease_ms: u32,
+    ) -> Result<Vec<Reading>, Failed> {
+        let mut since_ms = self.clock.now().mono_ms;
+        if let Some(slot) = self.slot() {
+            slot.builds(leased.leased.iter().map(|span| span.bytes as usize).sum()).await;
+        }
+        let readings = self.read_leased(rules, &leased.leased).await;
+        let now_ms = self.clock.now().mono_ms;
+        self.queues.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
+        let mut settlements: Vec<Settlement> =
+            readings.iter().flat_map(|it| undelivered(it, leased.lease)).collect();
+        // After a slow read, the lease may have expired and another receiver may have the records.
+        if now_ms - since_ms > u64::from(lease_ms / 4) {
+            settlements.extend(readings.iter().flat_map(|it| extensions(it, leased.lease, lease_ms)));
+            since_ms = now_ms;
+        }
+        if !settlements.is_empty() {
+            let exchange = Exchange { settlements, ..Exchange::default() };
+            let settled = self.at_coordinator(Request::new(queue, Action::Exchange(exchange))).await?;
+            if !settled.failures.is_empty() || self.clock.now().mono_ms - since_ms > lease_ms.into() {
+                return Err(Refusal::TimedOut.into());
+            }
+        }
+        Ok(readings)
+    }
+
     async fn leased_records(
         &self,
         request: &v1::ReceiveRequest,
         definition: &Definition,
         leased: &Response,
+        lease_ms: u32,
     ) -> Result<Vec<v1::LeasedRecords>, Failed> {
         let bytes: u64 = leased.leased.iter().map(|span| span.bytes).sum();
-        if let Some(slot) = self.slot() {
-            slot.builds(bytes as usize).await;
-        }
-        let mut readings = self.read_leased(&definition.rules, &leased.leased).await;
-        let settlements: Vec<Settlement> =
-            readings.iter().flat_map(|it| undelivered(it, leased.lease)).collect();
-        if !settlements.is_empty() {
-            let exchange = Exchange { settlements, ..Exchange::default() };
-            self.at_coordinator(Request::new(&request.queue, Action::Exchange(exchange))).await?;
-        }
+        let mut readings = self.read_lease(&request.queue, &definition.rules, leased, lease_ms).await?;
         readings.retain(|reading| !reading.found.is_empty());
         let (as_records, lease, queue) =
             (request.format() == v1::FetchFormat::Records, leased.lease, request.queue.clone());
@@ -216,6 +241,17 @@ fn undelivered(reading: &Reading, lease: u64) -> impl Iterator<Item = Settlement
         partition: reading.partition,
         span,
         outcome: outcome.into(),
-        duration_ms: None,
+        ..Settlement::default()
+    })
+}
+
+fn extensions(reading: &Reading, lease: u64, lease_ms: u32) -> impl Iterator<Item = Settlement> {
+    reading.found.iter().map(move |found| Settlement {
+        lease,
+        partition: reading.partition,
+        span: Span { first: found.first_offset, last: found.last_offset },
+        outcome: Outcome::Extend.into(),
+        duration_ms: Some(lease_ms),
+        newest: None,
     })
 }

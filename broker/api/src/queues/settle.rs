@@ -22,6 +22,14 @@ pub fn receiver_token(queue: &str, partition: PartitionId) -> Bytes {
     token(queue, 0, partition)
 }
 
+/// As [`receiver_token`], without the leases that are newer than this token's.
+pub fn receiver_token_up_to(queue: &str, newest: &[u8]) -> Option<Bytes> {
+    parse_token(queue, newest).map(|(lease, partition)| token(queue, UP_TO + lease % UP_TO, partition))
+}
+
+/// Marks the lease in such a token.
+const UP_TO: u64 = 1 << 63;
+
 fn checksum(queue: &str, fields: &[u8]) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(queue.as_bytes());
@@ -82,7 +90,7 @@ pub(super) fn failures(exchange: &Exchange, failures: &[Failure]) -> Vec<v1::Set
 }
 
 /// Stands for an invalid token: no coordinator issues this lease.
-const NO_LEASE: u64 = u64::MAX;
+const NO_LEASE: u64 = UP_TO - 1;
 
 impl RequestContext {
     /// # Errors
@@ -114,7 +122,8 @@ impl RequestContext {
             let (lease, partition) = known.unwrap_or_else(|| self.check_token(queue, &settlement.token))?;
             last = Some((&settlement.token, (lease, partition)));
             exchange.settlements.push(Settlement {
-                lease,
+                lease: if lease < UP_TO { lease } else { 0 },
+                newest: lease.checked_sub(UP_TO),
                 partition: partition.into(),
                 span: Span { first: settlement.first_offset, last: settlement.last_offset },
                 outcome: outcome(settlement)?.into(),

@@ -81,6 +81,7 @@ impl Generator {
             span: self.span(),
             outcome: if self.below(3) == 0 { Outcome::Accept.into() } else { self.number(7) as i32 },
             duration_ms: self.list(1, |it| it.number(3) as u32).pop(),
+            newest: self.leases.first().copied().filter(|lease| lease % 2 == 0),
         }
     }
 

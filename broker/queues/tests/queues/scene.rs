@@ -45,7 +45,7 @@ pub(crate) fn up_to(records: u32) -> Lease {
 
 pub(crate) fn settlement(lease: u64, offsets: RangeInclusive<i64>, outcome: Outcome) -> Settlement {
     let span = Span { first: *offsets.start(), last: *offsets.end() };
-    Settlement { lease, partition: FIRST, span, outcome: outcome.into(), duration_ms: None }
+    Settlement { lease, partition: FIRST, span, outcome: outcome.into(), ..Settlement::default() }
 }
 
 /// The offset and the delivery count of each record.

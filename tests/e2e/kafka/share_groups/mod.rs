@@ -135,3 +135,14 @@ async fn malformed_requests_acknowledge_nothing() {
         assert_eq!(a.client.ask(2, &request).await.error_code, code);
     }
 }
+
+#[tokio::test]
+async fn closing_an_old_session_leaves_the_records_of_the_new_one() {
+    let (stage, mut old) = prepared(&[]).await;
+    old.take(4).await;
+    let mut new = join(&stage, "a").await;
+    assert_eq!(new.take(4).await, [(0, 2), (1, 2), (2, 2), (3, 2)]);
+    old.epoch = -1;
+    assert_eq!(old.acknowledge(&[]).await, ErrorCode::NONE);
+    assert_eq!(new.acknowledge(&[(0, 3, &[ACCEPT])]).await, ErrorCode::NONE);
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem::take;
 
 use bytes::Bytes;
-use caudal_broker_api::queues::receiver_token;
+use caudal_broker_api::queues::{receiver_token, receiver_token_up_to};
 use caudal_broker_api::topics::{PartitionId, TopicId};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::share_acknowledge::{AcknowledgementBatch, Topic};
@@ -12,7 +12,7 @@ use caudal_kafka::messages::share_fetch::{AcquiredRecords, PartitionResult, Requ
 use caudal_proto::v1;
 use uuid::Uuid;
 
-use super::session::Session;
+use super::session::{Session, release};
 use super::{ShareError, acknowledgements};
 use crate::Kafka;
 use crate::limits::{FETCH_WAIT_MS_MAX, ITEMS_PER_REQUEST_MAX};
@@ -100,7 +100,7 @@ impl<'a> Exchange<'a> {
         if self.settlements.len() + new.len() > ITEMS_PER_REQUEST_MAX {
             self.settle().await?;
         }
-        self.settlements.extend(new.iter().map(|id| self.session.release(**id, i64::MAX)));
+        self.settlements.extend(new.iter().map(|id| release(receiver_token(&self.session.group, **id))));
         let receive = self.receive_request(request, &readable);
         let response = match self.kafka.context.receive(receive).await {
             Ok(received) => received.response,
@@ -162,8 +162,8 @@ impl<'a> Exchange<'a> {
     fn deliver(&mut self, leased: v1::LeasedRecords) {
         let topic = TopicId(Uuid::from_slice(&leased.topic_id).unwrap_or_default());
         let id = PartitionId { topic, partition: leased.partition };
-        let highest = &mut self.session.partitions.entry(id).or_default().highest_delivered;
-        *highest = leased.spans.last().map(|span| span.last_offset).max(*highest);
+        self.session.partitions.entry(id).or_default().delivered =
+            receiver_token_up_to(&self.session.group, &leased.token);
         let result = self.results.entry(id).or_default();
         result.records.0.extend(leased.batches);
         result.acquired_records.extend(leased.spans.iter().map(|span| AcquiredRecords {

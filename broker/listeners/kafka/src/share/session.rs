@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use caudal_broker_api::queues::receiver_token;
+use bytes::Bytes;
 use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1;
@@ -20,7 +20,7 @@ pub(super) const OPEN: i32 = 0;
 pub(super) const CLOSE: i32 = -1;
 
 /// The memory of one partition of a session.
-const PARTITION_BYTES: usize = 80;
+const PARTITION_BYTES: usize = 128;
 
 /// Never contended, since a connection handles one request at a time. The session outlives a request that is cancelled.
 #[derive(Default)]
@@ -42,7 +42,8 @@ pub(super) struct Partition {
     pub(super) is_fetched: bool,
     /// Whether the records that the member acquired in other sessions have been released.
     pub(super) is_taken_over: bool,
-    pub(super) highest_delivered: Option<i64>,
+    /// Settles what this session has delivered, but not what a later session of the member has.
+    pub(super) delivered: Option<Bytes>,
 }
 
 impl Session {
@@ -82,19 +83,8 @@ impl Session {
 
     pub(super) fn forget(&mut self, id: PartitionId) {
         match self.partitions.get_mut(&id) {
-            Some(partition) if partition.highest_delivered.is_some() => partition.is_fetched = false,
+            Some(partition) if partition.delivered.is_some() => partition.is_fetched = false,
             _ => _ = self.partitions.remove(&id),
-        }
-    }
-
-    /// Releases what the member holds up to an offset. There is no backoff, because no application has failed on the records.
-    pub(super) fn release(&self, id: PartitionId, last_offset: i64) -> v1::Settlement {
-        v1::Settlement {
-            token: receiver_token(&self.group, id),
-            first_offset: 0,
-            last_offset,
-            outcome: v1::Outcome::Release.into(),
-            duration_ms: Some(0),
         }
     }
 
@@ -103,13 +93,17 @@ impl Session {
     }
 }
 
-/// Ends a session and releases its records. Later offsets stay: the member may already hold them in a new session.
+/// Releases all records of a token. There is no backoff, because no application has failed on them.
+pub(super) fn release(token: Bytes) -> v1::Settlement {
+    let outcome = v1::Outcome::Release.into();
+    v1::Settlement { token, first_offset: 0, last_offset: i64::MAX, outcome, duration_ms: Some(0) }
+}
+
+/// Ends a session and releases its records.
 pub(super) async fn close(kafka: &Kafka, slot: &mut Option<Box<Session>>) {
     let Some(session) = slot else { return };
-    let partitions = session.partitions.iter();
-    let held: Vec<_> = partitions
-        .filter_map(|(id, partition)| Some(session.release(*id, partition.highest_delivered?)))
-        .collect();
+    let held: Vec<_> =
+        session.partitions.values().filter_map(|it| it.delivered.clone().map(release)).collect();
     if !held.is_empty()
         && let Err(failed) = kafka.context.settle(session.settle_request(held)).await
     {
