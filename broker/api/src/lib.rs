@@ -45,3 +45,6 @@ pub mod topics;
 pub mod transactions;
 
 pub use self::context::RequestContext;
+
+/// The future of a large call. As an `async fn`, the call would be compiled again in every listener that awaits it.
+pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -14,10 +14,10 @@ use tokio::time::sleep;
 
 use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
-use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, shown};
 use crate::limits::RELAY_PAUSE_MS;
+use crate::{Boxed, RequestContext};
 
 /// A new definition, on the basis of the revision in it.
 struct Change<'a> {
@@ -46,121 +46,138 @@ fn audited<'a>(
 impl RequestContext {
     /// # Errors
     /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
-    pub async fn create_queue(&self, request: v1::CreateQueueRequest) -> Result<v1::Queue, Failed> {
-        let v1::CreateQueueRequest { queue: ref name, share_group, validate_only, .. } = request;
-        self.on_queue(Operation::AlterConfigs, name)?;
-        if request.topics.is_empty() && !share_group {
-            return Err(invalid("topics", "a queue needs at least one topic").into());
-        }
-        let added = self.readable_topics(&request.topics).await?.into_iter().collect::<Result<_, _>>()?;
-        let mut definition = self.definition_or_new(name, share_group).await?;
-        let exists = || GroupRefusal::QueueExists { queue: name.clone() };
-        if definition.revision != 0 {
-            return Err(Refusal::from(exists()).into());
-        }
-        definition.settings.extend(request.settings);
-        definition.annotations.extend(request.annotations);
-        let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
-        let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
-        let change = Change { name, definition, added, start, takes_over: true, validate_only, what };
-        self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
+    pub fn create_queue(&self, request: v1::CreateQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
+        Box::pin(async move {
+            let v1::CreateQueueRequest { queue: ref name, share_group, validate_only, .. } = request;
+            self.on_queue(Operation::AlterConfigs, name)?;
+            if request.topics.is_empty() && !share_group {
+                return Err(invalid("topics", "a queue needs at least one topic").into());
+            }
+            let added = self.readable_topics(&request.topics).await?.into_iter().collect::<Result<_, _>>()?;
+            let mut definition = self.definition_or_new(name, share_group).await?;
+            let exists = || GroupRefusal::QueueExists { queue: name.clone() };
+            if definition.revision != 0 {
+                return Err(Refusal::from(exists()).into());
+            }
+            definition.settings.extend(request.settings);
+            definition.annotations.extend(request.annotations);
+            let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
+            let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
+            let change = Change { name, definition, added, start, takes_over: true, validate_only, what };
+            self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
+        })
     }
 
     /// # Errors
     /// The queue does not exist, a topic or a setting is invalid, or the caller lacks a permission.
-    pub async fn alter_queue(&self, request: v1::AlterQueueRequest) -> Result<v1::Queue, Failed> {
-        let v1::AlterQueueRequest { queue: name, set, reset, annotations, add_topics, remove_topics, .. } =
-            &request;
-        let changed = set.len() + reset.len() + annotations.len() + add_topics.len();
-        check_count("changes", changed + remove_topics.len(), PARTITIONS_MAX)?;
-        let takes_over = changed > 0 || remove_topics.is_empty();
-        if takes_over {
-            self.on_queue(Operation::AlterConfigs, name)?;
-        }
-        for topic in remove_topics {
-            self.on_queue(Operation::Delete, name)?;
-            self.check(Right::topic(Operation::Read, topic))?;
-        }
-        reset.iter().try_for_each(|key| check_key(key))?;
-        let added: Vec<_> = self.readable_topics(add_topics).await?.into_iter().collect::<Result<_, _>>()?;
-        let subjects = audited(add_topics.iter().chain(remove_topics), set, annotations.keys().chain(reset));
-        let removed: BTreeSet<&String> = remove_topics.iter().collect();
-        loop {
-            let mut definition = self.definition(name).await?;
-            definition.topics.retain(|topic| !removed.contains(&topic.name));
-            definition.settings.retain(|key, _| !reset.contains(key));
-            definition.settings.extend(set.clone());
-            definition.annotations.extend(annotations.clone());
-            let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
-            let validate_only = request.validate_only;
-            let change = Change { name, definition, added, start: None, takes_over, validate_only, what };
-            if let Some(queue) = self.configure(change).await? {
-                return Ok(queue);
+    pub fn alter_queue(&self, request: v1::AlterQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
+        Box::pin(async move {
+            let v1::AlterQueueRequest {
+                queue: name, set, reset, annotations, add_topics, remove_topics, ..
+            } = &request;
+            let changed = set.len() + reset.len() + annotations.len() + add_topics.len();
+            check_count("changes", changed + remove_topics.len(), PARTITIONS_MAX)?;
+            let takes_over = changed > 0 || remove_topics.is_empty();
+            if takes_over {
+                self.on_queue(Operation::AlterConfigs, name)?;
             }
-        }
+            for topic in remove_topics {
+                self.on_queue(Operation::Delete, name)?;
+                self.check(Right::topic(Operation::Read, topic))?;
+            }
+            reset.iter().try_for_each(|key| check_key(key))?;
+            let added: Vec<_> =
+                self.readable_topics(add_topics).await?.into_iter().collect::<Result<_, _>>()?;
+            let subjects =
+                audited(add_topics.iter().chain(remove_topics), set, annotations.keys().chain(reset));
+            let removed: BTreeSet<&String> = remove_topics.iter().collect();
+            loop {
+                let mut definition = self.definition(name).await?;
+                definition.topics.retain(|topic| !removed.contains(&topic.name));
+                definition.settings.retain(|key, _| !reset.contains(key));
+                definition.settings.extend(set.clone());
+                definition.annotations.extend(annotations.clone());
+                let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
+                let validate_only = request.validate_only;
+                let change = Change { name, definition, added, start: None, takes_over, validate_only, what };
+                if let Some(queue) = self.configure(change).await? {
+                    return Ok(queue);
+                }
+            }
+        })
     }
 
     /// Creates a share group if the name is free, and adds those of the topics that exist.
     ///
     /// # Errors
     /// The name is a consumer group's, or the caller lacks a permission.
-    pub async fn join_share_group(&self, name: &str, topics: &[String]) -> Result<v1::Queue, Failed> {
-        self.on_queue(Operation::Read, name)?;
-        let found = self.readable_topics(topics).await?.into_iter();
-        let found = found.filter(|topic| !matches!(topic, Err(Refusal::UnknownTopic { .. })));
-        let added: Vec<_> = found.collect::<Result<_, _>>()?;
-        loop {
-            let definition = self.definition_or_new(name, true).await?;
-            if definition.revision != 0
-                && added.iter().all(|topic| definition.topic(topic.id.into()).is_some())
-            {
-                return Ok(self.shown_queue(name, &definition));
+    pub fn join_share_group<'a>(
+        &'a self,
+        name: &'a str,
+        topics: &'a [String],
+    ) -> Boxed<'a, Result<v1::Queue, Failed>> {
+        Box::pin(async move {
+            self.on_queue(Operation::Read, name)?;
+            let found = self.readable_topics(topics).await?.into_iter();
+            let found = found.filter(|topic| !matches!(topic, Err(Refusal::UnknownTopic { .. })));
+            let added: Vec<_> = found.collect::<Result<_, _>>()?;
+            loop {
+                let definition = self.definition_or_new(name, true).await?;
+                if definition.revision != 0
+                    && added.iter().all(|topic| definition.topic(topic.id.into()).is_some())
+                {
+                    return Ok(self.shown_queue(name, &definition));
+                }
+                if !definition.share_group {
+                    self.on_queue(Operation::AlterConfigs, name)?;
+                }
+                let (added, what) = (added.clone(), format!("subscribed share group {name:?} to new topics"));
+                let change = Change {
+                    name,
+                    definition,
+                    added,
+                    start: None,
+                    takes_over: false,
+                    validate_only: false,
+                    what,
+                };
+                if let Some(queue) = self.configure(change).await? {
+                    return Ok(queue);
+                }
             }
-            if !definition.share_group {
-                self.on_queue(Operation::AlterConfigs, name)?;
-            }
-            let (added, what) = (added.clone(), format!("subscribed share group {name:?} to new topics"));
-            let change = Change {
-                name,
-                definition,
-                added,
-                start: None,
-                takes_over: false,
-                validate_only: false,
-                what,
-            };
-            if let Some(queue) = self.configure(change).await? {
-                return Ok(queue);
-            }
-        }
+        })
     }
 
     /// # Errors
     /// The queue does not exist, or the caller may not delete it.
-    pub async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::Queue, Failed> {
-        let name = &request.queue;
-        self.on_queue(Operation::Delete, name)?;
-        let mut definition = self.definition(name).await?;
-        let (queue, created_ms) = (self.shown_queue(name, &definition), definition.created_ms);
-        // If the response is lost, the repetition finds no queue, or a new one that it must not delete.
-        while !request.validate_only && definition.created_ms == created_ms {
-            let what = format!("deleted queue {name:?}");
-            match self.change_queue(name, definition.revision, Action::Delete(()), what).await {
-                Ok(Response { definition: Some(newer), .. }) => definition = newer,
-                Err(failed) if failed.error().reason() != Reason::UnknownQueue => return Err(failed),
-                _ => break,
+    pub fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
+        Box::pin(async move {
+            let name = &request.queue;
+            self.on_queue(Operation::Delete, name)?;
+            let mut definition = self.definition(name).await?;
+            let (queue, created_ms) = (self.shown_queue(name, &definition), definition.created_ms);
+            // If the response is lost, the repetition finds no queue, or a new one that it must not delete.
+            while !request.validate_only && definition.created_ms == created_ms {
+                let what = format!("deleted queue {name:?}");
+                match self.change_queue(name, definition.revision, Action::Delete(()), what).await {
+                    Ok(Response { definition: Some(newer), .. }) => definition = newer,
+                    Err(failed) if failed.error().reason() != Reason::UnknownQueue => return Err(failed),
+                    _ => break,
+                }
             }
-        }
-        Ok(queue)
+            Ok(queue)
+        })
     }
 
     /// A handle with the permissions of the user who last created or altered a queue.
     ///
     /// # Errors
     /// The queue does not exist, or this is not a handle of the broker itself.
-    pub async fn as_queue_owner(&self, name: &str) -> Result<RequestContext, Failed> {
-        self.check_broker()?;
-        Ok(self.as_stored_caller(&self.definition(name).await?.owner)?)
+    pub fn as_queue_owner<'a>(&'a self, name: &'a str) -> Boxed<'a, Result<RequestContext, Failed>> {
+        Box::pin(async move {
+            self.check_broker()?;
+            Ok(self.as_stored_caller(&self.definition(name).await?.owner)?)
+        })
     }
 
     async fn definition_or_new(&self, name: &str, share_group: bool) -> Result<Definition, Failed> {

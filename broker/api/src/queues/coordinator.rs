@@ -15,10 +15,10 @@ use prost::Message;
 use tokio::time::{sleep, timeout};
 
 use super::limits::{COORDINATOR_WAIT, DEFINITIONS_MAX, PATIENCE};
-use crate::RequestContext;
 use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{DEAD_CHECK_MS, RELAY_PAUSE_MS};
+use crate::{Boxed, RequestContext};
 
 /// The definitions that this broker has last seen. A request names the revision, so an old one does no harm.
 #[derive(Default)]
@@ -158,19 +158,22 @@ impl RequestContext {
     ///
     /// # Errors
     /// The caller is no broker, this broker is not the coordinator, or the coordinator rejects the request.
-    pub async fn coordinate_queue(
+    pub fn coordinate_queue(
         &self,
         message: v1::CoordinatorMessage,
-    ) -> Result<v1::CoordinatorMessage, Refusal> {
-        self.check_broker()?;
-        let request = Request::decode(message.payload).map_err(|why| invalid("payload", why.to_string()))?;
-        let context = self.for_queues();
-        // Only the wait ends: the other broker may repeat the request, and must then get the same lease.
-        let cancel =
-            is_lease(&request).then(|| Cleanup::new(self, &request.queue, request.nonce, Action::Cancel(())));
-        let response = context.coordinate_here(request).await;
-        cancel.into_iter().for_each(Cleanup::dismiss);
-        Ok(v1::CoordinatorMessage { payload: response?.encode_to_vec().into() })
+    ) -> Boxed<'_, Result<v1::CoordinatorMessage, Refusal>> {
+        Box::pin(async move {
+            self.check_broker()?;
+            let request =
+                Request::decode(message.payload).map_err(|why| invalid("payload", why.to_string()))?;
+            let context = self.for_queues();
+            // Only the wait ends: the other broker may repeat the request, and must then get the same lease.
+            let cancel = is_lease(&request)
+                .then(|| Cleanup::new(self, &request.queue, request.nonce, Action::Cancel(())));
+            let response = context.coordinate_here(request).await;
+            cancel.into_iter().for_each(Cleanup::dismiss);
+            Ok(v1::CoordinatorMessage { payload: response?.encode_to_vec().into() })
+        })
     }
 
     /// For a handle of the broker itself.

@@ -15,10 +15,10 @@ use tokio::time::timeout;
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
 use super::positions::{END, end_of, partitions_of};
-use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply};
 use crate::groups::coordinator;
 use crate::topics::topic_id_bytes;
+use crate::{Boxed, RequestContext};
 
 /// The offsets of the partitions whose leaders have responded.
 type Logs = BTreeMap<Partition, v1::ListOffsetsResult>;
@@ -28,69 +28,80 @@ impl RequestContext {
     ///
     /// # Errors
     /// It does not exist, or the caller may describe neither it nor its settings.
-    pub async fn queue(&self, name: &str) -> Result<v1::Queue, Failed> {
-        let by_settings = self.may(Right::group(Operation::DescribeConfigs, name));
-        self.on_queue(if by_settings { Operation::DescribeConfigs } else { Operation::Describe }, name)?;
-        Ok(self.shown_queue(name, &self.definition(name).await?))
+    pub fn queue<'a>(&'a self, name: &'a str) -> Boxed<'a, Result<v1::Queue, Failed>> {
+        Box::pin(async move {
+            let by_settings = self.may(Right::group(Operation::DescribeConfigs, name));
+            self.on_queue(if by_settings { Operation::DescribeConfigs } else { Operation::Describe }, name)?;
+            Ok(self.shown_queue(name, &self.definition(name).await?))
+        })
     }
 
     /// # Errors
     /// The queue does not exist, or the caller may not describe it.
-    pub async fn describe_queue(
+    pub fn describe_queue(
         &self,
         request: v1::DescribeQueueRequest,
-    ) -> Result<v1::QueueDescription, Failed> {
-        self.on_queue(Operation::Describe, &request.queue)?;
-        let _turn = self.describing.take(self.caller.address).await;
-        let status = self.status(&request.queue, request.with_finished).await?;
-        let mut description =
-            self.queue_description(&status, &self.logs_of(std::slice::from_ref(&status)).await);
-        description.findings = findings(&status, &description);
-        Ok(description)
+    ) -> Boxed<'_, Result<v1::QueueDescription, Failed>> {
+        Box::pin(async move {
+            self.on_queue(Operation::Describe, &request.queue)?;
+            let _turn = self.describing.take(self.caller.address).await;
+            let status = self.status(&request.queue, request.with_finished).await?;
+            let mut description =
+                self.queue_description(&status, &self.logs_of(std::slice::from_ref(&status)).await);
+            description.findings = findings(&status, &description);
+            Ok(description)
+        })
     }
 
     /// The queues that the caller may describe, and which coordinators did not respond.
     ///
     /// # Errors
     /// The cluster has no coordinator partitions yet.
-    pub async fn list_queues(
+    pub fn list_queues(
         &self,
         request: v1::ListQueuesRequest,
-    ) -> Result<v1::ListQueuesResponse, Failed> {
-        let _turn = self.describing.take(self.caller.address).await;
-        let mut listing = JoinSet::new();
-        for home in coordinator::partitions(&self.views) {
-            let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
-            listing
-                .spawn(async move { (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await) });
-        }
-        if listing.is_empty() {
-            return Err(Refusal::LeaderNotReady.into());
-        }
-        let (mut statuses, mut errors) = (Vec::new(), Vec::new());
-        for (home, listed) in listing.join_all().await {
-            match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
-                Ok(listed) => statuses.extend(listed.statuses),
-                // An older release has no queues.
-                Err(error) if error.reason() == Reason::OldBroker => {}
-                Err(error) => {
-                    let message =
-                        format!("the queues of __groups:{} are missing: {}", home.partition, error.message);
-                    errors.push(v1::PartitionError { message, ..error });
+    ) -> Boxed<'_, Result<v1::ListQueuesResponse, Failed>> {
+        Box::pin(async move {
+            let _turn = self.describing.take(self.caller.address).await;
+            let mut listing = JoinSet::new();
+            for home in coordinator::partitions(&self.views) {
+                let (context, request) = (self.clone(), Request::new("", Action::List(home.partition)));
+                listing.spawn(async move {
+                    (home, timeout(DESCRIBE_WAIT, context.at_coordinator(request)).await)
+                });
+            }
+            if listing.is_empty() {
+                return Err(Refusal::LeaderNotReady.into());
+            }
+            let (mut statuses, mut errors) = (Vec::new(), Vec::new());
+            for (home, listed) in listing.join_all().await {
+                match listed.unwrap_or(Err(Refusal::LeaderNotReady.into())).map_err(|failed| failed.error()) {
+                    Ok(listed) => statuses.extend(listed.statuses),
+                    // An older release has no queues.
+                    Err(error) if error.reason() == Reason::OldBroker => {}
+                    Err(error) => {
+                        let message = format!(
+                            "the queues of __groups:{} are missing: {}",
+                            home.partition, error.message
+                        );
+                        errors.push(v1::PartitionError { message, ..error });
+                    }
                 }
             }
-        }
-        Ok(v1::ListQueuesResponse { queues: self.summaries(statuses, request.with_lag).await, errors })
+            Ok(v1::ListQueuesResponse { queues: self.summaries(statuses, request.with_lag).await, errors })
+        })
     }
 
     /// The queues that this broker coordinates and the caller may describe.
-    pub async fn local_queues(&self, with_lag: bool) -> Vec<v1::QueueDescription> {
-        let (context, mut statuses) = (self.for_queues(), Vec::new());
-        for home in self.local_homes() {
-            let listed = context.coordinate_here(Request::new("", Action::List(home))).await;
-            statuses.extend(listed.into_iter().flat_map(|listed| listed.statuses));
-        }
-        self.summaries(statuses, with_lag).await
+    pub fn local_queues(&self, with_lag: bool) -> Boxed<'_, Vec<v1::QueueDescription>> {
+        Box::pin(async move {
+            let (context, mut statuses) = (self.for_queues(), Vec::new());
+            for home in self.local_homes() {
+                let listed = context.coordinate_here(Request::new("", Action::List(home))).await;
+                statuses.extend(listed.into_iter().flat_map(|listed| listed.statuses));
+            }
+            self.summaries(statuses, with_lag).await
+        })
     }
 
     /// The coordinator partitions that this broker leads and that may have queues.

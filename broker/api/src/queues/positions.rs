@@ -14,10 +14,10 @@ use caudal_proto::v1::queue_position::To;
 use caudal_proto::v1::{self, SeekAnchor};
 
 use super::limits::{FINISHED_SPANS_MAX, PARTITIONS_MAX, PATIENCE};
-use crate::RequestContext;
 use crate::errors::{Failed, check_count, invalid, shown};
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topics::{locate, topic_id_bytes};
+use crate::{Boxed, RequestContext};
 
 pub(super) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
@@ -42,41 +42,47 @@ pub(super) fn end_of(definition: &Definition, log: &v1::ListOffsetsResult) -> i6
 impl RequestContext {
     /// # Errors
     /// The queue does not exist, the position is invalid, a partition has no leader, or the caller lacks a permission.
-    pub async fn seek_queue(&self, request: v1::SeekQueueRequest) -> Result<v1::SeekGroupResponse, Failed> {
-        let name = &request.queue;
-        self.on_queue(Operation::Read, name)?;
-        let to = request.to.and_then(|to| to.to).ok_or_else(|| invalid("to", "a position is required"))?;
-        loop {
-            let status = self.status(name, false).await?;
-            let definition = &status.definition;
-            if !matches!(&to, To::Offsets(named) if !named.offsets.is_empty()) {
-                self.check_reader(definition.topics.iter())?;
+    pub fn seek_queue(
+        &self,
+        request: v1::SeekQueueRequest,
+    ) -> Boxed<'_, Result<v1::SeekGroupResponse, Failed>> {
+        Box::pin(async move {
+            let name = &request.queue;
+            self.on_queue(Operation::Read, name)?;
+            let to =
+                request.to.and_then(|to| to.to).ok_or_else(|| invalid("to", "a position is required"))?;
+            loop {
+                let status = self.status(name, false).await?;
+                let definition = &status.definition;
+                if !matches!(&to, To::Offsets(named) if !named.offsets.is_empty()) {
+                    self.check_reader(definition.topics.iter())?;
+                }
+                let topics = self.live_topics(definition);
+                if topics.len()
+                    < definition.topics.iter().filter(|topic| !self.is_deleted(topic.id.into())).count()
+                {
+                    return Err(Refusal::LeaderNotReady.into());
+                }
+                let positions = self.positions(definition, &topics, &to, false).await?;
+                let before: BTreeMap<_, _> =
+                    status.partitions.iter().map(|it| (it.position.partition, it.position.offset)).collect();
+                let sought = |&Position { partition, offset, .. }: &Position| v1::SoughtPartition {
+                    topic_id: topic_id_bytes(partition.topic.into()),
+                    topic: topic_name(definition, partition),
+                    partition: partition.number,
+                    before: before.get(&partition).copied(),
+                    after: offset,
+                };
+                let partitions = positions.iter().map(sought).collect();
+                let (action, what) =
+                    (Action::Seek(Seek { positions }), format!("moved the offsets of queue {name:?}"));
+                if request.validate_only
+                    || !self.change_queue(name, definition.revision, action, what).await?.outdated
+                {
+                    return Ok(v1::SeekGroupResponse { partitions });
+                }
             }
-            let topics = self.live_topics(definition);
-            if topics.len()
-                < definition.topics.iter().filter(|topic| !self.is_deleted(topic.id.into())).count()
-            {
-                return Err(Refusal::LeaderNotReady.into());
-            }
-            let positions = self.positions(definition, &topics, &to, false).await?;
-            let before: BTreeMap<_, _> =
-                status.partitions.iter().map(|it| (it.position.partition, it.position.offset)).collect();
-            let sought = |&Position { partition, offset, .. }: &Position| v1::SoughtPartition {
-                topic_id: topic_id_bytes(partition.topic.into()),
-                topic: topic_name(definition, partition),
-                partition: partition.number,
-                before: before.get(&partition).copied(),
-                after: offset,
-            };
-            let partitions = positions.iter().map(sought).collect();
-            let (action, what) =
-                (Action::Seek(Seek { positions }), format!("moved the offsets of queue {name:?}"));
-            if request.validate_only
-                || !self.change_queue(name, definition.revision, action, what).await?.outdated
-            {
-                return Ok(v1::SeekGroupResponse { partitions });
-            }
-        }
+        })
     }
 
     pub(super) fn live_topics(&self, definition: &Definition) -> Vec<Arc<Topic>> {

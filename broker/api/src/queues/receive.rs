@@ -19,10 +19,10 @@ use super::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, PARTITIONS_MAX, UNREADAB
 use super::positions::topic_name;
 use super::reading::Reading;
 use super::settle::{check_lease_ms, failures, token};
-use crate::RequestContext;
 use crate::errors::{Failed, check_count, invalid};
 use crate::limits::{FETCH_WAIT_MS_MAX, QUOTA_FETCH_WAIT_MS};
 use crate::topics::topic_id_bytes;
+use crate::{Boxed, RequestContext};
 
 #[derive(Debug)]
 pub struct Received {
@@ -57,45 +57,48 @@ impl RequestContext {
     ///
     /// # Errors
     /// The queue does not exist, the request is invalid, or the caller may not read the queue or one of its topics.
-    pub async fn receive(&self, request: v1::ReceiveRequest) -> Result<Received, Failed> {
-        let name = &request.queue;
-        let mut exchange = self.exchange(name, &request.receiver, &request.settlements)?;
-        check(&request)?;
-        let deadline_ms = self.clock.now().mono_ms + u64::from(request.max_wait_ms);
-        let definitions = &self.queues.definitions;
-        // Only the current definition may lead to a rejection.
-        let is_readable = |it: &Arc<Definition>| {
-            it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
-        };
-        let mut definition = match definitions.get(name).filter(is_readable) {
-            Some(known) => known,
-            None => definitions.remember(name, self.definition(name).await?),
-        };
-        loop {
-            let lease = self.lease(&request, &definition, deadline_ms)?;
-            let mut response = v1::ReceiveResponse { lease_ms: lease.duration_ms, ..Default::default() };
-            exchange.lease = self.is_within_quota(exchange.settlements.is_empty()).await.then_some(lease);
-            if exchange.lease.is_some() || !exchange.settlements.is_empty() {
-                let (revision, nonce) = (definition.revision, nonce());
-                let abandon = Cleanup::new(self, name, nonce, Action::Abandon(()));
-                let action = Action::Exchange(exchange.clone());
-                let mut leased =
-                    self.at_coordinator(Request { revision, nonce, ..Request::new(name, action) }).await?;
-                if let Some(newer) = leased.definition.take() {
+    pub fn receive(&self, request: v1::ReceiveRequest) -> Boxed<'_, Result<Received, Failed>> {
+        Box::pin(async move {
+            let name = &request.queue;
+            let mut exchange = self.exchange(name, &request.receiver, &request.settlements)?;
+            check(&request)?;
+            let deadline_ms = self.clock.now().mono_ms + u64::from(request.max_wait_ms);
+            let definitions = &self.queues.definitions;
+            // Only the current definition may lead to a rejection.
+            let is_readable = |it: &Arc<Definition>| {
+                it.topics.iter().all(|it| self.may(Right::topic(Operation::Read, &it.name)))
+            };
+            let mut definition = match definitions.get(name).filter(is_readable) {
+                Some(known) => known,
+                None => definitions.remember(name, self.definition(name).await?),
+            };
+            loop {
+                let lease = self.lease(&request, &definition, deadline_ms)?;
+                let mut response = v1::ReceiveResponse { lease_ms: lease.duration_ms, ..Default::default() };
+                exchange.lease = self.is_within_quota(exchange.settlements.is_empty()).await.then_some(lease);
+                if exchange.lease.is_some() || !exchange.settlements.is_empty() {
+                    let (revision, nonce) = (definition.revision, nonce());
+                    let abandon = Cleanup::new(self, name, nonce, Action::Abandon(()));
+                    let action = Action::Exchange(exchange.clone());
+                    let mut leased = self
+                        .at_coordinator(Request { revision, nonce, ..Request::new(name, action) })
+                        .await?;
+                    if let Some(newer) = leased.definition.take() {
+                        abandon.dismiss();
+                        definition = definitions.remember(name, newer);
+                        continue;
+                    }
+                    response.failures = failures(&exchange, &leased.failures);
+                    response.leased =
+                        self.leased_records(&request, &definition, &leased, response.lease_ms).await?;
                     abandon.dismiss();
-                    definition = definitions.remember(name, newer);
-                    continue;
                 }
-                response.failures = failures(&exchange, &leased.failures);
-                response.leased =
-                    self.leased_records(&request, &definition, &leased, response.lease_ms).await?;
-                abandon.dismiss();
+                let waits = exchange.settlements.is_empty() && self.clock.now().mono_ms < deadline_ms;
+                if !response.leased.is_empty() || !waits {
+                    return Ok(Received { queue: Arc::new(self.shown_queue(name, &definition)), response });
+                }
             }
-            let waits = exchange.settlements.is_empty() && self.clock.now().mono_ms < deadline_ms;
-            if !response.leased.is_empty() || !waits {
-                return Ok(Received { queue: Arc::new(self.shown_queue(name, &definition)), response });
-            }
-        }
+        })
     }
 
     pub(super) fn check_reader<'a>(

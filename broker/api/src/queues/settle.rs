@@ -8,8 +8,8 @@ use caudal_broker_queues::{Action, Exchange, Failure, Outcome, Request, SettleEr
 use caudal_proto::v1;
 
 use super::limits::{HOLD_MS_MAX, LEASE_MS, RECEIVER_BYTES_MAX, SETTLEMENTS_MAX};
-use crate::RequestContext;
 use crate::errors::{Failed, check_count, invalid};
+use crate::{Boxed, RequestContext};
 
 /// A token grants nothing: permissions are checked with each use. Its checksum detects one that is damaged or of another queue.
 pub(super) fn token(queue: &str, lease: u64, partition: PartitionId) -> Bytes {
@@ -95,11 +95,13 @@ const NO_LEASE: u64 = UP_TO - 1;
 impl RequestContext {
     /// # Errors
     /// The queue does not exist, a settlement is malformed, or the caller lacks a permission.
-    pub async fn settle(&self, request: v1::SettleRequest) -> Result<v1::SettleResponse, Failed> {
-        let exchange = self.exchange(&request.queue, &request.receiver, &request.settlements)?;
-        let response =
-            self.at_coordinator(Request::new(&request.queue, Action::Exchange(exchange.clone()))).await?;
-        Ok(v1::SettleResponse { failures: failures(&exchange, &response.failures) })
+    pub fn settle(&self, request: v1::SettleRequest) -> Boxed<'_, Result<v1::SettleResponse, Failed>> {
+        Box::pin(async move {
+            let exchange = self.exchange(&request.queue, &request.receiver, &request.settlements)?;
+            let response =
+                self.at_coordinator(Request::new(&request.queue, Action::Exchange(exchange.clone()))).await?;
+            Ok(v1::SettleResponse { failures: failures(&exchange, &response.failures) })
+        })
     }
 
     /// Checks what `Receive` and `Settle` have in common.

@@ -19,11 +19,11 @@ use tokio::time::timeout;
 
 use self::calls::{Fetch, ListOffsets, Produce};
 use self::routing::Relay;
-use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::{check_count, invalid};
 use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
 use crate::records::{Acks, convert, fetch};
+use crate::{Boxed, RequestContext};
 
 /// Each method retries through elections for `patience`, and returns a result or an error for each item, in order. It needs the
 /// same permission as the call that it relays, whatever the listener has said.
@@ -33,33 +33,36 @@ impl RequestContext {
     ///
     /// # Errors
     /// The request is invalid, or the caller's login has ended.
-    pub async fn relay_fetch(
+    pub fn relay_fetch(
         &self,
         request: v1::FetchRequest,
         patience: Duration,
-    ) -> Result<v1::FetchResponse, Refusal> {
-        fetch::check(&request)?;
-        let context = self.needing(Needs::Topic(Operation::Read));
-        let (max_bytes, isolation) = (fetch::at_most(request.max_bytes), request.isolation);
-        let call = Fetch { max_bytes, items: request.items.len(), isolation, wait_ms: 0 };
-        // Batches from other brokers are in memory, unlike those of this broker's files.
-        if let Some(slot) = self.slot() {
-            slot.builds(max_bytes).await;
-        }
-        let mut results = Relay::new(&context, call, patience).run(request.items.clone()).await;
-        let batch_bytes = results.iter().flat_map(|result| &result.batches).map(|batch| batch.len()).sum();
-        self.slot().inspect(|slot| slot.built(batch_bytes));
-        let is_idle = |result: &v1::FetchResult| {
-            result.batches.is_empty() && result.next_offset.is_none() && result.error.is_none()
-        };
-        if request.min_bytes > 0 && request.max_wait_ms > 0 && results.iter().all(is_idle) {
-            for (index, result) in long_poll(&context, &request).await {
-                results[index] = result;
+    ) -> Boxed<'_, Result<v1::FetchResponse, Refusal>> {
+        Box::pin(async move {
+            fetch::check(&request)?;
+            let context = self.needing(Needs::Topic(Operation::Read));
+            let (max_bytes, isolation) = (fetch::at_most(request.max_bytes), request.isolation);
+            let call = Fetch { max_bytes, items: request.items.len(), isolation, wait_ms: 0 };
+            // Batches from other brokers are in memory, unlike those of this broker's files.
+            if let Some(slot) = self.slot() {
+                slot.builds(max_bytes).await;
             }
-        }
-        // The leaders know the user, but not the password or token that it logged in with.
-        self.security.admit(&context.caller)?;
-        Ok(fetch::formatted(self, &request, results).await)
+            let mut results = Relay::new(&context, call, patience).run(request.items.clone()).await;
+            let batch_bytes =
+                results.iter().flat_map(|result| &result.batches).map(|batch| batch.len()).sum();
+            self.slot().inspect(|slot| slot.built(batch_bytes));
+            let is_idle = |result: &v1::FetchResult| {
+                result.batches.is_empty() && result.next_offset.is_none() && result.error.is_none()
+            };
+            if request.min_bytes > 0 && request.max_wait_ms > 0 && results.iter().all(is_idle) {
+                for (index, result) in long_poll(&context, &request).await {
+                    results[index] = result;
+                }
+            }
+            // The leaders know the user, but not the password or token that it logged in with.
+            self.security.admit(&context.caller)?;
+            Ok(fetch::formatted(self, &request, results).await)
+        })
     }
 
     /// Makes one attempt to fetch batches, so that a partition without a leader delays no other. With a wait, it returns only
@@ -81,15 +84,17 @@ impl RequestContext {
     ///
     /// # Errors
     /// There are too many items.
-    pub async fn relay_list_offsets(
+    pub fn relay_list_offsets(
         &self,
         request: v1::ListOffsetsRequest,
         patience: Duration,
-    ) -> Result<v1::ListOffsetsResponse, Refusal> {
-        check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-        let context = self.needing(Needs::Topic(Operation::Describe));
-        Ok(v1::ListOffsetsResponse {
-            results: Relay::new(&context, ListOffsets, patience).run(request.items).await,
+    ) -> Boxed<'_, Result<v1::ListOffsetsResponse, Refusal>> {
+        Box::pin(async move {
+            check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
+            let context = self.needing(Needs::Topic(Operation::Describe));
+            Ok(v1::ListOffsetsResponse {
+                results: Relay::new(&context, ListOffsets, patience).run(request.items).await,
+            })
         })
     }
 
@@ -97,19 +102,21 @@ impl RequestContext {
     ///
     /// # Errors
     /// The request is invalid, or has two items for one partition. Nothing is written then.
-    pub async fn relay_produce(
+    pub fn relay_produce(
         &self,
         request: v1::ProduceRequest,
         patience: Duration,
-    ) -> Result<v1::ProduceResponse, Refusal> {
-        check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-        let context = self.needing(Needs::Topic(Operation::Write));
-        check_distinct(&context, &request.items)?;
-        let has_results = convert::acks(request.acks)? != Acks::None;
-        // Without an acknowledgement, a batch for a former leader would be lost unnoticed.
-        let acks = if has_results { request.acks } else { v1::Acks::Leader.into() };
-        let results = Relay::new(&context, Produce { acks }, patience).run(request.items).await;
-        Ok(v1::ProduceResponse { results: if has_results { results } else { Vec::new() } })
+    ) -> Boxed<'_, Result<v1::ProduceResponse, Refusal>> {
+        Box::pin(async move {
+            check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
+            let context = self.needing(Needs::Topic(Operation::Write));
+            check_distinct(&context, &request.items)?;
+            let has_results = convert::acks(request.acks)? != Acks::None;
+            // Without an acknowledgement, a batch for a former leader would be lost unnoticed.
+            let acks = if has_results { request.acks } else { v1::Acks::Leader.into() };
+            let results = Relay::new(&context, Produce { acks }, patience).run(request.items).await;
+            Ok(v1::ProduceResponse { results: if has_results { results } else { Vec::new() } })
+        })
     }
 }
 
