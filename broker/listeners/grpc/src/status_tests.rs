@@ -127,6 +127,11 @@ fn of_groups() -> impl Iterator<Item = GroupRefusal> {
     let samples = [
         GroupRefusal::InvalidName { group: group(), why: why() },
         GroupRefusal::Unknown { group: group() },
+        GroupRefusal::UnknownQueue { queue: group() },
+        GroupRefusal::QueueExists { queue: group() },
+        GroupRefusal::IsQueue { group: group() },
+        GroupRefusal::IsGroup { group: group() },
+        GroupRefusal::UnknownSetting { key: text(), nearest: "order" },
         GroupRefusal::UnknownMember { group: group(), member: member() },
         GroupRefusal::FencedEpoch { member: member(), sent: 1, current: 2 },
         GroupRefusal::FencedInstance { group: group(), instance: text() },
