@@ -70,7 +70,7 @@ fn lost_spans_stay_within_their_budget() {
     }
     let spans: Vec<_> =
         scene.queues.snapshot().unwrap().queues.iter().map(|queue| queue.lost.len()).collect();
-    assert_eq!(spans, [10_000, 10_000, 10_000, 5_000]);
+    assert_eq!(spans, [10_000, 10_000, 5_000, 10_000], "a larger queue has made space for the last");
     assert!(snapshot_bytes(&scene) < 2 * 1024 * 1024);
 }
 
