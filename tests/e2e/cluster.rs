@@ -231,7 +231,9 @@ fn a_move_of_much_goes_on_after_a_crash_of_either_side() {
         cluster.brokers[side].restart().expect("it starts again");
     }
     healthy(&cluster);
-    let (_, mut nodes) = home_of_much(&cluster);
+    // The next command may reach a broker that has not applied the end of the move yet.
+    let moved = polls().map(|()| home_of_much(&cluster).1).find(|nodes| nodes.len() == 3);
+    let mut nodes = moved.expect("the old replica is removed");
     nodes.sort_unstable();
     let mut wanted = [leader, stays.clone(), new];
     wanted.sort_unstable();
