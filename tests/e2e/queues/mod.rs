@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod delivery;
+mod slow_leader;
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
