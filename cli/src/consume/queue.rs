@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use caudal_client::ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
 use caudal_client::{Admin, QueueReceiver};
 
 use super::member::unless_signal;
@@ -55,8 +56,13 @@ async fn print(receiver: &QueueReceiver, mut output: Output) -> Result<(), Failu
 async fn reach_ends(admin: Admin, queue: &str) -> Result<(), Failure> {
     let mut ends = BTreeMap::new();
     loop {
-        let mut is_finished = true;
-        for partition in admin.describe_queue(queue).await?.partitions {
+        let partitions = match admin.describe_queue(queue).await {
+            // The receiver waits for a broker that restarts, so this must too.
+            Err(error) if matches!(error.kind(), Unreachable | TimedOut | Busy | UnknownOutcome) => None,
+            described => Some(described?.partitions),
+        };
+        let mut is_finished = partitions.is_some();
+        for partition in partitions.into_iter().flatten() {
             let end = ends.entry((partition.topic_id, partition.partition)).or_insert(None);
             *end = end.or(partition.end_offset);
             is_finished &= partition.lag == Some(0) || end.is_some_and(|end| partition.start_offset >= end);

@@ -2,8 +2,10 @@
 
 use std::fs::File;
 use std::process::Command;
+use std::time::Duration;
 
-use caudal_harness::broker_bin::binary;
+use caudal_harness::broker_bin::{binary, caudal};
+use caudal_harness::wait::done;
 use serde_json::json;
 
 use super::{DEAD_LETTERS, Fixture, LEASE_MS};
@@ -65,6 +67,24 @@ async fn consume_accepts_exactly_what_it_has_written_and_a_seek_replays_it() {
     assert_eq!(fixture.run("consume --queue jobs -e -f %v", 0).0, "fghijklmnop");
     fixture.run("queue seek jobs --to-offset tasks:0=14 --execute", 0);
     assert_eq!(fixture.run("consume --queue jobs -n 2 -f %v", 0).0, "op");
+}
+
+#[tokio::test]
+async fn consume_to_the_end_continues_after_a_broker_is_killed() {
+    let mut fixture = Fixture::start(&[]).await;
+    fixture.produce("ab").await;
+    let holder = fixture.client.queue_receiver("jobs").prefetch(0).build().await.unwrap();
+    let held = done("a record", holder.next()).await.unwrap();
+    let address = fixture.broker.address().to_owned();
+    let consuming = std::thread::spawn(move || caudal(&address, &["consume", "--queue", "jobs", "-e"], b""));
+    done("the other record", async { while fixture.describe().await.lag != Some(1) {} }).await;
+    fixture.broker.kill().unwrap();
+    // Several checks of the end fall into the outage.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    fixture.broker.restart().unwrap();
+    held.release().await.unwrap();
+    let output = consuming.join().unwrap().unwrap();
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(0), &b"b\na\n"[..]), "{output:?}");
 }
 
 #[tokio::test]
