@@ -86,7 +86,9 @@ func work(ctx context.Context, name string, victim int) {
 
 func isDrained(ctx context.Context, client *kgo.Client, name string) bool {
 	groups, err := kadm.NewClient(client).DescribeShareGroupOffsets(ctx, name)
-	return err == nil && groups[name].Offsets[name][0].StartOffset == records
+	// Apache Kafka's stored start offset can stay behind finished records.
+	offset, found := groups[name].Offsets[name][0]
+	return err == nil && found && offset.Err == nil && offset.Lag == 0
 }
 
 func main() {
