@@ -25,6 +25,7 @@ use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::queues::QueueMemory;
+use crate::records::growth::RoutedWrites;
 use crate::server::About;
 use crate::statistics::sampler::Statistics;
 
@@ -53,6 +54,7 @@ pub struct RequestContext {
     pub(crate) queues: Arc<QueueMemory>,
     /// Limits the long polls that are relayed at a time.
     pub(crate) polling: Arc<Permits>,
+    pub(crate) routed_writes: Arc<RoutedWrites>,
     pub(crate) outages: Arc<Outages>,
     pub(crate) statistics: Arc<Statistics>,
     /// The ends of partitions, to check committed offsets.

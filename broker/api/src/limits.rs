@@ -96,6 +96,9 @@ pub const OIDC_KEYS_MAX: usize = 256;
 /// A connection that has proven no user for this long is closed.
 pub const LOGIN_MS: u64 = 10_000;
 
+/// How far the date of a SigV4 signature may be from the broker's time, as on AWS.
+pub const SIGNATURE_SKEW_MS_MAX: u64 = 15 * 60 * 1000;
+
 /// A message of SCRAM: a name, nonces and a proof. The broker keeps several copies of the first until the second comes.
 pub const SCRAM_MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -211,6 +214,9 @@ pub const RELAY_MS: u64 = 20_000;
 
 /// The pause between two attempts of the relay.
 pub const RELAY_PAUSE_MS: u64 = 50;
+
+/// How long a request waits for this broker to apply a change that the controller has made.
+pub const CATALOG_WAIT_MS: u64 = 3_000;
 
 /// The longest wait of a relayed long poll; less than [`FORWARD_MS`].
 pub const RELAY_POLL_MS_MAX: u32 = 25_000;

@@ -4,7 +4,7 @@
 //! connections to [`Listener::serve`] on each shard.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -93,6 +93,14 @@ pub struct Endpoint {
     pub advertised: Option<String>,
     /// If the address is in use, the broker starts without this listener.
     pub optional: bool,
+}
+
+/// Against DNS rebinding: a website can point its own name at this broker, but not an address or a name without a dot.
+pub fn is_own_host(host: &str, allowed: &[String]) -> bool {
+    let name = host.trim_end_matches('.');
+    !host.contains('.')
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || allowed.iter().any(|allowed| allowed.trim_end_matches('.').eq_ignore_ascii_case(name))
 }
 
 /// A broker that is still looking for its cluster.

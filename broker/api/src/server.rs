@@ -91,7 +91,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let relay_channels = Arc::new(Channels::new(Arc::clone(tls)));
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
-    let queues = Arc::default();
+    let (queues, routed_writes) = (Arc::default(), Arc::default());
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
@@ -110,6 +110,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         lanes: Arc::default(),
         queues: Arc::clone(&queues),
         polling: Arc::clone(&polling),
+        routed_writes: Arc::clone(&routed_writes),
         outages: Arc::clone(&outages),
         statistics: Arc::clone(&statistics),
         ends: Arc::clone(&ends),

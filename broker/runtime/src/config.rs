@@ -60,6 +60,8 @@ pub struct Config {
     pub kafka_auto_create_topics: bool,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
     pub kafka_partitions: i32,
+    /// `kinesis.listen`: where Kinesis clients connect, if anywhere.
+    pub kinesis_listen: Option<SocketAddr>,
     /// `pubsub.push.allow`: where push subscriptions may deliver; empty if push is off.
     pub push_allow: Vec<PushDestination>,
     /// `http.listen`: metrics, health and the console.
@@ -245,6 +247,7 @@ impl Draft {
             kafka_advertise: Vec::new(),
             kafka_auto_create_topics: true,
             kafka_partitions: 0,
+            kinesis_listen: None,
             push_allow: Vec::new(),
             http_listen: nowhere,
             http_hosts: Vec::new(),
@@ -310,7 +313,8 @@ impl Draft {
             ("http.listen", config.http_listen),
         ];
         let kafka = config.kafka_listen.iter().map(|address| ("kafka.listen", *address));
-        for (key, address) in listeners.into_iter().chain(kafka) {
+        let kinesis = config.kinesis_listen.map(|address| ("kinesis.listen", address));
+        for (key, address) in listeners.into_iter().chain(kafka).chain(kinesis) {
             if !address.ip().to_canonical().is_loopback() && !config.allow_insecure {
                 match config.security.key {
                     None => return Err(ConfigError::Exposed { key, address }),

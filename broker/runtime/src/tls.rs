@@ -18,7 +18,7 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use caudal_proto::authority::AuthorityHash;
+use caudal_proto::authority::{Authority, AuthorityHash};
 use caudal_proto::tls::{ALPN_H2, FIRST_BYTE, explain, explained};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -68,6 +68,7 @@ pub enum Proof {
 pub enum Port {
     Grpc,
     Kafka,
+    Kinesis,
     Http,
     Peer,
 }
@@ -108,6 +109,11 @@ impl Tls {
     /// The hashes of its cluster keys; the first signs.
     pub fn authorities(&self) -> Vec<String> {
         self.generation().iter().flat_map(|current| &current.authorities).map(ToString::to_string).collect()
+    }
+
+    /// The cluster key with this hash, unless it has been dropped.
+    pub fn authority(&self, hash: AuthorityHash) -> Option<Authority> {
+        self.generation()?.trust.key.authorities().iter().find(|key| key.hash() == hash).cloned()
     }
 
     /// The first of them.

@@ -36,6 +36,9 @@ pub(crate) const CALLER: &str = "caudal-caller";
 /// The request applies to its topics only if they have this id.
 pub(crate) const TOPIC_ID: &str = "caudal-topic-id";
 
+/// The partition count of its topics, as the caller knows it: see `records/growth.rs`.
+const PARTITIONS: &str = "caudal-partitions";
+
 /// How long the caller waits, in gRPC's header.
 const TIMEOUT: &str = "grpc-timeout";
 
@@ -47,6 +50,7 @@ pub(crate) struct ForwardHeaders {
     /// How long its caller waits.
     timeout: Option<MetadataValue<Ascii>>,
     pub(crate) topic_id: Option<MetadataValue<Ascii>>,
+    pub(crate) partitions: Option<i32>,
 }
 
 impl ForwardHeaders {
@@ -56,6 +60,7 @@ impl ForwardHeaders {
             forwarded: headers.contains_key(FORWARDED),
             timeout: value(TIMEOUT),
             topic_id: value(TOPIC_ID),
+            partitions: headers.get(PARTITIONS).and_then(|count| count.to_str().ok()?.parse().ok()),
         }
     }
 
@@ -63,7 +68,9 @@ impl ForwardHeaders {
     fn on<T>(&self, message: T) -> Request<T> {
         let mut sent = Request::new(message);
         sent.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
-        for (name, value) in [(TIMEOUT, &self.timeout), (TOPIC_ID, &self.topic_id)] {
+        let partitions = self.partitions.map(MetadataValue::from);
+        for (name, value) in [(TIMEOUT, &self.timeout), (TOPIC_ID, &self.topic_id), (PARTITIONS, &partitions)]
+        {
             if let Some(value) = value {
                 sent.metadata_mut().insert(name, value.clone());
             }

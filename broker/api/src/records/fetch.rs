@@ -34,7 +34,11 @@ impl RequestContext {
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
         };
-        let results = poll.items.iter().zip(poll.run().await).map(|(item, found)| result(item, found));
+        let results = poll.items.iter().zip(poll.run().await).map(|(item, found)| {
+            // Checked after the read: records from after a growth exist only once this broker knows of it.
+            let grown = item.view.as_ref().ok().and_then(|view| self.check_not_grown(view.id().topic).err());
+            result(item, grown.map_or(found, PollResult::Refused))
+        });
         let results = results.collect();
         Ok(formatted(self, &request, results).await)
     }

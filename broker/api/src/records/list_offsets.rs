@@ -90,6 +90,7 @@ async fn one(
     if let Some(refusal) = not_led.get(&view.id) {
         return Err(refusal.clone());
     }
+    context.check_growth_finished(view.id.topic)?;
     let at = item.at.ok_or_else(|| invalid("at", "an anchor, a timestamp or an offset is required"))?;
     find(context, &view, at, times).await
 }

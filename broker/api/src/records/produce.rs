@@ -16,8 +16,13 @@ impl RequestContext {
     pub async fn produce(&self, request: v1::ProduceRequest) -> Result<v1::ProduceResponse, Refusal> {
         let acks = convert::acks(request.acks)?;
         check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-        let outcomes =
-            self.append(request.items.into_iter().map(|item| batch_of(self, item)), acks, None).await;
+        let mut unfinished = Vec::new();
+        let batches = request.items.into_iter().map(|item| {
+            let (partition, batch) = batch_of(self, item)?;
+            unfinished.extend(self.begin_routed_write(partition.id().topic)?);
+            Ok((partition, batch))
+        });
+        let outcomes = self.append(batches, acks, None).await;
         Ok(v1::ProduceResponse { results: outcomes.into_iter().map(convert::result).collect() })
     }
 }

@@ -7,6 +7,7 @@
 
 mod calls;
 mod routing;
+pub(crate) mod split;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

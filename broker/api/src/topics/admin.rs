@@ -14,7 +14,7 @@ use crate::cluster::control;
 use crate::cluster::forward::{self, answered};
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
-use crate::{RequestContext, limits};
+use crate::{Boxed, RequestContext, limits};
 
 fn check_topics(count: usize) -> Result<(), Refusal> {
     check_count("topics", count, limits::TOPICS_PER_REQUEST_MAX)
@@ -34,150 +34,165 @@ impl RequestContext {
     ///
     /// # Errors
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
-    pub async fn create_topics(
+    pub fn create_topics(
         &self,
         mut request: v1::CreateTopicsRequest,
-    ) -> Result<v1::CreateTopicsResponse, Failed> {
-        check_topics(request.topics.len())?;
-        for topic in &mut request.topics {
-            segment_fit::creation(topic, &self.about.topic_defaults);
-        }
-        if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
-            // An older leader would ignore the placements.
-            self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
-        }
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::topics(leader).create_topics(self.forward(request))).await;
-        }
-        let topics = request.topics.into_iter().map(|topic| NewTopic {
-            id: TopicId(uuid::Uuid::new_v4()),
-            name: topic.name,
-            partitions: topic.partitions,
-            replicas: topic.replicas,
-            chosen: chosen(topic.placements),
-            configs: topic.configs.into_iter().collect(),
-        });
-        let (if_not_exists, validate_only) = (request.if_not_exists, request.validate_only);
-        let asked = |topics| ControlRequest::CreateTopics { topics, if_not_exists, validate_only };
-        let results = |reply| if let Reply::CreateTopics(results) = reply { Some(results) } else { None };
-        let created =
-            decide_each(self, (topics.collect(), |topic: &NewTopic| &topic.name), asked, results).await?;
-        if !validate_only {
-            let ids = created
-                .iter()
-                .filter_map(|(_, result)| result.as_ref().ok().map(|topic| (topic.id, topic.partitions)));
-            leaders::wait(self, &ids.collect::<Vec<_>>()).await;
-        }
-        let results = created.into_iter().map(|(name, result)| {
-            let result = result
-                .and_then(|topic| if validate_only { Ok(topic) } else { with_logs(self, &name, topic) });
-            let mut created = created_result(name, result);
-            if validate_only && !created.existed {
-                // Creating it would give it another id.
-                created.topic_id.clear();
+    ) -> Boxed<'_, Result<v1::CreateTopicsResponse, Failed>> {
+        Box::pin(async move {
+            check_topics(request.topics.len())?;
+            for topic in &mut request.topics {
+                segment_fit::creation(topic, &self.about.topic_defaults);
             }
-            created
-        });
-        Ok(v1::CreateTopicsResponse { results: results.collect() })
+            if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
+                // An older leader would ignore the placements.
+                self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
+            }
+            if let Some(leader) = self.decider_elsewhere()? {
+                return answered(forward::topics(leader).create_topics(self.forward(request))).await;
+            }
+            let topics = request.topics.into_iter().map(|topic| NewTopic {
+                id: TopicId(uuid::Uuid::new_v4()),
+                name: topic.name,
+                partitions: topic.partitions,
+                replicas: topic.replicas,
+                chosen: chosen(topic.placements),
+                configs: topic.configs.into_iter().collect(),
+            });
+            let (if_not_exists, validate_only) = (request.if_not_exists, request.validate_only);
+            let asked = |topics| ControlRequest::CreateTopics { topics, if_not_exists, validate_only };
+            let results = |reply| if let Reply::CreateTopics(results) = reply { Some(results) } else { None };
+            let created =
+                decide_each(self, (topics.collect(), |topic: &NewTopic| &topic.name), asked, results).await?;
+            if !validate_only {
+                let ids = created
+                    .iter()
+                    .filter_map(|(_, result)| result.as_ref().ok().map(|topic| (topic.id, topic.partitions)));
+                leaders::wait(self, &ids.collect::<Vec<_>>()).await;
+            }
+            let results = created.into_iter().map(|(name, result)| {
+                let result = result
+                    .and_then(|topic| if validate_only { Ok(topic) } else { with_logs(self, &name, topic) });
+                let mut created = created_result(name, result);
+                if validate_only && !created.existed {
+                    // Creating it would give it another id.
+                    created.topic_id.clear();
+                }
+                created
+            });
+            Ok(v1::CreateTopicsResponse { results: results.collect() })
+        })
     }
 
     /// Deletes topics.
     ///
     /// # Errors
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
-    pub async fn delete_topics(
+    pub fn delete_topics(
         &self,
         request: v1::DeleteTopicsRequest,
-    ) -> Result<v1::DeleteTopicsResponse, Failed> {
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::topics(leader).delete_topics(self.forward(request))).await;
-        }
-        check_topics(request.names.len())?;
-        let asked = |names| ControlRequest::DeleteTopics { names, validate_only: request.validate_only };
-        let results = |reply| if let Reply::DeleteTopics(results) = reply { Some(results) } else { None };
-        let deleted = decide_each(self, (request.names, |name| name), asked, results).await?;
-        let results = deleted.into_iter().map(|(name, result)| match result {
-            Ok(DeletedTopic { id, partitions }) => {
-                v1::DeleteTopicResult { name, topic_id: locate::topic_id(id), partitions, error: None }
+    ) -> Boxed<'_, Result<v1::DeleteTopicsResponse, Failed>> {
+        Box::pin(async move {
+            if let Some(leader) = self.decider_elsewhere()? {
+                return answered(forward::topics(leader).delete_topics(self.forward(request))).await;
             }
-            Err(refusal) => {
-                let name = shown(&name);
-                v1::DeleteTopicResult { name, error: Some(partition_error(&refusal)), ..Default::default() }
-            }
-        });
-        Ok(v1::DeleteTopicsResponse { results: results.collect() })
+            check_topics(request.names.len())?;
+            let asked = |names| ControlRequest::DeleteTopics { names, validate_only: request.validate_only };
+            let results = |reply| if let Reply::DeleteTopics(results) = reply { Some(results) } else { None };
+            let deleted = decide_each(self, (request.names, |name| name), asked, results).await?;
+            let results = deleted.into_iter().map(|(name, result)| match result {
+                Ok(DeletedTopic { id, partitions }) => {
+                    v1::DeleteTopicResult { name, topic_id: locate::topic_id(id), partitions, error: None }
+                }
+                Err(refusal) => {
+                    let name = shown(&name);
+                    v1::DeleteTopicResult {
+                        name,
+                        error: Some(partition_error(&refusal)),
+                        ..Default::default()
+                    }
+                }
+            });
+            Ok(v1::DeleteTopicsResponse { results: results.collect() })
+        })
     }
 
     /// Changes topics' configurations.
     ///
     /// # Errors
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
-    pub async fn alter_topics(
+    pub fn alter_topics(
         &self,
         mut request: v1::AlterTopicsRequest,
-    ) -> Result<v1::AlterTopicsResponse, Failed> {
-        check_topics(request.topics.len())?;
-        for change in &mut request.topics {
-            if let Some(topic) = self.views.topic_by_name(&change.name) {
-                segment_fit::alteration(change, &topic.values, &self.about.topic_defaults);
+    ) -> Boxed<'_, Result<v1::AlterTopicsResponse, Failed>> {
+        Box::pin(async move {
+            check_topics(request.topics.len())?;
+            for change in &mut request.topics {
+                if let Some(topic) = self.views.topic_by_name(&change.name) {
+                    segment_fit::alteration(change, &topic.values, &self.about.topic_defaults);
+                }
             }
-        }
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::topics(leader).alter_topics(self.forward(request))).await;
-        }
-        let topics = request.topics.into_iter().map(|topic| TopicAlteration {
-            name: topic.name,
-            set: topic.set.into_iter().collect(),
-            unset: topic.unset,
-        });
-        let asked = |topics| ControlRequest::AlterTopics { topics, validate_only: request.validate_only };
-        let results = |reply| if let Reply::AlterTopics(results) = reply { Some(results) } else { None };
-        let altered =
-            decide_each(self, (topics.collect(), |topic: &TopicAlteration| &topic.name), asked, results)
-                .await?;
-        let results = altered.into_iter().map(|(name, result)| match result {
-            Ok(changes) => {
-                v1::AlterTopicResult { name, changes: changes.into_iter().map(change).collect(), error: None }
+            if let Some(leader) = self.decider_elsewhere()? {
+                return answered(forward::topics(leader).alter_topics(self.forward(request))).await;
             }
-            Err(refusal) => {
-                let name = shown(&name);
-                v1::AlterTopicResult { name, changes: Vec::new(), error: Some(partition_error(&refusal)) }
-            }
-        });
-        Ok(v1::AlterTopicsResponse { results: results.collect() })
+            let topics = request.topics.into_iter().map(|topic| TopicAlteration {
+                name: topic.name,
+                set: topic.set.into_iter().collect(),
+                unset: topic.unset,
+            });
+            let asked = |topics| ControlRequest::AlterTopics { topics, validate_only: request.validate_only };
+            let results = |reply| if let Reply::AlterTopics(results) = reply { Some(results) } else { None };
+            let altered =
+                decide_each(self, (topics.collect(), |topic: &TopicAlteration| &topic.name), asked, results)
+                    .await?;
+            let results = altered.into_iter().map(|(name, result)| match result {
+                Ok(changes) => v1::AlterTopicResult {
+                    name,
+                    changes: changes.into_iter().map(change).collect(),
+                    error: None,
+                },
+                Err(refusal) => {
+                    let name = shown(&name);
+                    v1::AlterTopicResult { name, changes: Vec::new(), error: Some(partition_error(&refusal)) }
+                }
+            });
+            Ok(v1::AlterTopicsResponse { results: results.collect() })
+        })
     }
 
     /// Adds partitions to a topic, and waits until they accept records.
     ///
     /// # Errors
     /// There are too many, no broker decides at the moment, or the leader's answer is lost.
-    pub async fn add_partitions(
+    pub fn add_partitions(
         &self,
         request: v1::AddPartitionsRequest,
-    ) -> Result<v1::AddPartitionsResponse, Failed> {
-        if request.from.is_some() {
-            // An older leader would ignore it.
-            self.views.catalog().check_level(GROWTH_CHECKED_LEVEL)?;
-        }
-        if !request.placements.is_empty() {
-            self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
-        }
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::topics(leader).add_partitions(self.forward(request))).await;
-        }
-        let v1::AddPartitionsRequest { name, count, validate_only, from, placements } = request;
-        let chosen = chosen(placements);
-        let asked = ControlRequest::AddPartitions { name: name.clone(), count, from, chosen, validate_only };
-        let Reply::AddPartitions(partitions) =
-            control::decide(self, self.on_expected_topic(&name)?, asked).await?
-        else {
-            return Err(mismatched_reply().into());
-        };
-        let partitions = partitions?;
-        if let Some(topic) = self.views.topic_by_name(&name).filter(|_| !validate_only) {
-            leaders::wait(self, &[(topic.id, partitions)]).await;
-        }
-        Ok(v1::AddPartitionsResponse { partitions })
+    ) -> Boxed<'_, Result<v1::AddPartitionsResponse, Failed>> {
+        Box::pin(async move {
+            if request.from.is_some() {
+                // An older leader would ignore it.
+                self.views.catalog().check_level(GROWTH_CHECKED_LEVEL)?;
+            }
+            if !request.placements.is_empty() {
+                self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
+            }
+            if let Some(leader) = self.decider_elsewhere()? {
+                return answered(forward::topics(leader).add_partitions(self.forward(request))).await;
+            }
+            let v1::AddPartitionsRequest { name, count, validate_only, from, placements } = request;
+            let chosen = chosen(placements);
+            let asked =
+                ControlRequest::AddPartitions { name: name.clone(), count, from, chosen, validate_only };
+            let Reply::AddPartitions(partitions) =
+                control::decide(self, self.on_expected_topic(&name)?, asked).await?
+            else {
+                return Err(mismatched_reply().into());
+            };
+            let partitions = partitions?;
+            if let Some(topic) = self.views.topic_by_name(&name).filter(|_| !validate_only) {
+                leaders::wait(self, &[(topic.id, partitions)]).await;
+            }
+            Ok(v1::AddPartitionsResponse { partitions })
+        })
     }
 }
 

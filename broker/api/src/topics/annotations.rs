@@ -8,12 +8,12 @@ use caudal_broker_state::{ANNOTATIONS_LEVEL, AnnotationChange, Annotations, Repl
 use caudal_proto::v1;
 
 use super::locate;
-use crate::RequestContext;
 use crate::access::Needs;
 use crate::cluster::control;
 use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::TOPICS_PER_REQUEST_MAX;
+use crate::{Boxed, RequestContext};
 
 impl RequestContext {
     /// The topics that have annotations: among those named, or else among all that the caller may describe.
@@ -38,30 +38,55 @@ impl RequestContext {
     ///
     /// # Errors
     /// The caller may not alter the topic's configuration, a limit is exceeded, or there is no controller.
-    pub async fn annotate_topic(
+    pub fn annotate_topic(
         &self,
         request: v1::AnnotateTopicRequest,
-    ) -> Result<v1::AnnotateTopicResponse, Failed> {
-        let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
-        let allowed = context.on_topic(&request.name)?;
-        context.views.catalog().check_level(ANNOTATIONS_LEVEL)?;
-        if let Some(leader) = context.decider_elsewhere()? {
-            return answered(forward::topics(leader).annotate_topic(context.forward(request))).await;
-        }
-        let v1::AnnotateTopicRequest { name, topic_id, set, expected } = request;
-        let id = context.topic_by_name(&name)?.id;
-        context.check_topic_id(Some(id))?;
-        if !topic_id.is_empty() && topic_id != locate::topic_id(id) {
-            context.with_topic_id(&name, &topic_id)?.check_topic_id(Some(id))?;
-        }
-        let (set, expected) = (set.into_iter().collect(), expected.into_iter().collect());
-        let request = Request::Annotate(Box::new(AnnotationChange { id, name, set, expected }));
-        let Reply::Annotated(result) = control::decide(context, allowed, request).await? else {
-            return Err(mismatched_reply().into());
-        };
-        let result = result?;
-        control::wait_for_brokers(context, result.revision).await;
-        Ok(v1::AnnotateTopicResponse { applied: result.applied, annotations: message(&result.annotations) })
+    ) -> Boxed<'_, Result<v1::AnnotateTopicResponse, Failed>> {
+        Box::pin(async move {
+            let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
+            let allowed = context.on_topic(&request.name)?;
+            context.views.catalog().check_level(ANNOTATIONS_LEVEL)?;
+            if let Some(leader) = context.decider_elsewhere()? {
+                return answered(forward::topics(leader).annotate_topic(context.forward(request))).await;
+            }
+            let v1::AnnotateTopicRequest { name, topic_id, set, expected } = request;
+            let id = context.topic_by_name(&name)?.id;
+            context.check_topic_id(Some(id))?;
+            if !topic_id.is_empty() && topic_id != locate::topic_id(id) {
+                context.with_topic_id(&name, &topic_id)?.check_topic_id(Some(id))?;
+            }
+            let (set, expected) = (set.into_iter().collect(), expected.into_iter().collect());
+            let request = Request::Annotate(Box::new(AnnotationChange { id, name, set, expected }));
+            let Reply::Annotated(result) = control::decide(context, allowed, request).await? else {
+                return Err(mismatched_reply().into());
+            };
+            let result = result?;
+            control::wait_for_brokers(context, result.revision).await;
+            Ok(v1::AnnotateTopicResponse {
+                applied: result.applied,
+                annotations: message(&result.annotations),
+            })
+        })
+    }
+
+    /// As [`RequestContext::annotate_topic`], for the annotations in which a listener keeps its own state. The permission that the
+    /// request needs on the topic is sufficient. `change` is for the audit trail, if the caller asked for one.
+    ///
+    /// # Errors
+    /// As [`RequestContext::annotate_topic`].
+    pub fn annotate_for_listener(
+        &self,
+        request: v1::AnnotateTopicRequest,
+        change: Option<String>,
+    ) -> Boxed<'_, Result<v1::AnnotateTopicResponse, Failed>> {
+        Box::pin(async move {
+            self.on_topic(&request.name)?;
+            let annotating = self.audited(|context| async move {
+                let response = context.as_broker().annotate_topic(request).await;
+                Ok((change.filter(|_| response.as_ref().is_ok_and(|it| it.applied)), response))
+            });
+            annotating.await?
+        })
     }
 
     /// Sets the first annotations of a topic that the caller has just created. The permission to create it is sufficient.

@@ -7,13 +7,40 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::Topic;
 use caudal_proto::v1::{GetMetadataRequest, Reason, TopicMetadata, TopicRef};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use crate::RequestContext;
 use crate::cluster::forward;
-use crate::limits::MEMBERS_TOLD_MS;
+use crate::limits::{CATALOG_WAIT_MS, MEMBERS_TOLD_MS, RELAY_PAUSE_MS};
+use crate::{Boxed, RequestContext};
 
 impl RequestContext {
+    /// Finds a topic, even if it was created a moment ago through another broker.
+    ///
+    /// # Errors
+    /// As [`RequestContext::topic`], but a topic is unknown only if the controller does not know it either.
+    pub fn find_topic(&self, topic: TopicRef) -> Boxed<'_, Result<Arc<Topic>, Refusal>> {
+        Box::pin(async move {
+            let since = self.clock.micros();
+            loop {
+                let found = self.topic(Some(&topic));
+                match self.confirm_missing(std::slice::from_ref(&found), |_| topic.clone()).await {
+                    Ok(()) => return found,
+                    Err(doubt) if self.clock.micros() - since >= CATALOG_WAIT_MS * 1000 => return Err(doubt),
+                    Err(_) => sleep(Duration::from_millis(RELAY_PAUSE_MS)).await,
+                }
+            }
+        })
+    }
+
+    /// Waits briefly until this broker has applied a change, so that the caller's next request sees it.
+    pub fn wait_for_catalog<'a>(&'a self, is_applied: &'a (dyn Fn() -> bool + Sync)) -> Boxed<'a, ()> {
+        Box::pin(async move {
+            let mut changes = self.views.changes();
+            let applied = async { while !is_applied() && changes.changed().await.is_ok() {} };
+            let _ = timeout(Duration::from_millis(CATALOG_WAIT_MS), applied).await;
+        })
+    }
+
     /// Confirms that topics do not exist: their absence is only reported if the control partition's leader does not know them
     /// either. `asked` returns the topic at a position of `found`.
     ///

@@ -45,8 +45,5 @@ pub const STREAM_POLL_MS: u32 = 20_000;
 /// A call that waits responds this long before the caller's deadline, or a quarter of it if that is less.
 pub const DEADLINE_MARGIN_MS: u64 = 1_000;
 
-/// How long a broker waits to learn of a topic's creation or deletion from the controller.
-pub const CATALOG_WAIT_MS: u64 = 3_000;
-
 /// Resources in one page of a list. With the most labels, they stay below 4 MiB.
 pub const PAGE_SIZE_MAX: usize = 400;

@@ -1,16 +1,15 @@
 //! Publish: builds record batches from messages, and writes them through the leaders of their partitions.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{Refusal, check_count, shown};
+use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::limits::RELAY_MS;
-use caudal_broker_api::topics::{Topic, topic_id_bytes};
-use caudal_proto::batch::{self, Builder, Codec};
-use caudal_proto::{partitioner, v1};
+use caudal_broker_api::records::{SplitWrite, Written};
+use caudal_broker_api::topics::Topic;
+use caudal_proto::partitioner;
 use tonic::Status;
 
 use crate::limits::{
@@ -22,31 +21,6 @@ use crate::status::{self, failed, invalid};
 use crate::{message, topics, wire};
 
 static REQUESTS: AtomicU64 = AtomicU64::new(0);
-
-#[derive(Default)]
-struct Batch {
-    records: Builder,
-    /// The position in the request of each record.
-    positions: Vec<usize>,
-}
-
-impl Batch {
-    /// Adds a message unless the batch would exceed `limit` bytes.
-    fn push(
-        &mut self,
-        limit: usize,
-        now_ms: i64,
-        position: usize,
-        message: &wire::PubsubMessage,
-    ) -> Result<bool, Status> {
-        let key = Some(message.ordering_key.as_bytes()).filter(|key| !key.is_empty());
-        let headers = message.attributes.iter().map(|(key, value)| (key.as_str(), Some(value.as_bytes())));
-        let fits =
-            self.records.push_within(limit, now_ms, key, Some(&message.data), headers).map_err(unbuilt)?;
-        self.positions.extend(fits.then_some(position));
-        Ok(fits)
-    }
-}
 
 pub(crate) async fn publish(
     context: &RequestContext,
@@ -62,30 +36,12 @@ pub(crate) async fn publish(
     let topic = topics::find(context, &name).await?;
     let mut message_ids = vec![String::new(); request.messages.len()];
     let mut batches = build(context, &topic, request.messages).await?;
-    // A partition's next batch is sent only after the previous one is stored, so a failure cannot reorder a key.
-    while !batches.is_empty() {
-        let (mut items, mut positions) = (Vec::new(), Vec::new());
-        for (partition, batch) in batches.iter_mut().filter_map(|(at, rest)| Some((*at, rest.pop_front()?))) {
-            let records = batch.records.finish(Codec::None, None).map_err(unbuilt)?;
-            items.push(v1::ProduceItem {
-                topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(topic.id))) }),
-                partition: Some(partition),
-                data: Some(v1::produce_item::Data::Batch(records)),
-            });
-            positions.push(batch.positions);
-        }
-        batches.retain(|_, rest| !rest.is_empty());
+    while !batches.is_finished() {
         let left = patience.saturating_sub(Duration::from_micros(context.clock().micros() - since));
-        let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items };
-        let response = context.relay_produce(request, left.min(Duration::from_millis(RELAY_MS))).await;
-        for (result, positions) in response.map_err(failed)?.results.into_iter().zip(positions) {
-            let receipt = match result.result {
-                Some(v1::produce_result::Result::Receipt(receipt)) => receipt,
-                Some(v1::produce_result::Result::Error(error)) => return Err(status::of(error)),
-                None => return Err(failed(Refusal::UnknownOutcome)),
-            };
-            for (position, offset) in positions.into_iter().zip(receipt.base_offset..) {
-                message_ids[position] = message::id(receipt.partition, offset);
+        let written = batches.write_next(context, left.min(Duration::from_millis(RELAY_MS))).await;
+        for Written { partition, positions, base_offset } in written.map_err(failed)? {
+            for (position, offset) in positions.into_iter().zip(base_offset.map_err(status::of)?..) {
+                message_ids[position] = message::id(partition, offset);
             }
         }
     }
@@ -93,14 +49,14 @@ pub(crate) async fn publish(
 }
 
 /// The batches of each partition, in order. Nothing is written unless all messages are valid.
-async fn build(
+async fn build<'a>(
     context: &RequestContext,
-    topic: &Topic,
+    topic: &'a Topic,
     messages: Vec<wire::PubsubMessage>,
-) -> Result<BTreeMap<i32, VecDeque<Batch>>, Status> {
-    let (partitions, limit) = (topic.partition_count(), topic.config.max_message_bytes);
+) -> Result<SplitWrite<'a>, Status> {
+    let partitions = topic.partition_count();
     let (now_ms, unkeyed) = (context.clock().now().wall_ms, any_partition(partitions));
-    let (mut all, mut steps) = (BTreeMap::<i32, VecDeque<Batch>>::new(), context.steps());
+    let (mut all, mut steps) = (SplitWrite::new(topic, now_ms), context.steps());
     for (position, message) in messages.iter().enumerate() {
         steps.item().await;
         let wrong = |why: String| invalid(&format!("messages[{position}]"), why);
@@ -112,17 +68,9 @@ async fn build(
             [] => unkeyed,
             key => partitioner::by_key(key, partitions),
         };
-        let batches = all.entry(partition).or_default();
-        if !batches.back_mut().map_or(Ok(false), |last| last.push(limit, now_ms, position, message))? {
-            let mut batch = Batch::default();
-            if !batch.push(limit, now_ms, position, message)? {
-                let name = &topic.name;
-                return Err(wrong(format!(
-                    "it is too large for topic {name}, whose max.message.bytes is {limit}"
-                )));
-            }
-            batches.push_back(batch);
-        }
+        let key = Some(message.ordering_key.as_bytes()).filter(|key| !key.is_empty());
+        let headers = message.attributes.iter().map(|(key, value)| (key.as_str(), Some(value.as_bytes())));
+        all.push(partition, position, key, &message.data, headers).map_err(wrong)?;
     }
     Ok(all)
 }
@@ -152,8 +100,4 @@ fn validate(message: &wire::PubsubMessage) -> Result<(), String> {
         at_most("the size of an attribute value", value.len(), ATTRIBUTE_VALUE_BYTES_MAX)?;
     }
     Ok(())
-}
-
-fn unbuilt(error: batch::Error) -> Status {
-    failed(Refusal::from(error))
 }

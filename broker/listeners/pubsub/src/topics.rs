@@ -2,17 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::limits::RELAY_PAUSE_MS;
 use caudal_broker_api::topics::{Topic, topic_id_bytes, topic_ref};
 use caudal_proto::v1;
-use tokio::time::sleep;
 use tonic::Status;
 
 use crate::fields::{self, LABELS, RETENTION};
-use crate::limits::{CATALOG_WAIT_MS, TOPIC_BATCH_BYTES};
+use crate::limits::TOPIC_BATCH_BYTES;
 use crate::names::{self, Kind};
 use crate::status::{check, failed, reject_unsupported};
 use crate::wire;
@@ -107,34 +104,19 @@ pub(crate) async fn delete(
     let result = context.delete_topics(request).await.map_err(failed)?.results.pop().unwrap_or_default();
     check(result.error)?;
     // The caller's next request must not find the topic on this broker.
-    let since = context.clock().micros();
     let is_known = || context.topic_id(&name).is_some_and(|id| topic_id_bytes(id) == result.topic_id);
-    while is_known() && wait_for_catalog(context, since).await {}
+    context.wait_for_catalog(&|| !is_known()).await;
     Ok(())
 }
 
 /// Finds a topic. It is `NOT_FOUND` only if the controller does not know it either.
 pub(crate) async fn find(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Status> {
-    let since = context.clock().micros();
-    loop {
-        let found = context.topic_by_name(name);
-        match context.confirm_missing(std::slice::from_ref(&found), |_| topic_ref(name)).await {
-            Ok(()) => return found.map_err(failed),
-            Err(doubt) if !wait_for_catalog(context, since).await => return Err(failed(doubt)),
-            Err(_) => {}
-        }
-    }
+    context.find_topic(topic_ref(name)).await.map_err(failed)
 }
 
 /// The topic of a subscription or snapshot, if it exists and the caller may describe it.
 pub(crate) fn of_queue(context: &RequestContext, queue: &v1::Queue) -> Option<Arc<Topic>> {
     context.topic_by_name(names::topic_of(queue).filter(|name| context.shows_topic(name))?).ok()
-}
-
-/// Pauses briefly, and returns whether to check the catalog again.
-async fn wait_for_catalog(context: &RequestContext, since_micros: u64) -> bool {
-    sleep(Duration::from_millis(RELAY_PAUSE_MS)).await;
-    context.clock().micros() - since_micros < CATALOG_WAIT_MS * 1000
 }
 
 pub(crate) fn describe(name: String, annotations: &BTreeMap<String, String>) -> wire::Topic {

@@ -127,8 +127,8 @@ impl Config {
         hosts.extend(self.node_host.iter().map(|host| host.trim_end_matches('.').to_owned()));
         // Also for the ends of tunnels and published ports.
         hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-        let bound =
-            self.kafka_listen.iter().chain([&self.grpc_listen, &self.http_listen]).map(SocketAddr::ip);
+        let optional = self.kafka_listen.iter().chain(&self.kinesis_listen);
+        let bound = optional.chain([&self.grpc_listen, &self.http_listen]).map(SocketAddr::ip);
         hosts.extend(bound.filter(|ip| !ip.is_unspecified()).map(|ip| ip.to_string()));
         hosts.sort();
         hosts.dedup();

@@ -150,6 +150,17 @@ pub(super) const KEYS: &[Key] = &[
         },
     },
     Key {
+        name: "kinesis.listen",
+        kind: Kind::Text,
+        default: None,
+        example: "127.0.0.1:4567",
+        doc: "The address of the Amazon Kinesis listener: IP:PORT. It is off unless this is set.",
+        set: |config, text| {
+            config.kinesis_listen = Some(text).filter(|text| !text.is_empty()).map(listen).transpose()?;
+            Ok(())
+        },
+    },
+    Key {
         name: "pubsub.push.allow",
         kind: Kind::List,
         default: None,
@@ -175,7 +186,7 @@ pub(super) const KEYS: &[Key] = &[
         example: "caudal.example.org",
         doc: "Further host names under which the console may be opened if logins are not required. IP addresses, \
               names without a dot and the advertised names are always accepted. Others are rejected, so that a \
-              website cannot reach the console by DNS rebinding.",
+              website cannot reach the console by DNS rebinding. The same applies to the Kinesis listener.",
         set: |config, text| {
             let hosts = text.split(',').map(str::trim).filter(|name| !name.is_empty());
             config.http_hosts = hosts.map(host).collect::<Result<_, _>>()?;

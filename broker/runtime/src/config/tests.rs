@@ -103,6 +103,7 @@ const ALL_KEYS: &str = r#"
 shards = 2
 poll_us = 7
 stall_timeout_ms = 5000
+kinesis.listen = "127.0.0.1:5"
 pubsub.push.allow = ["A.example.org.:443"]
 [data]
 dir = "/var/lib/caudal"
@@ -167,6 +168,7 @@ fn every_key_reaches_its_place() {
         kafka_advertise: vec!["b1:4".into()],
         kafka_auto_create_topics: false,
         kafka_partitions: 3,
+        kinesis_listen: Some("127.0.0.1:5".parse().unwrap()),
         push_allow: vec![PushDestination { host: PushHost::Name("a.example.org".into()), port: Some(443) }],
         http_listen: "127.0.0.1:3".parse().unwrap(),
         http_hosts: vec!["a.example.org".into(), "b".into()],
@@ -287,7 +289,7 @@ fn what_the_network_reaches_is_refused_unless_it_is_meant() {
     for address in
         ["0.0.0.0:7171", "[::]:7171", "192.168.0.1:7171", "[::ffff:10.0.0.1]:7171", "[fe80::1]:7171"]
     {
-        for key in ["grpc.listen", "peer.listen", "http.listen"] {
+        for key in ["grpc.listen", "peer.listen", "http.listen", "kinesis.listen"] {
             let error = with(&[&format!("{key}={address}"), "grpc.advertise=b:1"]).unwrap_err();
             assert!(error.contains(key) && error.contains("security.allow_insecure=true"), "{error}");
             let told = ["grpc.advertise=b:1", "peer.advertise=b:2", "security.allow_insecure=true"];

@@ -37,7 +37,7 @@ impl Outcomes {
 }
 
 /// A method whose requests are counted.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Method {
     pub service: String,
     pub name: String,

@@ -28,6 +28,7 @@ pub(super) struct Generation {
     pub(super) outgoing: ClientConfig,
     grpc: Arc<ServerConfig>,
     without_alpn: Arc<ServerConfig>,
+    any_http: Arc<ServerConfig>,
     peer: Arc<ServerConfig>,
 }
 
@@ -47,6 +48,8 @@ impl Generation {
         let grpc = listener(Arc::clone(&trust), to_clients);
         let mut without_alpn = grpc.clone();
         without_alpn.alpn_protocols.clear();
+        let mut any_http = grpc.clone();
+        any_http.alpn_protocols.push(b"http/1.1".to_vec());
         Ok(Generation {
             made: now,
             expires: contents.own.as_ref().map_or(now + LISTENER_VALIDITY, |own| own.expires),
@@ -55,6 +58,7 @@ impl Generation {
             outgoing: key_holder(key, role)?,
             grpc: Arc::new(grpc),
             without_alpn: Arc::new(without_alpn),
+            any_http: Arc::new(any_http),
             peer: Arc::new(listener(Arc::new(Trust::in_brokers(key)), to_brokers)),
         })
     }
@@ -63,6 +67,7 @@ impl Generation {
         Arc::clone(match port {
             Port::Grpc => &self.grpc,
             Port::Kafka | Port::Http => &self.without_alpn,
+            Port::Kinesis => &self.any_http,
             Port::Peer => &self.peer,
         })
     }

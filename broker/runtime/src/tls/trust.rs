@@ -26,7 +26,7 @@ pub(super) struct ClientAuthority {
 /// The authorities of one kind of listener.
 #[derive(Debug)]
 pub(super) struct Trust {
-    key: ClusterKey,
+    pub(super) key: ClusterKey,
     client_authority: Option<ClientAuthority>,
     /// The peer listener takes only brokers, and no other listener takes them.
     for_brokers: bool,

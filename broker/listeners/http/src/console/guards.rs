@@ -1,7 +1,6 @@
 //! Rejects the requests that another website makes a browser send, and those that reach an open console by accident.
 
-use std::net::IpAddr;
-
+use caudal_broker_api::listener::is_own_host;
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
@@ -51,13 +50,9 @@ fn authority(headers: &HeaderMap) -> Result<Authority, Rejection> {
     })
 }
 
-/// Against DNS rebinding: a website can point its own name at this broker, but not an address or a name without a dot.
 fn check_host(host: &str, allowed: &[String]) -> Result<(), Rejection> {
     let name = host.trim_end_matches('.');
-    if !host.contains('.')
-        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || allowed.iter().any(|allowed| allowed.trim_end_matches('.').eq_ignore_ascii_case(name))
-    {
+    if is_own_host(host, allowed) {
         return Ok(());
     }
     let message = format!(

@@ -1,0 +1,109 @@
+//! Splits the records of one request into batches that their topic accepts, and writes them through the partitions' leaders.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use caudal_proto::batch::{Builder, Codec};
+use caudal_proto::v1::{self, PartitionError};
+
+use crate::errors::{Refusal, partition_error};
+use crate::topics::{Topic, topic_id_bytes};
+use crate::{Boxed, RequestContext};
+
+/// The unwritten batches of each partition, in order.
+pub struct SplitWrite<'a> {
+    topic: &'a Topic,
+    timestamp_ms: i64,
+    batches: BTreeMap<i32, VecDeque<Batch>>,
+}
+
+#[derive(Default)]
+struct Batch {
+    records: Builder,
+    positions: Vec<usize>,
+}
+
+/// The outcome for consecutive records of one partition.
+pub struct Written {
+    pub partition: i32,
+    /// The position in the request of each record.
+    pub positions: Vec<usize>,
+    pub base_offset: Result<i64, PartitionError>,
+}
+
+impl<'a> SplitWrite<'a> {
+    pub fn new(topic: &'a Topic, timestamp_ms: i64) -> SplitWrite<'a> {
+        SplitWrite { topic, timestamp_ms, batches: BTreeMap::new() }
+    }
+
+    /// Adds the record at `position` of the request.
+    ///
+    /// # Errors
+    /// The record alone is too large for the topic.
+    pub fn push<'h>(
+        &mut self,
+        partition: i32,
+        position: usize,
+        key: Option<&[u8]>,
+        value: &[u8],
+        headers: impl Iterator<Item = (&'h str, Option<&'h [u8]>)> + Clone,
+    ) -> Result<(), String> {
+        let (name, limit) = (&self.topic.name, self.topic.config.max_message_bytes);
+        let push = |batch: &mut Batch| {
+            let pushed =
+                batch.records.push_within(limit, self.timestamp_ms, key, Some(value), headers.clone());
+            let fits = matches!(pushed, Ok(true));
+            batch.positions.extend(fits.then_some(position));
+            fits
+        };
+        let batches = self.batches.entry(partition).or_default();
+        if !batches.back_mut().is_some_and(push) {
+            let mut batch = Batch::default();
+            if !push(&mut batch) {
+                return Err(format!("it is too large for topic {name}, whose max.message.bytes is {limit}"));
+            }
+            batches.push_back(batch);
+        }
+        Ok(())
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.batches.values().all(VecDeque::is_empty)
+    }
+
+    /// Writes the next batch of each partition. If one fails, the rest of that partition fails with it, so a failure cannot
+    /// reorder a key.
+    ///
+    /// # Errors
+    /// As [`RequestContext::relay_produce`].
+    pub fn write_next<'b>(
+        &'b mut self,
+        context: &'b RequestContext,
+        patience: Duration,
+    ) -> Boxed<'b, Result<Vec<Written>, Refusal>> {
+        Box::pin(async move {
+            let topic = v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(self.topic.id))) };
+            let (mut items, mut sent) = (Vec::new(), Vec::new());
+            for (&partition, rest) in &mut self.batches {
+                let Some(batch) = rest.pop_front() else { continue };
+                let data = Some(v1::produce_item::Data::Batch(batch.records.finish(Codec::None, None)?));
+                items.push(v1::ProduceItem { topic: Some(topic.clone()), partition: Some(partition), data });
+                sent.push((partition, batch.positions, rest));
+            }
+            let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items };
+            let (response, mut written) = (context.relay_produce(request, patience).await?, Vec::new());
+            for (result, (partition, mut positions, rest)) in response.results.into_iter().zip(sent) {
+                let base_offset = match result.result {
+                    Some(v1::produce_result::Result::Receipt(receipt)) => Ok(receipt.base_offset),
+                    Some(v1::produce_result::Result::Error(error)) => Err(error),
+                    None => Err(partition_error(&Refusal::UnknownOutcome)),
+                };
+                if base_offset.is_err() {
+                    positions.extend(rest.drain(..).flat_map(|batch| batch.positions));
+                }
+                written.push(Written { partition, positions, base_offset });
+            }
+            Ok(written)
+        })
+    }
+}
