@@ -73,6 +73,7 @@ pub use admin::{
     QueueList, QueueOffset, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
 };
 pub use caudal_proto::batch::Codec;
+pub use caudal_proto::secret::Secret;
 pub use caudal_proto::v1::Reason;
 pub use client::{Client, ClientBuilder};
 pub use config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig};

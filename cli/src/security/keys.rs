@@ -46,7 +46,7 @@ pub(super) fn promote(context: &Context, hash: &str) -> Result<(), Failure> {
         let at = position(keys, hash)?;
         keys[..=at].rotate_right(1);
         let next = keys.get(1).map(|old| format!(". Then run: caudal security drop-key {}", name(old)));
-        Ok(format!("reissue the users' certificates{}", next.unwrap_or_default()))
+        Ok(format!("reissue the users' certificates and Kinesis keys{}", next.unwrap_or_default()))
     })
 }
 
@@ -61,7 +61,7 @@ pub(super) fn remove(context: &Context, hash: &str, yes: bool) -> Result<(), Fai
         }
         confirm(
             &format!(
-                "drop key {key}, which invalidates its certificates and locks out clients that trust only this key"
+                "drop key {key}, which invalidates its certificates and Kinesis keys, and locks out clients that trust only this key"
             ),
             yes,
         )?;

@@ -7,7 +7,7 @@ use aws_lc_rs::rsa;
 use aws_lc_rs::signature::KeyPair;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use caudal_client::UserKey;
+use caudal_client::{Admin, UserKey};
 use serde_json::{Value, json};
 
 use super::certificate::default_file;
@@ -15,6 +15,7 @@ use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::{Code, Failure};
 use crate::private_file;
+use crate::security::short;
 use crate::table::Table;
 use crate::values::show_time;
 
@@ -23,9 +24,10 @@ const DOMAIN: &str = "caudal.invalid";
 
 const EXAMPLES: &str = "Examples:
   caudal user key billing --for pubsub
-  caudal user key billing --for pubsub --project shop --file /etc/billing/caudal.json";
+  caudal user key billing --for pubsub --project shop --file /etc/billing/caudal.json
+  caudal user key billing --for kinesis";
 
-/// Create a key for Pub/Sub clients, and write it to a credentials file
+/// Create a key for Pub/Sub or Kinesis clients, and write it to a credentials file
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Args {
@@ -34,34 +36,40 @@ pub(super) struct Args {
     /// The clients that will use the key
     #[arg(long = "for", value_enum, value_name = "CLIENT")]
     kind: Kind,
-    /// Output file, which must not exist [default: NAME.json]
+    /// Output file, which must not exist [default: NAME.json for pubsub, NAME.credentials for kinesis]
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The project of clients that specify none; it does not limit the key
-    #[arg(long, value_name = "ID", default_value = "default")]
-    project: String,
+    /// The project of Pub/Sub clients that specify none; it does not limit the key [default: default]
+    #[arg(long, value_name = "ID")]
+    project: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Kind {
     /// A service account file for Google's Pub/Sub clients
     Pubsub,
+    /// A shared credentials file for the AWS CLI and SDKs
+    Kinesis,
 }
 
 pub(super) async fn create(context: &Context, args: Args) -> Result<(), Failure> {
-    let Args { name, kind: Kind::Pubsub, file, project } = args;
-    let file = file.unwrap_or_else(|| default_file(&name, "json"));
+    let Args { name, kind, file, project } = args;
+    let (extension, variable) = match kind {
+        Kind::Pubsub => ("json", "GOOGLE_APPLICATION_CREDENTIALS"),
+        Kind::Kinesis if project.is_some() => return Err(Failure::usage("--project requires --for pubsub")),
+        Kind::Kinesis => ("credentials", "AWS_SHARED_CREDENTIALS_FILE"),
+    };
+    let file = file.unwrap_or_else(|| default_file(&name, extension));
     let path = file.to_string_lossy();
     if file.symlink_metadata().is_ok() {
         return Err(Failure::refused(format!("{path} already exists: move it, or pass --file FILE")));
     }
     let admin = context.connect().await?.admin();
-    let failed = |_| Failure::refused("cannot generate an RSA key");
-    let pair = rsa::KeyPair::generate(rsa::KeySize::Rsa2048).map_err(failed)?;
-    let private_key = pair.as_der().map_err(failed)?;
-    let key = admin.add_pubsub_key(&name, pair.public_key().as_ref()).await?;
-    if let Err(failure) = private_file::create(&file, &service_account(&key, private_key.as_ref(), &project))
-    {
+    let (key, credentials) = match kind {
+        Kind::Pubsub => pubsub_key(&admin, &name, project.as_deref().unwrap_or("default")).await?,
+        Kind::Kinesis => kinesis_key(&admin, &name).await?,
+    };
+    if let Err(failure) = private_file::create(&file, &credentials) {
         return Err(match admin.revoke_user_key(&name, &key.id).await {
             Ok(()) => failure,
             Err(_) => Failure::new(
@@ -74,11 +82,27 @@ pub(super) async fn create(context: &Context, args: Args) -> Result<(), Failure>
         return context.print_json(&json!({"key": document(&key), "file": path}));
     }
     context.note(&format!(
-        "wrote key {} of {name} to {path}: set GOOGLE_APPLICATION_CREDENTIALS to its path, and give the client a \
+        "wrote key {} of {name} to {path}: set {variable} to its path, and give the client a \
          broker's address and the CA from `caudal security authority --pem`",
         key.id
     ));
     Ok(())
+}
+
+async fn kinesis_key(admin: &Admin, name: &str) -> Result<(UserKey, String), Failure> {
+    let (key, secret) = admin.create_kinesis_key(name).await?;
+    let (id, secret) = (&key.id, secret.expose());
+    let credentials = format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
+    Ok((key, credentials))
+}
+
+async fn pubsub_key(admin: &Admin, name: &str, project: &str) -> Result<(UserKey, String), Failure> {
+    let failed = |_| Failure::refused("cannot generate an RSA key");
+    let pair = rsa::KeyPair::generate(rsa::KeySize::Rsa2048).map_err(failed)?;
+    let private_key = pair.as_der().map_err(failed)?;
+    let key = admin.add_pubsub_key(name, pair.public_key().as_ref()).await?;
+    let credentials = service_account(&key, private_key.as_ref(), project);
+    Ok((key, credentials))
 }
 
 /// Without `token_uri`, clients fall back to Google's. `universe_domain` is omitted, because naming Google's enables lookups
@@ -110,9 +134,10 @@ pub(super) async fn list(context: &Context, name: Option<String>) -> Result<(), 
     if context.json {
         return context.print_json(&json!({"keys": keys.iter().map(document).collect::<Vec<_>>()}));
     }
-    let mut table = Table::new(&["user", "id", "for", "created"]);
+    let mut table = Table::new(&["user", "id", "for", "created", "cluster key"]);
     for key in keys {
-        table.row([key.user, key.id, key.kind, show_time(key.created_ms)]);
+        let cluster_key = authority(&key).map_or("-".to_owned(), short);
+        table.row([key.user, key.id, key.kind, show_time(key.created_ms), cluster_key]);
     }
     context.print_table(&table)
 }
@@ -126,5 +151,10 @@ pub(super) async fn revoke(context: &Context, name: &str, id: &str, yes: bool) -
 }
 
 fn document(key: &UserKey) -> Value {
-    json!({"user": key.user, "id": key.id, "kind": key.kind, "created_ms": key.created_ms})
+    json!({"user": key.user, "id": key.id, "kind": key.kind, "created_ms": key.created_ms, "authority": authority(key)})
+}
+
+/// The hash of the cluster key that an access key depends on.
+fn authority(key: &UserKey) -> Option<&str> {
+    str::from_utf8(&key.public_key).ok().filter(|_| key.kind == "kinesis")
 }

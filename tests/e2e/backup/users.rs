@@ -61,6 +61,7 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     source.ok("user create ann --password-stdin --fetch-quota 5MiB --oidc-subject ann-1", "first-password");
     source.ok("user create root --admin --no-password --certificate-subject CN=root", "");
     source.ok(&format!("user key ann --for pubsub --file {backup}-key.json"), "");
+    source.ok(&format!("user key ann --for kinesis --file {backup}-key.credentials"), "");
     let keys = |site: &Secured| {
         serde_json::from_str::<Value>(&site.ok("user keys --json", "")).unwrap()["keys"].take()
     };

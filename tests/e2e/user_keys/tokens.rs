@@ -105,7 +105,7 @@ async fn the_credentials_file_is_private_and_a_failure_leaves_no_key() {
     let rsa_1024 = [&[0x30, 0x81, 0x89, 2, 0x81, 0x81, 0][..], &[0xff; 128], &[2, 3, 1, 0, 1]].concat();
     for public_key in [Vec::new(), vec![0x30; 5000], rsa_1024] {
         let (user, kind, public_key) = ("ann".into(), "pubsub".into(), public_key.into());
-        let request = v1::CreateUserKeyRequest { user, kind, public_key, created_ms: None };
+        let request = v1::CreateUserKeyRequest { user, kind, public_key, ..Default::default() };
         assert_eq!(access.create_user_key(request).await.unwrap_err().code(), Code::InvalidArgument);
     }
     assert_eq!(secured.run("user list").unwrap().matches("pubsub key").count(), 1);

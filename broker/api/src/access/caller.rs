@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
-use caudal_broker_runtime::tls::Proof;
+use caudal_broker_runtime::tls::{Proof, Tls};
 use caudal_broker_state::{Access, SubjectKind, User};
+use caudal_proto::authority::AuthorityHash;
 use tokio::time::timeout;
 
 use super::Security;
@@ -57,6 +58,12 @@ pub(super) enum ProvenBy {
     Key {
         id: String,
         until_ms: i64,
+    },
+    /// A signature by an access key, which is valid while `tls` has the cluster key that its secret is derived from.
+    AccessKey {
+        id: String,
+        cluster_key: AuthorityHash,
+        tls: Arc<Tls>,
     },
     /// A certificate with the user's id, or the broker that forwards its request.
     ClusterKey,
@@ -118,7 +125,11 @@ impl Login {
             ProvenBy::Subject { subject, until_ms } if user.subjects.contains(subject) => *until_ms,
             ProvenBy::Subject { .. } => return Err(ended("this subject is no longer mapped to the user")),
             ProvenBy::Key { id, until_ms } if user.key(id).is_some() => Some(*until_ms),
-            ProvenBy::Key { .. } => return Err(ended("the key was revoked")),
+            ProvenBy::AccessKey { id, cluster_key, tls } if user.key(id).is_some() => {
+                tls.authority(*cluster_key).ok_or(ended("the cluster key of the access key was dropped"))?;
+                None
+            }
+            ProvenBy::Key { .. } | ProvenBy::AccessKey { .. } => return Err(ended("the key was revoked")),
             ProvenBy::ClusterKey => None,
         };
         Ok((user, until_ms))

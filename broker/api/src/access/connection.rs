@@ -147,7 +147,7 @@ impl ClientConnection {
         security.admit_call(&caller).map(|()| caller)
     }
 
-    fn remembered(&self, security: &Security, header: &[u8], now_ms: u64) -> Option<Identity> {
+    pub(super) fn remembered(&self, security: &Security, header: &[u8], now_ms: u64) -> Option<Identity> {
         let proven = self.proven();
         let (known, identity, until_ms) = proven.last.as_ref()?;
         let has_ended = matches!(identity, Identity::User(login) if security.time_left(login).is_err());
@@ -159,6 +159,17 @@ impl ClientConnection {
             [] => (security.of_certificate(&self.anonymous, &self.proof), u64::MAX),
             header => security.by_header(&self.anonymous, header).await?,
         };
+        self.remember(security, header, identity, until_ms)
+    }
+
+    /// Completes a login, and counts the connection against its user's quota.
+    pub(super) fn remember(
+        &self,
+        security: &Security,
+        header: &[u8],
+        identity: Identity,
+        until_ms: u64,
+    ) -> Result<Identity, Refusal> {
         let caller = Caller { identity, needs: Needs::Login, ..self.anonymous.clone() };
         if caller.is_anonymous() {
             return Ok(caller.identity);

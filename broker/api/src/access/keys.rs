@@ -1,9 +1,10 @@
 //! Creates, lists and revokes the keys of users.
 
 use aws_lc_rs::signature::RsaParameters;
-use aws_lc_rs::{digest, rsa};
-use caudal_broker_base::refusal::Refusal;
+use aws_lc_rs::{digest, hmac, rsa};
+use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_state::{AccessChange, KeyKind, USER_KEYS_LEVEL, User, UserKey};
+use caudal_proto::authority::Authority;
 use caudal_proto::v1;
 
 use super::users::{check_change, decide};
@@ -13,6 +14,12 @@ use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{USER_KEY_BITS, USER_KEY_BYTES_MAX};
 
 const PUBSUB: &str = "pubsub";
+const KINESIS: &str = "kinesis";
+
+/// An access key has the lengths of AWS's, in hexadecimal digits.
+const ACCESS_KEY_ID_DIGITS: usize = 20;
+const SECRET_DIGITS: usize = 40;
+const SEED_BYTES: usize = 32;
 
 impl RequestContext {
     /// # Errors
@@ -36,13 +43,37 @@ impl RequestContext {
         }
         let (id, kind) = match &*request.kind {
             PUBSUB => rsa_key(&request.public_key)?,
-            _ => return Err(invalid("kind", format!("expected {PUBSUB:?}")).into()),
+            KINESIS if request.id.is_empty() => self.new_access_key(&request.seed)?,
+            KINESIS => restored_access_key(&request)?,
+            _ => return Err(invalid("kind", format!("expected {PUBSUB:?} or {KINESIS:?}")).into()),
         };
         let created_ms = request.created_ms.unwrap_or(self.clock.now().wall_ms);
         let key = UserKey { id: id.as_str().into(), kind, created_ms };
         let user = decide(self, allowed, AccessChange::AddKey { name: request.user, key }).await?.user;
         let user = user.ok_or_else(mismatched_reply)?;
-        Ok(v1::CreateUserKeyResponse { key: user.key(&id).map(|key| description(&user, key)) })
+        let key = user.key(&id).ok_or_else(mismatched_reply)?;
+        let secret = match key.kind {
+            KeyKind::Kinesis { cluster_key } if request.id.is_empty() => {
+                let dropped =
+                    || invalid("seed", "the cluster key of this access key was dropped: create another");
+                secret_access_key(
+                    &self.about.directory.tls().authority(cluster_key).ok_or_else(dropped)?,
+                    &id,
+                )
+            }
+            _ => String::new(),
+        };
+        Ok(v1::CreateUserKeyResponse { key: Some(description(&user, key)), secret })
+    }
+
+    /// The id is a hash of the seed, so the request can be repeated, but nobody can request the secret of a listed id.
+    fn new_access_key(&self, seed: &[u8]) -> Result<(String, KeyKind), Refusal> {
+        if seed.len() != SEED_BYTES {
+            return Err(invalid("seed", format!("expected {SEED_BYTES} random bytes")));
+        }
+        let cluster_key = self.about.directory.tls().signer().ok_or(AccessRefusal::SecurityDisabled)?;
+        let id = hex(&digest::digest(&digest::SHA256, seed).as_ref()[..ACCESS_KEY_ID_DIGITS / 2]);
+        Ok((id.to_uppercase(), KeyKind::Kinesis { cluster_key }))
     }
 
     /// # Errors
@@ -72,17 +103,41 @@ fn rsa_key(der: &[u8]) -> Result<(String, KeyKind), Refusal> {
         invalid("public_key", format!("expected an RSA public key of {min} to {max} bits in DER"))
     })?;
     let hash = digest::digest(&digest::SHA256, &public_key);
-    let id = hash.as_ref()[..20].iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok((id, KeyKind::PubSub { public_key }))
+    Ok((hex(&hash.as_ref()[..20]), KeyKind::PubSub { public_key }))
+}
+
+fn restored_access_key(request: &v1::CreateUserKeyRequest) -> Result<(String, KeyKind), Refusal> {
+    let id = &request.id;
+    if id.len() != ACCESS_KEY_ID_DIGITS || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return Err(invalid("id", format!("expected {ACCESS_KEY_ID_DIGITS} hexadecimal digits")));
+    }
+    let cluster_key = str::from_utf8(&request.public_key).ok().and_then(|hash| hash.parse().ok());
+    let cluster_key =
+        cluster_key.ok_or_else(|| invalid("public_key", "expected the hash of a cluster key"))?;
+    Ok((id.clone(), KeyKind::Kinesis { cluster_key }))
+}
+
+/// The secret is derived, so that no data directory or backup contains it. A change here invalidates all access keys.
+pub(super) fn secret_access_key(cluster_key: &Authority, id: &str) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, cluster_key.secret_line().as_bytes());
+    hex(&hmac::sign(&key, format!("caudal access key {id}").as_bytes()).as_ref()[..SECRET_DIGITS / 2])
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 fn description(user: &User, key: &UserKey) -> v1::UserKey {
-    let KeyKind::PubSub { public_key } = &key.kind;
+    let (kind, public_key) = match &key.kind {
+        KeyKind::PubSub { public_key } => (PUBSUB, public_key.clone()),
+        KeyKind::Kinesis { cluster_key } => (KINESIS, cluster_key.to_string().into_bytes()),
+    };
     v1::UserKey {
         user: user.name.to_string(),
         id: key.id.to_string(),
-        kind: PUBSUB.to_owned(),
-        public_key: public_key.clone().into(),
+        kind: kind.to_owned(),
+        public_key: public_key.into(),
         created_ms: key.created_ms,
     }
 }

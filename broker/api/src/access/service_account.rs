@@ -37,7 +37,7 @@ impl Token<'_> {
         let id =
             header.and_then(|header| header.kid).ok_or("the token's header needs `alg` RS256 and a `kid`")?;
         let (user, key) = access.key(&id).filter(|(user, _)| *user.name == *self.user).ok_or(unsigned)?;
-        let KeyKind::PubSub { public_key } = &key.kind;
+        let KeyKind::PubSub { public_key } = &key.kind else { return Err(unsigned) };
         UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, public_key)
             .verify(self.signed.as_bytes(), &decode(self.signature).ok_or(unsigned)?)
             .map_err(|_| unsigned)?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
+use caudal_proto::authority::AuthorityHash;
 
 use super::{Access, User, invalid};
 use crate::limits::{KEYS_MAX, KEYS_PER_USER_MAX};
@@ -21,6 +22,8 @@ pub struct UserKey {
 pub enum KeyKind {
     /// An RSA public key in PKCS #1 DER.
     PubSub { public_key: Vec<u8> },
+    /// An access key. Its secret is derived from its id and this cluster key.
+    Kinesis { cluster_key: AuthorityHash },
 }
 
 impl User {
@@ -79,7 +82,10 @@ mod tests {
     }
 
     fn add(name: &str, id: usize) -> AccessChange {
-        let kind = KeyKind::PubSub { public_key: vec![7] };
+        let kind = match id % 2 {
+            0 => KeyKind::PubSub { public_key: vec![7] },
+            _ => KeyKind::Kinesis { cluster_key: format!("sha256:{id:064}").parse().unwrap() },
+        };
         AccessChange::AddKey {
             name: name.into(),
             key: UserKey { id: id.to_string().into(), kind, created_ms: 5 },

@@ -83,6 +83,8 @@ struct WireKey {
 }
 
 const PUBSUB_KEY: u32 = 1;
+/// `public_key` is the hash of a cluster key, as text.
+const KINESIS_KEY: u32 = 2;
 
 #[derive(Clone, PartialEq, Message)]
 struct WireSubjects {
@@ -238,12 +240,19 @@ fn read_user(mut wire: WireUser) -> Option<User> {
 }
 
 fn write_key(key: &UserKey) -> WireKey {
-    let KeyKind::PubSub { public_key } = key.kind.clone();
-    WireKey { id: key.id.to_string(), kind: PUBSUB_KEY, public_key, created_ms: key.created_ms }
+    let (kind, public_key) = match &key.kind {
+        KeyKind::PubSub { public_key } => (PUBSUB_KEY, public_key.clone()),
+        KeyKind::Kinesis { cluster_key } => (KINESIS_KEY, cluster_key.to_string().into_bytes()),
+    };
+    WireKey { id: key.id.to_string(), kind, public_key, created_ms: key.created_ms }
 }
 
 fn read_key(WireKey { id, kind, public_key, created_ms }: WireKey) -> Option<UserKey> {
-    let kind = (kind == PUBSUB_KEY).then_some(KeyKind::PubSub { public_key })?;
+    let kind = match kind {
+        PUBSUB_KEY => KeyKind::PubSub { public_key },
+        KINESIS_KEY => KeyKind::Kinesis { cluster_key: str::from_utf8(&public_key).ok()?.parse().ok()? },
+        _ => return None,
+    };
     Some(UserKey { id: id.into(), kind, created_ms })
 }
 

@@ -1,5 +1,6 @@
-//! Administration of the keys with which Pub/Sub clients authenticate.
+//! Administration of the keys with which Pub/Sub and Kinesis clients authenticate.
 
+use caudal_proto::secret::Secret;
 use caudal_proto::v1 as wire;
 
 use crate::admin::Admin;
@@ -15,9 +16,9 @@ pub struct UserKey {
     pub user: String,
     /// Unique in the cluster.
     pub id: String,
-    /// The clients that use it: `pubsub`.
+    /// The clients that use it: `pubsub` or `kinesis`.
     pub kind: String,
-    /// The RSA public key, in PKCS #1 DER.
+    /// For `pubsub`, the RSA public key in PKCS #1 DER. For `kinesis`, the hash of its cluster key as text.
     pub public_key: Vec<u8>,
     /// In ms since the epoch.
     pub created_ms: i64,
@@ -31,7 +32,22 @@ impl Admin {
     /// `NotFound`, `Denied`; `Invalid` if the key is invalid or the user has too many; or the call failed.
     pub async fn add_pubsub_key(&self, user: &str, public_key: &[u8]) -> Result<UserKey, Error> {
         let (user, kind, public_key) = (user.to_owned(), "pubsub".to_owned(), public_key.to_vec().into());
-        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, public_key, created_ms: None }).await
+        let request = wire::CreateUserKeyRequest { user, kind, public_key, ..Default::default() };
+        Ok(self.create_user_key(&request).await?.0)
+    }
+
+    /// Creates an access key for AWS clients. Also returns its secret access key, which cannot be retrieved later. The key is
+    /// valid until it is revoked, or the cluster key that currently signs is dropped.
+    ///
+    /// # Errors
+    /// `NotFound`, `Denied`; `Invalid` if the user has too many keys; or the call failed.
+    pub async fn create_kinesis_key(&self, user: &str) -> Result<(UserKey, Secret), Error> {
+        let mut seed = vec![0; 32];
+        getrandom::fill(&mut seed).map_err(|error| {
+            Error::new(ErrorKind::Unsupported, format!("cannot generate random bytes for a key: {error}"))
+        })?;
+        let (user, kind, seed) = (user.to_owned(), "kinesis".to_owned(), seed.into());
+        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, seed, ..Default::default() }).await
     }
 
     /// Adds a key from [`Admin::list_user_keys`] unless its user already has it. It keeps its id and creation time.
@@ -39,11 +55,11 @@ impl Admin {
     /// # Errors
     /// As [`Admin::add_pubsub_key`].
     pub async fn restore_user_key(&self, key: &UserKey) -> Result<(), Error> {
-        let UserKey { user, kind, public_key, created_ms, .. } = key.clone();
+        let UserKey { user, id, kind, public_key, created_ms } = key.clone();
         let (public_key, created_ms) = (public_key.into(), Some(created_ms));
-        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, public_key, created_ms })
-            .await
-            .map(drop)
+        let request =
+            wire::CreateUserKeyRequest { user, id, kind, public_key, created_ms, ..Default::default() };
+        self.create_user_key(&request).await.map(drop)
     }
 
     /// The keys of all users, sorted by user.
@@ -71,10 +87,14 @@ impl Admin {
         self.client().call(Repeat::OnlyIfRefused, call).await.map(drop)
     }
 
-    async fn create_user_key(&self, request: &wire::CreateUserKeyRequest) -> Result<UserKey, Error> {
+    async fn create_user_key(
+        &self,
+        request: &wire::CreateUserKeyRequest,
+    ) -> Result<(UserKey, Secret), Error> {
         let call = |channel| async move { access(channel).create_user_key(request.clone()).await };
-        let created = self.client().call(Repeat::Safe, call).await?.key;
-        created.map(user_key).ok_or_else(|| malformed("the key is missing"))
+        let created = self.client().call(Repeat::Safe, call).await?;
+        let key = created.key.ok_or_else(|| malformed("the key is missing"))?;
+        Ok((user_key(key), Secret::new(created.secret)))
     }
 }
 
