@@ -1,10 +1,11 @@
 //! `caudal bench`: the load generator. It uses the public SDK.
 //!
 //! * `produce`: how fast records are acknowledged; `consume`: how fast they are read; `latency`: how long a record takes from
-//!   end to end (open loop), counted from the time when it should be sent.
+//!   end to end (open loop), counted from the time when it should be sent; `group`: the same through a consumer group.
 //! * [`payload`] creates the values and recognizes them; [`pace`] says when to send; [`report`] prints the result.
 
 mod consume;
+mod group;
 mod latency;
 mod pace;
 mod payload;
@@ -41,6 +42,7 @@ enum Verb {
     Produce(produce::Args),
     Consume(consume::Args),
     Latency(latency::Args),
+    Group(group::Args),
     Queue(queue::Args),
 }
 
@@ -50,6 +52,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Produce(args) => produce::run(context, args).await,
         Verb::Consume(args) => consume::run(context, args).await,
         Verb::Latency(args) => latency::run(context, args).await,
+        Verb::Group(args) => group::run(context, args).await,
         Verb::Queue(args) => queue::run(context, args).await,
     }
 }

@@ -37,6 +37,11 @@ impl Latencies {
         let _ = self.0.add(&other.0);
     }
 
+    /// The number of records.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.len()
+    }
+
     fn percentiles(&self) -> Percentiles {
         Percentiles {
             p50: self.0.value_at_quantile(0.5),

@@ -17,7 +17,7 @@ use crate::clock;
 use crate::failure::Failure;
 
 /// The most bytes that are sent at once, before the producer's task may run. They fit into the processor's cache.
-const BURST_BYTES: u64 = 256 * 1024;
+pub(super) const BURST_BYTES: u64 = 256 * 1024;
 
 /// What a sender sends.
 #[derive(Clone)]
@@ -143,7 +143,7 @@ impl Sender {
     }
 }
 
-fn nanos(duration: Duration) -> u64 {
+pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -40,3 +40,29 @@ fn a_named_topic_stays_and_its_own_records_are_no_trouble() {
     let missing = broker.run(&["bench", "produce", "--topic", "nowhere"], b"");
     assert_eq!(missing.code, 1, "{}", missing.stderr);
 }
+
+#[test]
+fn bench_group_accounts_for_every_record_and_removes_its_topic_and_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let broker = Broker::start(directory.path());
+    let bench = |flags: &str| {
+        let command = format!("bench group -p 3 --consumers 2 {flags}");
+        let report = broker.json(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(report["verified"], report["records"], "{flags}");
+        assert_eq!(broker.json(&["topic", "list"])["topics"], serde_json::json!([]), "{flags}");
+        assert_eq!(broker.json(&["group", "list"])["groups"], serde_json::json!([]), "{flags}");
+        (report["records"].as_u64().unwrap(), report["scheduled"].as_u64().unwrap())
+    };
+    // Neither the backlog nor the warm-up is measured.
+    assert_eq!(bench("--rate 500/s --warm-up 100ms --duration 300ms --backlog 1000"), (150, 150));
+    // The limit stops a run after 1 % of its records, and a run that cannot reach its rate stops too.
+    for (flags, least) in
+        [("--rate 100/s --duration 50s --p99-limit 0", 51), ("--rate 1000M/s --duration 10ms", 1)]
+    {
+        let (records, scheduled) = bench(&format!("--warm-up 0 {flags}"));
+        assert!((least..scheduled).contains(&records), "{flags}: {records} of {scheduled}");
+    }
+    for flag in ["--rate=max", "--duration=0", "--warm-up=400d", "--consumers=0", "--keys=0"] {
+        assert_eq!(broker.run(&["bench", "group", flag], b"").code, 2, "{flag}");
+    }
+}
