@@ -4,7 +4,7 @@
 //! * [`ids`], [`refusal`], [`rights`], [`nearest`], [`trusted_time`]: what all others use;
 //! * [`mod@log`]: segments on the disk; [`state`]: topics, groups, producers; [`consensus`]: one Raft group;
 //! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;
-//! * [`api`]: the interface for listeners; [`grpc`], [`kafka`], [`pubsub`] and [`http`]: the listeners.
+//! * [`api`]: the interface for listeners; [`grpc`], [`kafka`], [`kinesis`], [`pubsub`] and [`http`]: the listeners.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
@@ -16,6 +16,7 @@ pub use caudal_broker_base::{ids, nearest, refusal, rights, trusted_time};
 pub use caudal_broker_grpc as grpc;
 pub use caudal_broker_http as http;
 pub use caudal_broker_kafka as kafka;
+pub use caudal_broker_kinesis as kinesis;
 pub use caudal_broker_log as log;
 pub use caudal_broker_node::{self as node, consensus};
 pub use caudal_broker_pubsub as pubsub;

@@ -32,7 +32,6 @@ pub use self::secured::{KeyMissing, check_secured};
 use crate::api::server::About;
 use crate::config::Config;
 use crate::ids::{PartitionId, TopicId};
-use crate::kafka;
 use crate::log::{Fatal, Folder, FolderError, Fs, meta};
 use crate::node::Identity;
 use crate::runtime::catch_up::CatchUpReader;
@@ -51,6 +50,7 @@ use crate::runtime::{
     watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
+use crate::{kafka, kinesis};
 use begin::{Begin, OpenedFolder};
 use formation::Unformed;
 use http_server::HttpServer;
@@ -69,6 +69,8 @@ pub struct Ready {
     pub http: String,
     /// HOST:PORT of the Kafka listeners with the real ports, separated by commas; `None` without such a listener.
     pub kafka: Option<String>,
+    /// The Kinesis listener, with the real port; `None` if it is off.
+    pub kinesis: Option<String>,
     /// The URL of the console; `None` if it is off.
     pub console: Option<String>,
     /// The broker's number in its cluster.
@@ -363,7 +365,9 @@ impl Broker {
             tracing::info!(%grpc, %peer, %http, node, %cluster, shards = self.views.shards, "ready");
             let console = self.config.console_url(http.port());
             let (grpc, peer, http) = (grpc.to_string(), peer.to_string(), http.to_string());
-            on_ready(Ready { grpc, peer, http, kafka, console, node, cluster });
+            let kinesis =
+                self.about.endpoints.get(kinesis::PROTOCOL.name).map(|addresses| addresses.join(","));
+            on_ready(Ready { grpc, peer, http, kafka, kinesis, console, node, cluster });
             let root = self.folder.root().to_owned();
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}

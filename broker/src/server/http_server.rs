@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ServeError;
-use super::listeners::grpc_extensions;
+use super::listeners::counted_methods;
 use crate::api::monitoring::Monitor;
 use crate::config::{Config, ConsoleMode};
 use crate::http::{ConsoleOptions, HttpThreads, Logins};
@@ -40,7 +40,7 @@ impl HttpServer {
         let bind = |source| ServeError::Bind { key: "http.listen", address: listen, source };
         let (address, listener) = listener::listen_alone(listen).map_err(bind)?;
         let life = Arc::<Lifecycle>::default();
-        let methods = grpc_extensions(config).methods();
+        let methods = counted_methods(config);
         let meters = Arc::new(Meters::new(shards, methods, Duration::from_millis(config.stall_timeout_ms)));
         let state = Arc::new(Monitor::new(Arc::clone(&life), Arc::clone(&meters), clock, Arc::clone(tls)));
         let threads = HttpThreads::start(listener, &state, console(config)).map_err(ServeError::Thread)?;

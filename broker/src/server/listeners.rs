@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::ServeError;
-use crate::api::listener::{Listener, Protocol};
+use crate::api::listener::{Listener, Method, Protocol};
 use crate::api::{self, RequestContext};
 use crate::config::Config;
 use crate::limits::{CONNECTIONS_PER_SHARD_MAX, STOP_GRACE_MS, WAITS_QUIETLY_MS};
@@ -21,7 +21,7 @@ use crate::runtime::meters::ShardMeter;
 use crate::runtime::peers::Transport;
 use crate::runtime::tls::{Acceptor, Tls};
 use crate::runtime::{listener, system_limits};
-use crate::{grpc, kafka, pubsub};
+use crate::{grpc, kafka, kinesis, pubsub};
 
 /// Every listener for clients.
 fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
@@ -29,12 +29,19 @@ fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
         // The first one also serves the requests that other brokers forward.
         Arc::new(grpc::GrpcListener::new(config, grpc_extensions(config))),
         Arc::new(kafka::KafkaListener::new(config)),
+        Arc::new(kinesis::KinesisListener::new(config)),
     ]
 }
 
 /// The protocols that share the gRPC port.
-pub(super) fn grpc_extensions(config: &Config) -> grpc::Extensions {
+fn grpc_extensions(config: &Config) -> grpc::Extensions {
     grpc::Extensions::new(vec![Arc::new(pubsub::PubSub::new(config))])
+}
+
+/// The methods whose requests are counted. Those of the gRPC port come first.
+pub(super) fn counted_methods(config: &Config) -> &'static [Method] {
+    let kinesis = config.kinesis_listen.map(|_| kinesis::methods()).unwrap_or_default();
+    [grpc_extensions(config).methods(), &kinesis].concat().leak()
 }
 
 /// The bound endpoints of all listeners. The first one is that of gRPC.

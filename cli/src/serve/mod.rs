@@ -95,10 +95,13 @@ fn cannot_start(error: impl std::error::Error + Send + Sync + 'static) -> Failur
 }
 
 fn ready_line(ready: &Ready) -> String {
-    let Ready { grpc, peer, http, kafka, console, node, cluster } = ready;
+    let Ready { grpc, peer, http, kafka, kinesis, console, node, cluster } = ready;
     let kafka = kafka.as_ref().map(|kafka| format!(" kafka={kafka}")).unwrap_or_default();
+    let kinesis = kinesis.as_ref().map(|kinesis| format!(" kinesis={kinesis}")).unwrap_or_default();
     let console = console.as_ref().map(|url| format!(" console={url}")).unwrap_or_default();
-    format!("ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}{console}\n")
+    format!(
+        "ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}{console}{kinesis}\n"
+    )
 }
 
 #[cfg(test)]
@@ -126,6 +129,7 @@ mod tests {
             peer: "off".to_owned(),
             http: "off".to_owned(),
             kafka: None,
+            kinesis: None,
             console: None,
             node: 1,
             cluster: "c".to_owned(),

@@ -1,0 +1,118 @@
+//! Kinesis's error types, and how the broker's errors map to them.
+
+use caudal_broker_api::access::SignatureError;
+use caudal_broker_api::errors::{Failed, Refusal, partition_error};
+use caudal_proto::v1::{PartitionError, Reason};
+
+use crate::wire::{Encoding, Writer};
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Clients see these names, followed by `Exception`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    AccessDenied,
+    IncompleteSignature,
+    InternalFailure,
+    InvalidArgument,
+    InvalidSignature,
+    LimitExceeded,
+    ProvisionedThroughputExceeded,
+    ResourceInUse,
+    ResourceNotFound,
+    Serialization,
+    UnknownOperation,
+    UnrecognizedClient,
+    Validation,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Error {
+    pub(crate) kind: Kind,
+    pub(crate) message: String,
+    /// The outcome in metrics.
+    pub(crate) reason: Reason,
+}
+
+impl Kind {
+    pub(crate) fn error(self, message: impl Into<String>) -> Error {
+        let reason = match self {
+            Kind::AccessDenied => Reason::NotAllowed,
+            Kind::IncompleteSignature | Kind::InvalidSignature | Kind::UnrecognizedClient => {
+                Reason::NotAuthenticated
+            }
+            Kind::InternalFailure => Reason::TimedOut,
+            _ => Reason::InvalidArgument,
+        };
+        Error { kind: self, message: message.into(), reason }
+    }
+
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}Exception")
+    }
+}
+
+impl Error {
+    /// Whether a leader knows of more partitions than this broker did. The request had no effect.
+    pub(crate) fn is_growth(&self) -> bool {
+        self.reason == Reason::InvalidPartitions
+    }
+
+    pub(crate) fn encode(&self, encoding: Encoding) -> Vec<u8> {
+        let mut out = Writer::new(encoding);
+        out.text("__type", &self.kind.name()).text("message", &self.message);
+        out.finish()
+    }
+}
+
+/// For the result of one item of a request.
+pub(crate) fn check(error: Option<PartitionError>) -> Result<()> {
+    error.map_or(Ok(()), |error| Err(error.into()))
+}
+
+impl From<PartitionError> for Error {
+    fn from(error: PartitionError) -> Error {
+        let reason = error.reason();
+        let kind = match reason {
+            Reason::UnknownTopic | Reason::UnknownTopicId => Kind::ResourceNotFound,
+            Reason::TopicExists | Reason::ImportMode => Kind::ResourceInUse,
+            Reason::NotAllowed | Reason::TlsRequired => Kind::AccessDenied,
+            Reason::NotAuthenticated => Kind::UnrecognizedClient,
+            Reason::Throttled => Kind::ProvisionedThroughputExceeded,
+            Reason::InvalidArgument
+            | Reason::InvalidTopicName
+            | Reason::InternalTopic
+            | Reason::InvalidPartitions
+            | Reason::InvalidReplicas
+            | Reason::InvalidConfigValue
+            | Reason::MessageTooLarge
+            | Reason::OffsetOutOfRange => Kind::InvalidArgument,
+            _ => Kind::InternalFailure,
+        };
+        Error { kind, message: error.message, reason }
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Error {
+        partition_error(&refusal).into()
+    }
+}
+
+impl From<Failed> for Error {
+    fn from(failed: Failed) -> Error {
+        failed.error().into()
+    }
+}
+
+impl From<SignatureError> for Error {
+    fn from(error: SignatureError) -> Error {
+        let kind = match error {
+            SignatureError::Refused(refusal) => return refusal.into(),
+            SignatureError::Malformed(_) => Kind::IncompleteSignature,
+            SignatureError::UnknownKey => Kind::UnrecognizedClient,
+            SignatureError::Skewed { .. } | SignatureError::Mismatch => Kind::InvalidSignature,
+        };
+        kind.error(error.to_string())
+    }
+}

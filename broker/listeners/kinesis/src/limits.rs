@@ -1,0 +1,86 @@
+//! The limits of the Kinesis listener, with their reasons.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+// As in Kinesis.
+pub(crate) const PUT_RECORDS_MAX: usize = 500;
+pub(crate) const PUT_BYTES_MAX: usize = 10 * 1024 * 1024;
+pub(crate) const PARTITION_KEY_CHARS: RangeInclusive<usize> = 1..=256;
+pub(crate) const RECORD_KIB: RangeInclusive<i64> = 1024..=10_240;
+pub(crate) const GET_RECORDS_MAX: usize = 10_000;
+pub(crate) const RETENTION_HOURS: RangeInclusive<i64> = 24..=8760;
+pub(crate) const ON_DEMAND_SHARDS: i64 = 4;
+pub(crate) const CONSUMERS_MAX: usize = 20;
+pub(crate) const CONSUMER_NAME_CHARS: RangeInclusive<usize> = 1..=128;
+pub(crate) const TAGS_MAX: usize = 50;
+pub(crate) const TAG_KEY_CHARS: RangeInclusive<usize> = 1..=128;
+pub(crate) const TAG_VALUE_CHARS: RangeInclusive<usize> = 0..=256;
+pub(crate) const PAGE_LIMIT: RangeInclusive<i64> = 1..=10_000;
+pub(crate) const PAGE_ITEMS_MAX: usize = 100;
+pub(crate) const LISTED_SHARDS_MAX: usize = 1000;
+pub(crate) const SUBSCRIPTION_MS: u64 = 5 * 60 * 1000;
+
+/// An idle subscription gets an event after this time and the end of its poll: within Kinesis's five seconds.
+pub(crate) const IDLE_EVENT_MS: u64 = 3_500;
+
+/// One long poll of a subscription. Between polls it notices new shards and revoked keys.
+pub(crate) const POLL_MS: u32 = 1000;
+
+/// The body of a put: [`PUT_BYTES_MAX`] in base64, and escaped keys.
+pub(crate) const PUT_BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The body of any other request. The largest has escaped tags.
+pub(crate) const BODY_BYTES_MAX: usize = 256 * 1024;
+
+/// Nested lists and objects; Kinesis uses three levels.
+pub(crate) const DEPTH_MAX: usize = 16;
+
+/// Names and values in a body; the largest put has about 3,500.
+pub(crate) const VALUES_MAX: usize = 16 * 1024;
+
+/// The records of one put after unpacking aggregates: the KPL's default of 5 MiB, with 20 bytes for each.
+pub(crate) const UNPACKED_RECORDS_MAX: usize = 256 * 1024;
+
+/// Their keys and data. An aggregate has each key only once.
+pub(crate) const UNPACKED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// What a new topic's `max.message.bytes` allows in addition to its largest record.
+pub(crate) const BATCH_OVERHEAD_BYTES: usize = 512;
+
+/// More bytes are hashed, parsed or encoded on the reader pool, so that the thread serves other clients meanwhile.
+pub(crate) const INLINE_BYTES_MAX: usize = 256 * 1024;
+
+/// Batches that one read fetches: a kilobyte for each requested record, within this range.
+pub(crate) const FETCH_BYTES: RangeInclusive<usize> = 64 * 1024..=2 * 1024 * 1024;
+
+/// Records in one response, unless there is only one.
+pub(crate) const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The history of a stream's shards: half of a topic's annotations.
+pub(crate) const GENERATIONS_BYTES_MAX: usize = 32 * 1024;
+
+/// A stream's tags, so that they leave space for that history. Fifty of the longest ASCII tags fit.
+pub(crate) const TAGS_BYTES_MAX: usize = 20 * 1024;
+
+/// The end offsets of this many shards fit in [`GENERATIONS_BYTES_MAX`].
+pub(crate) const SHARDS_MAX: i64 = 2000;
+
+/// How long a description waits for new shards before it reports `UPDATING`.
+pub(crate) const DESCRIBE_WAIT: Duration = Duration::from_secs(2);
+
+/// How long the body of a rejected request is discarded: most clients read the response only after sending all of it.
+pub(crate) const DISCARD_TIME: Duration = Duration::from_secs(1);
+
+/// An idle HTTP/1.1 connection is closed after this time. The SDKs close theirs after a minute.
+pub(crate) const IDLE_TIME: Duration = Duration::from_secs(75);
+
+/// The buffers of an HTTP/1.1 connection, and so its headers; also the pieces in which a response is sent.
+pub(crate) const BUFFER_BYTES: usize = 128 * 1024;
+
+// HTTP/2, as on the gRPC listener.
+pub(crate) const HEADERS_BYTES_MAX: u32 = 16 * 1024;
+pub(crate) const STREAMS_PER_CONNECTION_MAX: u32 = 1024;
+pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+pub(crate) const FRAME_BYTES_MAX: u32 = 256 * 1024;
+pub(crate) const PING_TIME: Duration = Duration::from_secs(20);

@@ -1,0 +1,101 @@
+//! Encodes the records of stored batches for one response.
+
+use std::borrow::Cow;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use caudal_broker_api::errors::Refusal;
+use caudal_proto::batch::{self, INFLATE_BYTES_MAX, Record};
+
+use crate::error::Result;
+use crate::limits::RESPONSE_BYTES_MAX;
+use crate::names::sequence_number;
+use crate::position::Position;
+use crate::wire::{Encoding, ITEM, Writer};
+
+pub(crate) struct Page {
+    pub(crate) out: Writer,
+    pub(crate) next: Position,
+    pub(crate) records: usize,
+    limit: usize,
+    /// The timestamp of the first record that did not fit.
+    pub(crate) unread_ms: Option<i64>,
+    /// Whether it reaches the end of a closed shard.
+    pub(crate) is_last: bool,
+}
+
+impl Page {
+    /// Begins the list of records.
+    pub(crate) fn new(encoding: Encoding, next: Position, limit: usize) -> Page {
+        let mut out = Writer::new(encoding);
+        out.list("Records");
+        Page { out, next, records: 0, limit, unread_ms: None, is_last: false }
+    }
+
+    /// Adds the records before the offset `end`. An unreadable batch is an error only once the reader has reached it.
+    pub(crate) fn filled(mut self, batches: &[Bytes], end: i64) -> Result<Page> {
+        let from = self.next.offset;
+        match self.fill(batches, end) {
+            Err(error) if self.next.offset == from => Err(Refusal::from(error).into()),
+            _ => Ok(self),
+        }
+    }
+
+    fn fill(&mut self, batches: &[Bytes], end: i64) -> Result<(), batch::Error> {
+        let mut inflated = 0;
+        for batch in batches {
+            let records = batch::records(batch, INFLATE_BYTES_MAX)?;
+            let after = records.header().last_offset() + 1;
+            inflated += records.bytes();
+            for record in records {
+                let record = record?;
+                if (self.next.offset..end).contains(&record.offset) && !self.push(&record) {
+                    self.unread_ms = Some(record.timestamp);
+                    return Ok(());
+                }
+            }
+            // Compaction may have removed the batch's last records.
+            self.next.offset = self.next.offset.max(after);
+            if after >= end || inflated >= RESPONSE_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, record: &Record) -> bool {
+        let (key, data) =
+            (record.key.as_deref().unwrap_or_default(), record.value.as_deref().unwrap_or_default());
+        let is_full =
+            self.records >= self.limit || self.out.bytes() + key.len() + data.len() > RESPONSE_BYTES_MAX;
+        if is_full && self.records > 0 {
+            return false;
+        }
+        let key: Cow<'_, str> = match str::from_utf8(key) {
+            Ok("") => record.offset.to_string().into(),
+            Ok(key) => key.into(),
+            Err(_) => BASE64_STANDARD.encode(key).into(),
+        };
+        (self.records, self.next.offset) = (self.records + 1, record.offset + 1);
+        self.out.object(ITEM).ascii("SequenceNumber", &sequence_number(self.next.shard, self.next.offset));
+        self.out.time("ApproximateArrivalTimestamp", record.timestamp);
+        self.out.binary("Data", data).text("PartitionKey", &key).end();
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use caudal_broker_api::topics::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn a_page_advances_over_removed_records_but_not_over_damage() {
+        let page =
+            |offset| Page::new(Encoding::Json, Position { topic: TopicId::GROUPS, shard: 0, offset }, 9);
+        let batches = [batch::gap(0..7, 1), Bytes::from_static(b"damaged"), batch::gap(8..9, 1)];
+        assert_eq!(page(3).filled(&batches, 99).unwrap().next.offset, 7);
+        assert!(page(7).filled(&batches[1..], 99).is_err());
+    }
+}
