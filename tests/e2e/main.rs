@@ -32,6 +32,7 @@ mod idempotence;
 mod import;
 mod kafka;
 mod kill;
+mod kinesis;
 mod leftovers;
 mod load;
 mod migrate;
