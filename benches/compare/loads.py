@@ -1,5 +1,6 @@
 """The two programs that load a system: `caudal bench`, and the one in `load/` for all other protocols."""
 
+import contextlib
 import json
 import os
 import select
@@ -10,14 +11,23 @@ from typing import TypedDict
 import lifeline
 import machine
 from clients import PATIENCE, Broken
-from rows import END_TO_END_RATE, Row, Workload
+from rows import FLEET_CONSUMERS, FLEET_PARTITIONS, SATURATING_RATE, Row, Workload
 from servers import JVM, Caudal, Servers
 
 
-class Report(TypedDict):
+class Report(TypedDict, total=False):
     records: int
     seconds: float
     latency_us: dict[str, float]
+    # Only in the fleet workload.
+    scheduled: int
+    started_ms: int
+    catch_up_seconds: float | None
+
+
+def warm_up_ms(row: Row, seconds: float) -> int:
+    """The unmeasured start of a fleet run. At full speed the producer would never get past it."""
+    return 0 if row.rate == SATURATING_RATE else round(min(500, seconds * 250))
 
 
 class JavaLoad:
@@ -30,12 +40,18 @@ class JavaLoad:
             pipe = subprocess.PIPE
             self.process = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=errors, text=True, preexec_fn=lifeline.tie)
 
-    def create(self, servers: Servers, topic: str, synced: bool) -> None:
+    def create(self, servers: Servers, topic: str, synced: bool, partitions: int = 1, tls: bool = False) -> None:
         settings = " ".join(f"topic:{setting}" for setting in servers.topic_settings(synced))
-        self.ask(f"create protocol={servers.protocol} port={servers.ports[0]} replicas={len(servers.ports)} topic={topic} {settings}")
+        address = f"port={servers.tls_ports[0]} security={servers.tls_properties.as_uri()}" if tls else f"port={servers.ports[0]}"
+        self.ask(f"create protocol={servers.protocol} {address} partitions={partitions} replicas={len(servers.ports)} topic={topic} {settings}")
+
+    def prepare(self, servers: Servers, topic: str, synced: bool, row: Row) -> None:
+        self.create(servers, topic, synced, FLEET_PARTITIONS if row.workload == "fleet" else 1, row.tls)
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
-        return self.ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={END_TO_END_RATE} {settings}")
+        if workload == "fleet":
+            settings += f" consumers={FLEET_CONSUMERS} backlog={row.backlog * seconds:.0f} limit-ms={row.limit_ms} warm-up-ms={warm_up_ms(row, seconds)}"
+        return self.ask(f"{workload} size={row.size} ms={seconds * 1000:.0f} rate={row.rate} {settings}")
 
     def delete(self) -> None:
         self.ask("delete")
@@ -60,26 +76,54 @@ class JavaLoad:
 class CaudalBench:
     """A process for each run."""
 
-    def create(self, servers: Servers, topic: str, synced: bool) -> None:
+    def __init__(self, binary: Path) -> None:
+        self.binary = binary
+        self.pids: list[int] = []
+
+    def prepare(self, servers: Servers, topic: str, synced: bool, row: Row) -> None:
         assert isinstance(servers, Caudal)
-        self.cluster, self.topic = servers.cluster, topic
-        settings = [f"--config={setting}" for setting in servers.topic_settings(synced)]
-        self.cluster.must("topic", "create", topic, "-p", "1", "-r", str(len(servers.ports)), *settings)
+        self.servers = servers
+        self.topic_flags = " ".join([f"-r {row.replicas}", *(f"-c {setting}" for setting in servers.topic_settings(synced))])
+        # `bench group` creates and deletes its own topic.
+        self.topic = None if row.workload == "fleet" else topic
+        if self.topic:
+            self._execute(f"topic create {topic} -p 1 {self.topic_flags}")
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
-        sent = f"--size {row.size} --duration {seconds * 1000:.0f}ms {settings}"
+        sent, topic = f"--size {row.size} --duration {seconds * 1000:.0f}ms {settings}", f"--topic {self.topic} --no-verify"
+        group = f"-p {FLEET_PARTITIONS} --consumers {FLEET_CONSUMERS} --backlog {row.backlog * seconds:.0f} --warm-up {warm_up_ms(row, seconds)}ms"
+        limit = f"--p99-limit {row.limit_ms}ms" if row.limit_ms else ""
         command = {
-            "pipelined": f"produce {sent}",
-            "one-in-flight": f"produce --in-flight 1 {sent}",
-            "end-to-end": f"latency --rate {END_TO_END_RATE}/s {sent}",
-            "catch-up": "consume",
+            "pipelined": f"produce {topic} {sent}",
+            "one-in-flight": f"produce {topic} --in-flight 1 {sent}",
+            "end-to-end": f"latency {topic} --rate {row.rate}/s {sent}",
+            "catch-up": f"consume {topic}",
+            "fleet": f"group {self.topic_flags} {group} --rate {row.rate}/s {limit} {sent}",
         }[workload]
-        report: Report = self.cluster.json("bench", *command.split(), "--topic", self.topic, "--no-verify")
+        report: Report = json.loads(self._execute(f"bench {command} --output json"))
         return report
 
     def delete(self) -> None:
-        self.cluster.must("topic", "delete", self.topic, "--yes")
+        if self.topic:
+            self._execute(f"topic delete {self.topic} --yes")
 
     def cpu_seconds(self) -> float:
-        times = os.times()
-        return times.children_user + times.children_system
+        times, running = os.times(), 0.0
+        # A process that has exited is part of `times`.
+        with contextlib.suppress(OSError):
+            running = machine.cpu_seconds(self.pids)
+        return times.children_user + times.children_system + running
+
+    def _execute(self, arguments: str) -> str:
+        command = [str(self.binary), *arguments.split(), "--brokers", self.servers.cluster.address, *self.servers.flags]
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True, preexec_fn=lifeline.tie) as process:
+            self.pids = [process.pid]
+            try:
+                printed, errors = process.communicate(timeout=PATIENCE)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                printed, errors = "", f"no result after {PATIENCE} s"
+        if process.returncode != 0:
+            raise Broken(f"caudal {arguments} failed: {errors}\n{self.servers.cluster.tail()}")
+        return printed

@@ -1,9 +1,11 @@
 """What the kernel says of processes and of the machine, and what the disk does without a broker."""
 
 import contextlib
+import itertools
 import os
 import platform
 import re
+import shutil
 import tempfile
 import time
 from collections.abc import Iterable
@@ -13,7 +15,9 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 LOOK_SECONDS = 0.1
 LOOKS_MAX = 20
 QUIET_CORES = 0.25
-BARE_FILE_BYTES = 2 << 30
+BARE_RESERVE_BYTES = 2 << 30
+LEFTOVER_BYTES = 200 << 20
+DELETION_STALL_SECONDS = 3
 
 
 def describe(folder: Path) -> str:
@@ -34,16 +38,24 @@ def cpu_seconds(pids: Iterable[int]) -> float:
     return sum(_seconds(Path(f"/proc/{pid}/stat").read_text()) for pid in pids)
 
 
-def compiler_seconds(pids: Iterable[int]) -> float:
-    """The processor time of the JIT compilers of those that are JVMs."""
-    seconds = 0.0
+def stat_seconds(files: Iterable[Path]) -> float:
+    return sum(_seconds(file.read_text()) for file in files)
+
+
+def compiler_threads(pids: Iterable[int]) -> list[Path]:
+    """The `stat` files of the JIT compilers of those that are JVMs."""
+    files = []
     for pid in pids:
-        for thread in os.listdir(f"/proc/{pid}/task"):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
             # A thread may end meanwhile.
             with contextlib.suppress(OSError):
-                stat = Path(f"/proc/{pid}/task/{thread}/stat").read_text()
-                seconds += _seconds(stat) if "CompilerThre" in stat else 0
-    return seconds
+                if "CompilerThre" in (thread / "comm").read_text():
+                    files.append(thread / "stat")
+    return files
+
+
+def compiler_seconds(pids: Iterable[int]) -> float:
+    return stat_seconds(compiler_threads(pids))
 
 
 def thread_seconds(pid: int, name: str) -> float:
@@ -92,14 +104,24 @@ def settle() -> bool:
     return _wait_until_quiet()
 
 
+def wait_for_deletion(directory: Path, used_before: int) -> None:
+    """Servers delete files in the background, which must neither disturb the next run nor let the disk fill up."""
+    least, progressed = shutil.disk_usage(directory).used, time.monotonic()
+    while least > used_before + LEFTOVER_BYTES and time.monotonic() < progressed + DELETION_STALL_SECONDS:
+        time.sleep(LOOK_SECONDS / 2)
+        if (used := shutil.disk_usage(directory).used) < least:
+            least, progressed = used, time.monotonic()
+
+
 def bare_writes(folder: Path, size: int, seconds: float) -> list[float]:
     """The seconds of each `pwrite` with its `fdatasync`, in a file whose room was taken with `fallocate`."""
     block, times = os.urandom(size), []
     with tempfile.TemporaryFile(dir=folder) as file:
-        os.posix_fallocate(file.fileno(), 0, BARE_FILE_BYTES)
-        os.fsync(file)
         end = time.perf_counter() + seconds
-        for position in range(0, BARE_FILE_BYTES, size):
+        for position in itertools.count(0, size):
+            if position % BARE_RESERVE_BYTES == 0:
+                os.posix_fallocate(file.fileno(), position, BARE_RESERVE_BYTES)
+                os.fsync(file)
             began = time.perf_counter()
             os.pwrite(file.fileno(), block, position)
             os.fdatasync(file)

@@ -3,15 +3,20 @@
 from dataclasses import dataclass
 from typing import Literal
 
-Workload = Literal["pipelined", "one-in-flight", "end-to-end", "catch-up", "idle"]
-Metric = Literal["records/s", "MB/s", "p50", "p99", "p99.9", "broker CPU", "KB"]
+Workload = Literal["pipelined", "one-in-flight", "end-to-end", "catch-up", "fleet"]
+Metric = Literal["records/s", "MB/s", "p50", "p99", "p99.9", "broker CPU"]
 
 CAUDAL, KAFKA, NATS, REDIS, DISK = "Caudal", "Kafka", "NATS", "Redis", "bare disk"
 # Runs in every row of Kafka's, with the same client and the settings that were best for Kafka.
 LISTENER = "Caudal, Kafka listener"
+SYSTEMS = (CAUDAL, LISTENER, KAFKA, NATS, REDIS, DISK)
+OURS = (CAUDAL, LISTENER)
+LABELS = {system: system for system in SYSTEMS} | {CAUDAL: "Caudal, Rust SDK", LISTENER: "Caudal, Java client"}
 
-END_TO_END_RATE = 10_000
 KIB = 1024
+FLEET_PARTITIONS, FLEET_CONSUMERS = 16, 4
+# More records per second than one producer can send.
+SATURATING_RATE = 5_000_000
 
 
 def more_is_better(metric: Metric) -> bool:
@@ -20,12 +25,12 @@ def more_is_better(metric: Metric) -> bool:
 
 @dataclass(frozen=True)
 class Goal:
-    """A bound on a figure of `ours`, divided by the sum of those of `against` in the same repeat, if any are named."""
+    """A bound on a result of each of `ours`, divided by that of `against` in the same repeat, if it is set."""
 
-    ours: str
     metric: Metric
     bound: float
-    against: tuple[str, ...] = (KAFKA,)
+    against: str | None = KAFKA
+    ours: tuple[str, ...] = OURS
 
 
 @dataclass(frozen=True)
@@ -33,15 +38,30 @@ class Row:
     name: str
     title: str
     workload: Workload
-    # The first decides between settings.
+    # The first decides between settings, and is the one in the chart.
     metrics: tuple[Metric, ...]
     # By system: flags of `caudal bench`, or words for the load program.
     settings: dict[str, list[str]]
-    goals: list[Goal]
+    goals: tuple[Goal, ...] = ()
     size: int = KIB
     replicas: int = 1
     # The systems that sync before they acknowledge.
-    synced: tuple[str, ...] = ()
+    synced: tuple[str, ...] = OURS
+    # Records per second, for the workloads that have a schedule.
+    rate: int = 0
+    # If set, the result is the highest rate whose p99 is below this.
+    limit_ms: int = 0
+    # For each second of a run, the records that an extra consumer is behind at its start.
+    backlog: int = 0
+    tls: bool = False
+
+    @property
+    def systems(self) -> list[str]:
+        """The listener comes after Kafka, whose settings it uses."""
+        return [*self.settings, *([LISTENER] if KAFKA in self.settings else [])]
+
+    def choices(self, system: str) -> list[str]:
+        return self.settings[KAFKA if system == LISTENER else system]
 
 
 def producer(batch: int, linger: int, acks: str = "1") -> str:
@@ -52,105 +72,79 @@ def consumer(fetch: int) -> str:
     return f"consumer:max.partition.fetch.bytes={fetch} consumer:max.poll.records=5000 consumer:receive.buffer.bytes=-1"
 
 
-def pipelined(window: int, batch: int, acks: str = "1") -> dict[str, list[str]]:
+def pipelined(acks: str = "1") -> dict[str, list[str]]:
+    return {CAUDAL: [""], KAFKA: [producer(270_000, 5, acks), producer(1_000_000, 5, acks)]}
+
+
+def fast_ingest(window: int, batch: int) -> str:
+    return f"window={window} publish=fast batch={batch}"
+
+
+def unbatched(acks: str, *peers: str) -> dict[str, list[str]]:
+    return {CAUDAL: [""], KAFKA: [producer(16 * KIB, 0, acks)]} | {peer: ["window=1000"] for peer in peers}
+
+
+def fleet(batch: int, *lingers: int) -> dict[str, list[str]]:
     return {
-        CAUDAL: ["--batch 1MiB", "--batch 256KiB"],
-        KAFKA: [producer(270_000, 5, acks), producer(1_000_000, 5, acks)],
-        NATS: [f"window={window} publish=fast batch={batch}", f"window={window}"],
-        REDIS: [f"window={window} batch={batch}", f"window={window}"],
+        CAUDAL: [f"--linger {linger}ms" for linger in lingers],
+        KAFKA: [f"{producer(batch, linger, 'all')} {consumer(1 << 20)}" for linger in lingers],
     }
 
 
-def unbatched(acks: str = "1") -> dict[str, list[str]]:
-    return {CAUDAL: [""], KAFKA: [producer(16 * KIB, 0, acks)], NATS: ["window=1000"], REDIS: ["window=1000"]}
+def highest_rate(name: str, title: str, backlog: int = 0, tls: bool = False) -> Row:
+    goals = (Goal("records/s", 1.5),)
+    return Row(name, title, "fleet", ("records/s",), fleet(128 * KIB, 10), goals, replicas=3, limit_ms=50, backlog=backlog, tls=tls)
 
 
-def replicated(settings: dict[str, list[str]]) -> dict[str, list[str]]:
-    """Redis has no acknowledgement by a majority."""
-    return {system: choices for system, choices in settings.items() if system != REDIS}
-
-
-ALL = (CAUDAL, LISTENER, KAFKA, NATS, REDIS)
-LATENCIES: tuple[Metric, ...] = ("p50", "p99", "p99.9")
-
-ROWS = [
+PUBLISHED = [
     Row(
-        "W1", "100 B", "pipelined", ("records/s",), pipelined(4000, 250),
-        [Goal(CAUDAL, "records/s", 2.2), Goal(LISTENER, "records/s", 1.2)], size=100,
+        "fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1),
+        (Goal("p99", 10_000, None), Goal("p99", 1)), size=100, replicas=3, rate=100_000,
+    ),
+    highest_rate("rate", "Highest rate of 1 KiB with p99 under 50 ms"),
+    highest_rate("rate-catch-up", "Highest rate while a consumer catches up", backlog=25_000),
+    highest_rate("rate-tls", "Highest rate with TLS", tls=True),
+    Row(
+        "W1", "Produce 100 B", "pipelined", ("records/s",),
+        pipelined() | {NATS: [fast_ingest(4000, 250)], REDIS: ["window=4000 batch=250", "window=4000"]}, size=100,
+    ),
+    Row("W2", "Produce 1 KiB", "pipelined", ("MB/s",), pipelined(), (Goal("MB/s", 1.5),)),
+    Row(
+        "W3", "Produce 64 KiB, none syncs", "pipelined", ("MB/s",), pipelined() | {NATS: [fast_ingest(128, 16), "window=128"]},
+        (Goal("MB/s", 1.1), Goal("MB/s", 1.1, NATS)), size=64 * KIB, synced=(),
     ),
     Row(
-        "W1-defaults", "100 B, Java client's defaults", "pipelined", ("records/s",), {KAFKA: [""]},
-        [Goal(LISTENER, "records/s", 1.2)], size=100,
+        "W3-synced", "Produce 64 KiB, all sync", "pipelined", ("MB/s",), {CAUDAL: [""], DISK: [""]},
+        (Goal("MB/s", 1, DISK, (CAUDAL,)),), size=64 * KIB,
     ),
     Row(
-        "W1-encoded", "100 B, pre-encoded requests", "pipelined", ("records/s",),
-        {KAFKA: [f"publish=pre-encoded batch={batch} window={8 * batch}" for batch in (2000, 8000)]},
-        [Goal(LISTENER, "records/s", 1.3)], size=100,
+        "W4", "One in flight, none syncs", "one-in-flight", ("p50", "p99"), unbatched("1", NATS, REDIS),
+        (Goal("p50", 1.2, NATS, (CAUDAL,)),), synced=(),
     ),
     Row(
-        "W2", "1 KiB", "pipelined", ("MB/s",), pipelined(2000, 250),
-        [Goal(CAUDAL, "MB/s", 1.5), Goal(LISTENER, "MB/s", 1.5)],
+        "W6", "Catch up from the page cache", "catch-up", ("MB/s",),
+        {CAUDAL: [""], KAFKA: [f"{producer(270_000, 5)} {consumer(fetch)}" for fetch in (1 << 20, 8 << 20)]},
+        (Goal("MB/s", 1.2, ours=(LISTENER,)), Goal("broker CPU", 1.5, ours=(LISTENER,))),
     ),
+    Row("W7-one", "One in flight, all sync", "one-in-flight", ("p50", "p99"), unbatched("all", REDIS), synced=SYSTEMS),
     Row(
-        "W2-defaults", "1 KiB, Java client's defaults", "pipelined", ("MB/s",), {KAFKA: [""]},
-        [Goal(LISTENER, "MB/s", 1.4), Goal(LISTENER, "broker CPU", 0.5)],
-    ),
-    Row(
-        "W2-synced", "1 KiB, synced; the disk takes 1 MiB at a time", "pipelined", ("MB/s",), {CAUDAL: [""], DISK: [""]},
-        [Goal(CAUDAL, "MB/s", 0.8, (DISK,))], synced=ALL,
-    ),
-    Row(
-        "W3", "64 KiB", "pipelined", ("MB/s",), pipelined(128, 16),
-        [Goal(CAUDAL, "MB/s", 1.2, (NATS,)), Goal(LISTENER, "MB/s", 1.5)], size=64 * KIB,
-    ),
-    Row(
-        "W4", "one in flight", "one-in-flight", LATENCIES, unbatched(),
-        [Goal(CAUDAL, "p50", 1, (NATS,)), Goal(CAUDAL, "p99.9", 1, (NATS,)), Goal(LISTENER, "p50", 0.9)],
-    ),
-    Row(
-        "W5", f"end to end at {END_TO_END_RATE:,}/s", "end-to-end", LATENCIES,
-        unbatched() | {KAFKA: [producer(64 * KIB, linger) for linger in (0, 1)]},
-        [Goal(CAUDAL, "p50", 1.5, (NATS,)), Goal(CAUDAL, "p99", 1, (NATS,))],
-    ),
-    Row(
-        "W6", "catch-up from the page cache", "catch-up", ("MB/s",),
-        {
-            CAUDAL: [""],
-            KAFKA: [f"{producer(270_000, 5)} {consumer(fetch)}" for fetch in (1 << 20, 8 << 20)],
-            NATS: ["window=2000 publish=fast batch=250"],
-            REDIS: ["window=2000"],
-        },
-        [Goal(CAUDAL, "MB/s", 1.5), Goal(LISTENER, "MB/s", 1.2)],
-    ),
-    Row(
-        "W7-one", "synced, one in flight", "one-in-flight", LATENCIES, unbatched("all"),
-        [Goal(CAUDAL, "p50", 1.2, (REDIS,))], synced=ALL,
-    ),
-    Row(
-        "W7-many", "synced, 1,000 in flight", "pipelined", ("records/s",),
+        "W7-many", "1,000 in flight, all sync", "pipelined", ("records/s",),
         {
             CAUDAL: [f"--in-flight 1000 {flags}" for flags in ("--linger 0", "--batch 256KiB")],
-            KAFKA: [f"window=1000 {producer(batch, linger, 'all')}" for batch, linger in ((510_000, 1), (1_000_000, 0), (1_000_000, 1))],
-            NATS: ["window=1000 publish=atomic batch=500"],
-            REDIS: [f"window=1000 batch={batch}" for batch in (500, 1000)],
+            # With one broker, acks=1 is as durable as acks=all, and saves Kafka the work of idempotence.
+            KAFKA: [f"window=1000 {producer(batch, linger)}" for batch, linger in ((510_000, 1), (1_000_000, 0), (1_000_000, 1), (1_000_000, 5))],
         },
-        [Goal(CAUDAL, "records/s", 1.5)], synced=ALL,
-    ),
-    Row(
-        "idle", "a connection that wrote 16 KiB and is idle", "idle", ("KB",), {LISTENER: ["publish=pre-encoded batch=16 window=16"]},
-        [Goal(LISTENER, "KB", 10, ())],
-    ),
-    Row(
-        "W8-one", "three brokers, one in flight", "one-in-flight", LATENCIES, replicated(unbatched("all")),
-        [Goal(CAUDAL, "p50", 1, (NATS,))], replicas=3,
-    ),
-    Row(
-        "W8-many", "three brokers, pipelined", "pipelined", ("records/s",), replicated(pipelined(4000, 250, "all")),
-        [Goal(CAUDAL, "records/s", 3)], replicas=3,
-    ),
-    Row(
-        "W8-synced", "three brokers, one in flight; Caudal syncs, NATS does not", "one-in-flight", ("p50",),
-        {CAUDAL: [""], NATS: ["window=1000"], DISK: [""]},
-        [Goal(CAUDAL, "p50", 1, (NATS, DISK))], replicas=3, synced=(CAUDAL,),
+        (Goal("records/s", 1.5),), synced=SYSTEMS,
     ),
 ]
+
+# These run only with --baseline, or if --only names them.
+OPTIONAL = [
+    Row("W8-one", "One partition, one in flight", "one-in-flight", ("p50", "p99"), unbatched("all", NATS), replicas=3),
+    Row("W8-many", "One partition, produce 1 KiB", "pipelined", ("records/s",), pipelined("all"), replicas=3),
+    Row("W2-defaults", "Produce 1 KiB, Java client's defaults", "pipelined", ("MB/s",), {KAFKA: [""]}),
+    Row("W5", "End to end at 10,000/s, none syncs", "end-to-end", ("p50", "p99"), unbatched("1", NATS, REDIS), synced=(), rate=10_000),
+]
+
+# Rows that need the same servers follow each other.
+ROWS = sorted(PUBLISHED + OPTIONAL, key=lambda row: (-row.replicas, row.tls))

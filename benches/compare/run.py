@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Sets Caudal beside Kafka, NATS JetStream and Redis streams, and writes the tables of docs/reference/benchmarks.md.
+"""Compares Caudal with Kafka, NATS JetStream and Redis streams, and writes the results into the benchmarks page and the README.
 
-Results accumulate in the work folder: a row that is measured again replaces its last result. See benches/README.md.
+With --only, the other rows keep their last results. --baseline, --systems, --rate and --profile only print. See benches/README.md.
 """
 
 import argparse
@@ -9,114 +9,67 @@ import datetime
 import json
 import os
 import shutil
-import signal
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
 
+import chart
 import lifeline
 import machine
+import regression
 import tables
-from clients import Broken
-from packages import ROOT, Packages, Unavailable, output
-from rows import KAFKA, LISTENER, ROWS, Row, more_is_better
-from runs import Runs, Sample
-from tables import WARM_COMPILING, Result
+from measurement import Measurement
+from packages import ROOT, Packages, output
+from rows import PUBLISHED, ROWS, SATURATING_RATE, SYSTEMS, Row
+from runs import FAILURES, Runs, saturating
+from tables import Result
 
 # Shorter runs are below the resolution of processor time; after longer ones the load counts as hung.
 SECONDS_MIN, SECONDS_MAX = 0.1, 20
-
-
-def say(row: Row, step: str, system: str, sample: Sample) -> Sample:
-    figures = ", ".join(f"{metric} {tables.number(sample[metric])}" for metric in row.metrics)
-    print(f"{row.name}, {step}: {system}: {figures}", flush=True)
-    return sample
-
-
-def warm_up(runs: Runs, row: Row, system: str, settings: str, seconds_max: float) -> None:
-    """Runs that do not count, until the JVMs have compiled what the row needs."""
-    until = None
-    while say(row, "warming up", system, runs.run(row, system, settings, settled=False)).get("compiling", 0) > WARM_COMPILING:
-        # From the end of the first run, which may have started the system.
-        until = until or time.monotonic() + seconds_max
-        if time.monotonic() >= until:
-            return
-
-
-def warm_run(runs: Runs, row: Row, step: str, system: str, settings: str) -> Sample:
-    """A JVM may compile again later. A run that it disturbed is taken once more, whatever its figures are."""
-    sample = runs.run(row, system, settings)
-    if sample.get("compiling", 0) > WARM_COMPILING:
-        say(row, "disturbed by a compiler", system, sample)
-        sample = runs.run(row, system, settings)
-    return say(row, step, system, sample)
-
-
-def best_settings(runs: Runs, row: Row, system: str) -> str:
-    choices, metric = row.settings[system], row.metrics[0]
-    if len(choices) == 1:
-        return choices[0]
-    tried = [(warm_run(runs, row, f"trying {choice}", system, choice)[metric], choice) for choice in choices]
-    return (max(tried) if more_is_better(metric) else min(tried))[1]
-
-
-def measure(runs: Runs, row: Row, asked: argparse.Namespace, setup: str) -> Result:
-    settings: dict[str, str] = {}
-    for system, choices in row.settings.items():
-        if system not in runs.packages.missing:
-            warm_up(runs, row, system, choices[0], asked.warm)
-            settings[system] = best_settings(runs, row, system)
-        if system == KAFKA:
-            settings[LISTENER] = settings[KAFKA]
-            warm_up(runs, row, LISTENER, settings[KAFKA], asked.warm)
-    samples: dict[str, list[Sample]] = {system: [] for system in settings}
-    for repeat in range(1, asked.repeats + 1):
-        # Forwards and backwards, so that no system always follows the same one.
-        for system in settings if repeat % 2 else reversed(settings):
-            samples[system].append(warm_run(runs, row, f"repeat {repeat}", system, settings[system]))
-    return {"setup": setup, "settings": settings, "samples": samples}
-
-
-@contextmanager
-def recording(file: Path) -> Iterator[None]:
-    """A profile of the whole machine, with its idle time: the client and the kernel's threads share the cores with the broker."""
-    command = ["perf", "record", "--quiet", "--no-buildid", "--no-bpf-event", "-a", "-g", "-e", "cpu-clock", "-F", "1999", "-o", str(file)]
-    with subprocess.Popen(command, preexec_fn=lifeline.tie) as perf:
-        try:
-            yield
-        finally:
-            perf.send_signal(signal.SIGINT)
-
-
-def profile(runs: Runs, row: Row, result: Result, folder: Path) -> None:
-    for system in {goal.ours for goal in row.goals if goal.against and tables.missed(goal, result)}:
-        file = folder / f"{row.name}{'-listener' if system == LISTENER else ''}.perf"
-        say(row, f"recording {file}", system, runs.run(row, system, result["settings"][system], around=recording(file)))
+PAGE = ROOT / "docs/reference/benchmarks.md"
+SYSTEM_NAMES = dict(zip(("sdk", "listener", "kafka", "nats", "redis", "disk"), SYSTEMS))
 
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     names = [row.name for row in ROWS]
-    parser.add_argument("--caudal", type=Path, metavar="BINARY", help="default: a release build is made")
-    parser.add_argument("--only", nargs="+", choices=names, default=names, metavar="ROW", help=" ".join(names))
-    parser.add_argument("--repeats", type=int, default=5, help="default: %(default)s")
-    parser.add_argument("--seconds", type=float, default=2, help="of one run; default: %(default)s")
-    parser.add_argument("--warm", type=float, default=90, help="seconds that a system may warm up for a row; default: %(default)s")
+    parser.add_argument("--caudal", type=Path, metavar="BINARY", help="default: a new release build")
+    parser.add_argument("--baseline", type=Path, metavar="OLD_BINARY", help="compare Caudal with this build instead of the other systems")
+    parser.add_argument("--only", nargs="*", choices=names, metavar="ROW", help=f"{' '.join(names)}; without a row, only rewrite the pages")
+    parser.add_argument("--systems", nargs="+", choices=SYSTEM_NAMES, metavar="SYSTEM", help=" ".join(SYSTEM_NAMES))
+    parser.add_argument("--repeats", type=int, default=3, help="runs of each system in a row; default: %(default)s")
+    parser.add_argument("--searches", type=int, default=1, help="repeats of each search for the highest rate; default: %(default)s")
+    parser.add_argument("--seconds", type=float, default=10, help="of one run; default: %(default)s")
+    parser.add_argument("--warm", type=float, default=12, help="seconds that a system may warm up for a row; a new Kafka gets more; default: %(default)s")
+    parser.add_argument("--rate", type=int, help="records per second, instead of a row's own rate or search")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, data and results; default: target/compare")
-    parser.add_argument("--page", type=Path, default=ROOT / "docs/reference/benchmarks.md", help="gets the tables; default: docs/reference/benchmarks.md")
-    parser.add_argument("--profile", action="store_true", help="record one more run with perf where a goal is missed")
-    asked = parser.parse_args()
-    if asked.repeats < 1 or not SECONDS_MIN <= asked.seconds <= SECONDS_MAX:
-        parser.error(f"--repeats must be 1 or more, and --seconds from {SECONDS_MIN} to {SECONDS_MAX}")
-    if asked.profile and not shutil.which("perf"):
-        parser.error("--profile needs perf: install it")
-    return asked
+    parser.add_argument("--page", type=Path, default=PAGE, help="write this page and its chart instead of the benchmarks page and the README")
+    parser.add_argument("--profile", type=Path, metavar="FILE", help="record one run of one system in one row with perf")
+    options = parser.parse_args()
+    if min(options.repeats, options.searches) < 1 or not SECONDS_MIN <= options.seconds <= SECONDS_MAX or options.warm < 0:
+        parser.error(f"--repeats and --searches must be 1 or more, --warm 0 or more, and --seconds from {SECONDS_MIN} to {SECONDS_MAX}")
+    if options.rate is not None and not 1 <= options.rate <= SATURATING_RATE:
+        parser.error(f"--rate must be from 1 to {SATURATING_RATE}")
+    if options.profile:
+        if len(options.only or []) != 1 or len(options.systems or []) != 1 or options.baseline or not shutil.which("perf"):
+            parser.error("--profile needs perf, one row in --only, one system in --systems, and no --baseline")
+        options.repeats = 1
+    options.publish = not (options.systems or options.rate)
+    options.systems = [SYSTEM_NAMES[name] for name in options.systems or SYSTEM_NAMES]
+    return options
+
+
+def selected(options: argparse.Namespace) -> list[Row]:
+    names = [row.name for row in (ROWS if options.baseline else PUBLISHED)] if options.only is None else options.only
+    rows = [row for row in ROWS if row.name in names]
+    if options.rate:
+        fixed = f"At {options.rate:,} records/s"
+        return [replace(row, title=fixed, rate=options.rate, limit_ms=0, metrics=("p99",), goals=()) if row.rate or row.limit_ms else row for row in rows]
+    return [saturating(row) for row in rows] if options.profile else rows
 
 
 def build() -> Path:
@@ -125,31 +78,52 @@ def build() -> Path:
     return Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release/caudal"
 
 
-def compare(asked: argparse.Namespace) -> None:
-    work, binary = asked.work.resolve(), (asked.caudal or build()).resolve()
-    caudal = output(binary, "--version").strip()
-    work.mkdir(parents=True, exist_ok=True)
-    packages = Packages(work)
-    versions = ", ".join([caudal, *(f"{name} {version}" for name, version in packages.versions.items())])
-    setup = f"{datetime.date.today()}, {machine.describe(work)}; {versions}; {asked.repeats} repeats of {asked.seconds:g} s."
-    setup += "".join(f" {system} is left out: {why}." for system, why in packages.missing.items())
-    kept = work / "results.json"
-    results: dict[str, Result] = json.loads(kept.read_text()) if kept.exists() else {}
-    with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Runs(binary, packages, Path(scratch), asked.seconds)) as runs:
-        for row in (row for row in ROWS if row.name in asked.only):
-            results[row.name] = measure(runs, row, asked, setup)
-            kept.write_text(json.dumps(results, indent=1))
-            tables.write(asked.page, tables.for_manual(results))
-            if asked.profile:
-                profile(runs, row, results[row.name], work)
-    print(f"\n{tables.for_manual(results)}\n\n{tables.for_developers(results)}")
+def describe(runs: Runs, options: argparse.Namespace) -> str:
+    packages = runs.packages
+    versions = ", ".join([output(runs.binary, "--version").strip(), *(f"{name} {version}" for name, version in packages.versions.items())])
+    repeats = f"Runs last {options.seconds:g} s; runs per result: {options.repeats}; searches per highest rate: {options.searches}."
+    missing = "".join(f" {system} is left out: {why}." for system, why in packages.missing.items())
+    return f"{datetime.date.today()}, {machine.describe(packages.folder)}; {versions}. {repeats}{missing}"
+
+
+def publish(page: Path, measured: tables.Measured) -> None:
+    image = page.with_suffix(".svg")
+    image.write_text(chart.draw(measured), "utf-8")
+    tables.write(page, f"![{chart.TITLE}]({image.name})\n\n{tables.for_manual(measured)}")
+    if page == PAGE:
+        tables.write(ROOT / "README.md", f"![{chart.TITLE}]({image.relative_to(ROOT)})\n\n{tables.conditions(measured)}")
+
+
+def compare(runs: Runs, rows: list[Row], options: argparse.Namespace) -> bool:
+    """Returns whether every run succeeded."""
+    setup, file = describe(runs, options), options.work / "results.json"
+    results: dict[str, Result] = json.loads(file.read_text()) if options.publish and options.only is not None and file.exists() else {}
+    try:
+        for row in rows:
+            results[row.name] = Measurement(runs, row, options, setup).run()
+            if options.publish:
+                file.write_text(json.dumps(results, indent=1))
+    finally:
+        measured = [(row, results[row.name]) for row in (ROWS if options.publish else rows) if row.name in results]
+        if measured and not options.profile:
+            print(f"\n{tables.for_manual(measured)}\n\n{tables.for_developers(measured)}")
+        if measured and options.publish:
+            publish(options.page.resolve(), measured)
+    return not any(results[row.name]["failed"] for row in rows)
 
 
 def main() -> None:
+    options = parse()
     try:
-        compare(parse())
-    except (Broken, Unavailable, OSError) as failure:
+        work, binary = options.work.resolve(), (options.caudal or build()).resolve()
+        work.mkdir(parents=True, exist_ok=True)
+        packages = Packages(work, only_kafka=bool(options.baseline))
+        with tempfile.TemporaryDirectory(dir=work) as scratch, closing(Runs(binary, packages, Path(scratch))) as runs:
+            succeeded = (regression.compare if options.baseline else compare)(runs, selected(options), options)
+    except FAILURES as failure:
         sys.exit(f"error: {failure}")
+    if not succeeded:
+        sys.exit("error: some runs failed; see above, and repeat their rows with --only")
 
 
 if __name__ == "__main__":

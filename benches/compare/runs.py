@@ -1,115 +1,137 @@
 """One run of one system in a row, on a topic of its own. Systems start when they are first needed, and stay warm."""
 
 import itertools
+import shutil
 import statistics
 import tempfile
-import time
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor, wait
-from contextlib import AbstractContextManager, closing, nullcontext
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import machine
-from loads import CaudalBench, JavaLoad
-from packages import Packages
-from rows import CAUDAL, DISK, KAFKA, LISTENER, NATS, REDIS, Row
+import usage
+from clients import Broken
+from loads import CaudalBench, JavaLoad, Report
+from packages import Packages, Unavailable, output
+from rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, SATURATING_RATE, Row
 from servers import Caudal, Kafka, Nats, Redis, Servers
 
-MEMORY_EVERY_SECONDS = 0.3
 BARE_BLOCK_BYTES = 1 << 20
-IDLE_CONNECTIONS = 800
+# The backlog of a catch-up must fit into the page cache, so it is written for at most this long and read repeatedly.
+FILL_SECONDS_MAX = 2
+# A new group starts quickly, and saturated cores cause neither a controller election nor a fenced broker.
+KAFKA_TIMING = "group.initial.rebalance.delay.ms=100\ncontroller.quorum.fetch.timeout.ms=20000\nbroker.session.timeout.ms=60000\n"
+FAILURES = (Broken, Unavailable, OSError)
 
 # The metrics of a row, and what the run cost.
 Sample = dict[str, float]
 
 
+class Deployment(NamedTuple):
+    system: str
+    replicas: int
+    synced: bool
+    tls: bool
+    binary: Path
+
+
+def saturating(row: Row) -> Row:
+    """For a row that searches for a rate: the same workload at full speed, without a latency limit."""
+    return replace(row, rate=SATURATING_RATE, limit_ms=0) if row.limit_ms else row
+
+
 class Runs:
-    def __init__(self, binary: Path, packages: Packages, scratch: Path, seconds: float) -> None:
-        self.binary, self.packages, self.scratch, self.seconds = binary, packages, scratch, seconds
-        self.java = JavaLoad(packages.classpath, scratch / "load.log")
-        self.running: dict[tuple[str, int, bool], Servers] = {}
+    def __init__(self, binary: Path, packages: Packages, scratch: Path) -> None:
+        self.binary, self.packages, self.scratch = binary, packages, scratch
+        self.java: JavaLoad | None = None
+        self.running: dict[Deployment, Servers] = {}
         self.topics = (f"t{number}" for number in itertools.count())
 
     def close(self) -> None:
-        self.java.close()
+        if self.java:
+            self.java.close()
         for servers in self.running.values():
             servers.close()
 
-    def run(self, row: Row, system: str, settings: str, settled: bool = True, around: AbstractContextManager[None] | None = None) -> Sample:
-        """`around` is entered for the measured part alone."""
+    def is_running(self, row: Row, system: str) -> bool:
+        return self._deployment(row, system) in self.running
+
+    def run(
+        self, row: Row, system: str, settings: str, seconds: float, *,
+        settled: bool = True, binary: Path | None = None, around: AbstractContextManager[None] | None = None,
+    ) -> Sample:
+        """`binary` is another build of Caudal. `around` is entered while the load runs."""
         if system == DISK:
-            return self._bare_disk(row)
-        if row.workload == "idle":
-            return self._idle(row, settings)
-        servers, load = self._servers(row, system), CaudalBench() if system == CAUDAL else self.java
-        load.create(servers, next(self.topics), system in row.synced)
-        if row.workload == "catch-up":
-            load.run("pipelined", row, settings, self.seconds)
-        quiet = settled and machine.settle()
-        with around or nullcontext():
-            sample = self._measure(row, servers, load, settings)
-        load.delete()
-        return sample | {"quiet": quiet}
+            quiet = settled and machine.settle()
+            return {"MB/s": BARE_BLOCK_BYTES / statistics.fmean(machine.bare_writes(self.scratch, BARE_BLOCK_BYTES, seconds)) / 1e6, "quiet": quiet}
+        deployment = self._deployment(row, system, binary)
+        try:
+            servers, load = self._servers(deployment), self._load(row, system, deployment.binary)
+            used = shutil.disk_usage(self.scratch).used
+            load.prepare(servers, next(self.topics), system in row.synced, row)
+            if row.workload == "catch-up":
+                load.run("pipelined", row, settings, min(seconds / 2, FILL_SECONDS_MAX))
+            quiet = settled and machine.settle()
+            with around or nullcontext():
+                report, costs = usage.observe(partial(drive, load, row, settings, seconds), servers.pids, load)
+            load.delete()
+            machine.wait_for_deletion(self.scratch, used)
+        except FAILURES:
+            # Their state is unknown, so the next run starts new ones.
+            if deployment in self.running:
+                self.running.pop(deployment).close()
+            if self.java and system != CAUDAL:
+                self.java.close()
+                self.java = None
+            raise
+        return metrics(row, report) | costs | {"quiet": quiet}
 
-    def _measure(self, row: Row, servers: Servers, load: CaudalBench | JavaLoad, settings: str) -> Sample:
-        def used() -> tuple[float, ...]:
-            compilers = machine.compiler_seconds([*servers.pids, self.java.process.pid])
-            return time.monotonic(), machine.cpu_seconds(servers.pids), load.cpu_seconds(), compilers
+    def _load(self, row: Row, system: str, binary: Path) -> CaudalBench | JavaLoad:
+        if system == CAUDAL:
+            supported = row.workload != "fleet" or "\n  group " in output(binary, "bench", "--help")
+            return CaudalBench(binary if supported else self.binary)
+        self.java = self.java or JavaLoad(self.packages.classpath, self.scratch / "load.log")
+        return self.java
 
-        before, memory = used(), 0
-        with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(load.run, row.workload, row, settings, self.seconds)
-            while not memory or not running.done():
-                wait([running], MEMORY_EVERY_SECONDS)
-                memory = max(memory, machine.memory_bytes(servers.pids), 1)
-        report = running.result()
-        elapsed, broker, client, compilers = (now - then for now, then in zip(used(), before))
-        records, latency = report["records"], report["latency_us"]
-        return {
-            "records/s": records / report["seconds"],
-            "MB/s": records * row.size / report["seconds"] / 1e6,
-            "p50": latency["p50"],
-            "p99": latency["p99"],
-            "p99.9": latency["p999"],
-            "broker CPU": broker * 1e6 / records,
-            "client CPU": client * 1e6 / records,
-            "memory": memory / 1e6,
-            "compiling": compilers / elapsed,
-        }
+    def _deployment(self, row: Row, system: str, binary: Path | None = None) -> Deployment:
+        ours, synced = system in OURS, system in (NATS, REDIS) and system in row.synced
+        return Deployment(CAUDAL if ours else system, row.replicas, synced, ours and row.tls, binary or self.binary)
 
-    def _bare_disk(self, row: Row) -> Sample:
-        """A file for each replica, all at once."""
-        size, quiet = BARE_BLOCK_BYTES if row.workload == "pipelined" else row.size, machine.settle()
-        with ProcessPoolExecutor(row.replicas) as pool:
-            files = [pool.submit(machine.bare_writes, self.scratch, size, self.seconds) for _ in range(row.replicas)]
-        times = [seconds for file in files for seconds in file.result()]
-        return {"MB/s": size / statistics.fmean(times) / 1e6, "p50": statistics.median(times) * 1e6, "quiet": quiet}
-
-    def _idle(self, row: Row, settings: str) -> Sample:
-        """On a new broker: one that has worked has freed memory, which connections would take unseen."""
-        with closing(self._start(CAUDAL, 1, False)) as servers:
-            # Synced: records that wait for their sync would count as memory of their connections.
-            self.java.create(servers, next(self.topics), True)
-            before = machine.memory_bytes(servers.pids)
-            self.java.run("idle", row, f"{settings} connections={IDLE_CONNECTIONS}", 0)
-            time.sleep(self.seconds)
-            grown = machine.memory_bytes(servers.pids) - before
-            self.java.delete()
-        return {"KB": grown / IDLE_CONNECTIONS / 1e3}
-
-    def _servers(self, row: Row, system: str) -> Servers:
-        for other in [key for key in self.running if key[1] != row.replicas]:
+    def _servers(self, deployment: Deployment) -> Servers:
+        for other in [other for other in self.running if other.replicas != deployment.replicas]:
             self.running.pop(other).close()
-        key = (CAUDAL if system == LISTENER else system, row.replicas, system in (NATS, REDIS) and system in row.synced)
-        if key not in self.running:
-            self.running[key] = self._start(*key)
-        return self.running[key]
+        if deployment not in self.running:
+            self.running[deployment] = self._start(*deployment)
+        return self.running[deployment]
 
-    def _start(self, system: str, count: int, synced: bool) -> Servers:
-        folder = Path(tempfile.mkdtemp(prefix=system, dir=self.scratch))
+    def _start(self, system: str, count: int, synced: bool, tls: bool, binary: Path) -> Servers:
+        print(f"starting {count} × {system}", flush=True)
+        directory = Path(tempfile.mkdtemp(prefix=system, dir=self.scratch))
         if system == KAFKA:
-            return Kafka(folder, count, self.packages)
+            # One warm cluster serves the rows with and without TLS.
+            return Kafka(directory, count, self.packages, KAFKA_TIMING, tls=count > 1)
         if system == NATS:
-            return Nats(folder, count, self.packages, synced)
+            return Nats(directory, count, self.packages, synced)
         if system == REDIS:
-            return Redis(folder, self.packages, synced)
-        return Caudal(folder, count, self.binary)
+            return Redis(directory, self.packages, synced)
+        return Caudal(directory, count, binary, tls)
+
+
+def drive(load: CaudalBench | JavaLoad, row: Row, settings: str, seconds: float) -> Report:
+    report = load.run(row.workload, row, settings, seconds)
+    while row.workload == "catch-up" and report["seconds"] < seconds:
+        again = load.run(row.workload, row, settings, seconds)
+        report["records"] += again["records"]
+        report["seconds"] += again["seconds"]
+    return report
+
+
+def metrics(row: Row, report: Report) -> Sample:
+    records, latency = report["records"], report["latency_us"]
+    rate = records / report["seconds"] if records else 0
+    caught_up = not row.backlog or report.get("catch_up_seconds") is not None
+    sample = {"records/s": rate, "MB/s": rate * row.size / 1e6, "sustained": caught_up and records == report.get("scheduled", records)}
+    # A system that is too slow to reach the first measured record has no finite latency.
+    return sample | {name: latency[name.replace(".", "")] if records else float("inf") for name in ("p50", "p99", "p99.9")}

@@ -1,12 +1,14 @@
 """Starts each system on free ports of the loopback interface, with its settings."""
 
 import contextlib
+import secrets
 import shutil
 import socket
 import subprocess
 import time
 import urllib.request
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -52,6 +54,8 @@ class Servers:
     def __init__(self, folder: Path, count: int) -> None:
         self.folder = folder
         self.ports: list[int] = free_ports(count)
+        # If TLS is enabled: its ports, and the settings that the Java client needs for them.
+        self.tls_ports, self.tls_properties = self.ports, folder / "client.properties"
         self.processes: list[subprocess.Popen[bytes]] = []
 
     @property
@@ -78,7 +82,9 @@ class Servers:
             with contextlib.suppress(OSError), probe():
                 return
             time.sleep(0.1)
-        raise Broken(f"{type(self).__name__} did not start:\n{(self.folder / 'log').read_text()[-2000:]}")
+        logs = "".join(log.read_text()[-2000:] for log in self.folder.glob("*log"))
+        self.close()
+        raise Broken(f"{type(self).__name__} did not start:\n{logs}")
 
     def _wait_for_ports(self) -> None:
         for port in self.ports:
@@ -90,14 +96,25 @@ class Caudal(Servers):
 
     protocol = "kafka"
 
-    def __init__(self, folder: Path, count: int, binary: Path) -> None:
+    def __init__(self, folder: Path, count: int, binary: Path, tls: bool = False) -> None:
         super().__init__(folder, count)
-        self.cluster = in_folder(str(binary), str(folder), count)
+        key = folder / "cluster.key"
+        self.flags = ["--cluster-key", str(key)] if tls else []
+        if tls:
+            output(binary, "security", "init", *self.flags)
+        self.cluster = in_folder(str(binary), str(folder), count, [f"security.key={key}"] if tls else [])
         for broker, port in zip(self.cluster.brokers, self.ports):
             broker.settings += [f"kafka.listen=127.0.0.1:{port}", "kafka.auto_create_topics=false"]
         self.cluster.start()
         self.processes = [broker.process for broker in self.cluster.brokers]
-        self.cluster.wait_until_well()
+        self._wait_for(self._healthy)
+        if tls:
+            self.tls_properties.write_bytes(self.cluster.must("user", "create", "load", "--admin", "--for", "kafka", *self.flags))
+
+    def _healthy(self) -> contextlib.AbstractContextManager[object]:
+        if self.cluster.run("cluster", "health", *self.flags)[0] != 0:
+            raise ConnectionError("the cluster is not healthy yet")
+        return contextlib.nullcontext()
 
     def topic_settings(self, synced: bool) -> list[str]:
         return [] if synced else ["durability=memory"]
@@ -106,22 +123,38 @@ class Caudal(Servers):
 class Kafka(Servers):
     protocol = "kafka"
 
-    def __init__(self, folder: Path, count: int, packages: Packages, more_settings: str = "") -> None:
+    def __init__(self, folder: Path, count: int, packages: Packages, more_settings: str = "", tls: bool = False) -> None:
+        """`tls` adds a listener for clients. Replication stays in plaintext."""
         super().__init__(folder, count)
+        if tls:
+            self.tls_ports = free_ports(count)
+            more_settings += self._create_certificate()
         controllers = free_ports(count)
         voters = ",".join(f"{node}@127.0.0.1:{port}" for node, port in enumerate(controllers))
         for node, (port, controller) in enumerate(zip(self.ports, controllers)):
             settings = folder / f"{node}.properties"
+            secure = f",SSL://127.0.0.1:{self.tls_ports[node]}" if tls else ""
             settings.write_text(
                 f"{KAFKA_SETTINGS}{more_settings}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
-                f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
+                f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}{secure}\n"
+                "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL\n"
                 f"min.insync.replicas={count // 2 + 1}\n"
                 f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"
             )
-            storage = ["kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c"]
-            output("java", "-XX:TieredStopAtLevel=1", "-cp", packages.classpath, *storage, settings)
+        files = [folder / f"{node}.properties" for node in range(count)]
+        storage = ["kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER_ID, "-c"]
+        with ThreadPoolExecutor(count) as pool:
+            list(pool.map(partial(output, "java", "-XX:TieredStopAtLevel=1", "-cp", packages.classpath, *storage), files))
+        for settings in files:
             self._spawn(*JVM, *KAFKA_JVM, "-cp", packages.classpath, "kafka.Kafka", settings)
         self._wait_for_ports()
+
+    def _create_certificate(self) -> str:
+        """Writes the client's settings, and returns the brokers'."""
+        store, password = self.folder / "keystore.p12", secrets.token_hex()
+        output("keytool", "-genkeypair", "-keyalg", "EC", "-dname", "CN=kafka", "-ext", "san=ip:127.0.0.1", "-keystore", store, "-storepass", password)
+        self.tls_properties.write_text(f"security.protocol=SSL\nssl.truststore.location={store}\nssl.truststore.password={password}\n")
+        return f"ssl.keystore.location={store}\nssl.keystore.password={password}\n"
 
     def topic_settings(self, synced: bool) -> list[str]:
         return ["flush.messages=1"] if synced else []

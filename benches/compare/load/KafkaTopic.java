@@ -1,9 +1,13 @@
+import java.net.URI;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.Random;
 import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
@@ -25,15 +29,23 @@ import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 
 /** A topic of Kafka or Caudal, through Kafka's Java client. Keys that begin with `topic:`, `producer:` or `consumer:` are Kafka's. */
 final class KafkaTopic implements Topic {
+    final int partitions;
     private final int port;
+    private final Properties security = new Properties();
     private final TopicPartition partition;
     private final Admin admin;
 
     KafkaTopic(Order order) throws Exception {
         port = order.number("port");
+        partitions = Math.max(1, order.number("partitions"));
+        if (!order.text("security").isEmpty()) {
+            try (var file = Files.newBufferedReader(Path.of(URI.create(order.text("security"))))) {
+                security.load(file);
+            }
+        }
         partition = new TopicPartition(order.text("topic"), 0);
         admin = Admin.create(client(Map.of("retry.backoff.ms", "10")));
-        var topic = new NewTopic(partition.topic(), 1, (short) order.number("replicas")).configs(settings(order, "topic:"));
+        var topic = new NewTopic(partition.topic(), partitions, (short) order.number("replicas")).configs(settings(order, "topic:"));
         admin.createTopics(List.of(topic)).all().get();
         // Waits for the leader.
         try (var producer = producer(Map.of("retry.backoff.ms", "10"))) {
@@ -44,8 +56,7 @@ final class KafkaTopic implements Topic {
 
     @Override
     public Writer writer(Order order) throws Exception {
-        if (order.text("publish").equals("pre-encoded")) return new PreEncoded(Wire.connect(port), partition.topic(), order);
-        var producer = producer(settings(order, "producer:"));
+        var producer = producer(order);
         var window = new Semaphore(order.number("window"));
         Callback release = order.number("window") == 0 ? null : (metadata, failure) -> window.release();
         return new Writer() {
@@ -75,9 +86,7 @@ final class KafkaTopic implements Topic {
 
     @Override
     public Reader reader(Order order, boolean follows) {
-        // Unlike arrays, these values are not copied.
-        var bytes = new ByteBufferDeserializer();
-        var consumer = new KafkaConsumer<>(client(settings(order, "consumer:")), bytes, bytes);
+        var consumer = consumer(order, Map.of());
         consumer.assign(List.of(partition));
         consumer.seekToBeginning(List.of(partition));
         consumer.position(partition);
@@ -118,7 +127,7 @@ final class KafkaTopic implements Topic {
         var used = new BitSet(keys);
         byte[] key = new byte[16], value = new byte[size], pool = new byte[1 << 20];
         random.nextBytes(pool);
-        try (var producer = producer(settings(order, "producer:"))) {
+        try (var producer = producer(order)) {
             for (int at = 0; at < records; at++) {
                 int number = inTurn ? at % keys : random.nextInt(keys);
                 used.set(number);
@@ -161,12 +170,29 @@ final class KafkaTopic implements Topic {
         admin.incrementalAlterConfigs(Map.of(topic, changes.toList())).all().get();
     }
 
+    String name() {
+        return partition.topic();
+    }
+
+    KafkaConsumer<ByteBuffer, ByteBuffer> consumer(Order order, Map<String, String> more) {
+        var settings = client(settings(order, "consumer:"));
+        settings.putAll(more);
+        // Unlike arrays, these values are not copied.
+        var bytes = new ByteBufferDeserializer();
+        return new KafkaConsumer<>(settings, bytes, bytes);
+    }
+
+    KafkaProducer<byte[], byte[]> producer(Order order) {
+        return producer(settings(order, "producer:"));
+    }
+
     private KafkaProducer<byte[], byte[]> producer(Map<String, String> settings) {
         return new KafkaProducer<>(client(settings), new ByteArraySerializer(), new ByteArraySerializer());
     }
 
     private Map<String, Object> client(Map<String, String> settings) {
         Map<String, Object> all = new HashMap<>(settings);
+        security.forEach((key, value) -> all.put((String) key, value));
         all.put("bootstrap.servers", "127.0.0.1:" + port);
         return all;
     }

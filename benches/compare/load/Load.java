@@ -1,9 +1,7 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
-import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.List;
 import java.util.Random;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.locks.LockSupport;
@@ -21,7 +19,6 @@ public final class Load {
     private static final int BURST_BYTES = 64 << 10;
 
     private Topic topic;
-    private final List<Topic.Writer> idle = new ArrayList<>();
 
     public static void main(String[] arguments) {
         var load = new Load();
@@ -45,7 +42,7 @@ public final class Load {
             case "one-in-flight" -> oneInFlight(order);
             case "end-to-end" -> endToEnd(order);
             case "catch-up" -> catchUp(order);
-            case "idle" -> connectAndIdle(order);
+            case "fleet" -> new Fleet((KafkaTopic) topic, order, values(order)).run();
             case "keyed" -> json(((KafkaTopic) topic).writeKeyed(order), 0, new long[0]);
             case "compact" -> compact();
             case "count" -> json(((KafkaTopic) topic).count(), 0, new long[0]);
@@ -72,8 +69,6 @@ public final class Load {
     }
 
     private String delete() throws Exception {
-        for (var writer : idle) writer.close();
-        idle.clear();
         topic.delete();
         return "{}";
     }
@@ -139,11 +134,6 @@ public final class Load {
             for (long read = 0; read < records; ) read += reader.read(stamp -> {});
             return json(records, System.nanoTime() - began, new long[0]);
         }
-    }
-
-    private String connectAndIdle(Order order) throws Exception {
-        for (int at = 0; at < order.number("connections"); at++) idle.add(connect(order));
-        return "{}";
     }
 
     /** A writer whose first batch is acknowledged, so that no measured record waits for a connection. */

@@ -13,7 +13,7 @@ final class NatsStream implements Topic {
         name = order.text("topic");
         port = order.number("port");
         String created = ask("STREAM.CREATE", """
-            {"name":"%s","storage":"file","num_replicas":%s,"allow_batched":true,"allow_atomic":true}"""
+            {"name":"%s","storage":"file","num_replicas":%s,"allow_batched":true}"""
             .formatted(name, order.number("replicas")));
         // Any other server would add a hop.
         if (order.number("replicas") > 1) port = (int) numberAfter("\"leader\":\"", created);
@@ -22,30 +22,17 @@ final class NatsStream implements Topic {
     @Override
     public Writer writer(Order order) throws IOException {
         Wire wire = connect();
-        String publish = order.text("publish");
+        boolean fast = order.text("publish").equals("fast");
         int batch = order.batch();
         return new Pipeline(wire, order) {
             @Override
             void put(long number, byte[] value) throws IOException {
-                wire.putLine(switch (publish) {
-                    case "fast" -> fastHead(number, batch, value.length);
-                    case "atomic" -> atomicHead(number, batch, value.length);
-                    default -> "PUB " + name + " " + inbox(wire) + ".a " + value.length;
-                }).putLine(value);
+                wire.putLine(fast ? fastHead(number, batch, value.length) : "PUB " + name + " " + inbox(wire) + ".a " + value.length).putLine(value);
             }
 
             /** Fast ingest: one acknowledgement for each `batch` records. */
             private String fastHead(long number, int batch, int size) {
                 return "PUB " + name + " " + inbox(wire) + ".b." + batch + ".fail." + number + (number == 1 ? ".0" : ".1") + ".$FI " + size;
-            }
-
-            /** An atomic batch: its records share a sync. */
-            private String atomicHead(long number, int batch, int size) {
-                boolean last = number % batch == 0;
-                String headers = "NATS/1.0\r\nNats-Batch-Id: " + (number - 1) / batch
-                    + "\r\nNats-Batch-Sequence: " + ((number - 1) % batch + 1) + (last ? "\r\nNats-Batch-Commit: 1\r\n" : "\r\n");
-                int length = headers.length() + 2;
-                return "HPUB " + name + (last ? " " + inbox(wire) + ".a " : " ") + length + " " + (length + size) + "\r\n" + headers;
             }
 
             @Override
