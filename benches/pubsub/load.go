@@ -1,4 +1,4 @@
-// The load of run.py, which builds it with the module in tests/pubsub/go. It prints a number of messages and their seconds.
+// The load of paired.py, which builds it with the module in tests/pubsub/go. It prints a number of messages and their seconds.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,8 @@ const messageBytes, callsInFlight = 100, 8
 var (
 	address     = flag.String("address", "", "the broker")
 	topic       = flag.String("topic", "", "an empty topic with one partition")
-	mode        = flag.String("mode", "", "produce, publish or receive")
+	mode        = flag.String("mode", "", "produce, publish, receive, put-json or put-cbor")
+	keyed       = flag.Bool("keyed", false, "produce records with the keys that PutRecords uses")
 	batch       = flag.Int("batch", 1000, "messages in a request")
 	duration    = flag.Duration("duration", time.Second, "how long to produce or publish")
 	backlog     = flag.Int("backlog", 0, "messages to receive, rounded up to whole batches")
@@ -51,9 +53,13 @@ func field(number protowire.Number, value []byte) []byte {
 // messages encodes a repeated field of messages, each with random bytes in one field.
 func messages(repeated, data protowire.Number) (encoded []byte) {
 	value := make([]byte, messageBytes)
-	for range *batch {
+	for index := range *batch {
 		rand.Read(value)
-		encoded = append(encoded, field(repeated, field(data, value))...)
+		message := field(data, value)
+		if *keyed {
+			message = append(field(1, []byte(key(index))), message...)
+		}
+		encoded = append(encoded, field(repeated, message)...)
 	}
 	return encoded
 }
@@ -70,19 +76,29 @@ func request() (method string, body []byte) {
 	return "/caudal.v1.ProduceService/Produce", field(2, append(item, field(4, messages(1, 2))...))
 }
 
-// write sends requests while `more` is true of the messages begun and the time elapsed.
-func write(more func(int, time.Duration) bool) (int, time.Duration) {
+// sender returns a function that sends one batch.
+func sender() func() {
+	if strings.HasPrefix(*mode, "put-") {
+		return putRecords()
+	}
 	connection, err := grpc.NewClient(*address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(err)
-	defer connection.Close()
 	method, body := request()
+	return func() {
+		check(connection.Invoke(context.Background(), method, body, nil, grpc.ForceCodec(preEncoded{})))
+	}
+}
+
+// write sends requests while `more` is true of the messages begun and the time elapsed.
+func write(more func(int, time.Duration) bool) (int, time.Duration) {
+	send := sender()
 	var begun, written atomic.Int64
 	var callers sync.WaitGroup
 	began := time.Now()
 	for range callsInFlight {
 		callers.Go(func() {
 			for more(int(begun.Add(1)-1)**batch, time.Since(began)) {
-				check(connection.Invoke(context.Background(), method, body, nil, grpc.ForceCodec(preEncoded{})))
+				send()
 				written.Add(int64(*batch))
 			}
 		})
