@@ -3,15 +3,16 @@
 import contextlib
 import json
 import os
+import subprocess
 import time
 
 import cluster
 from clients import PATIENCE
 
 
-def eventually(what, condition):
+def eventually(what, condition, seconds=PATIENCE):
     """The first true result of `condition`."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out waiting until {what}"
         time.sleep(0.05)
@@ -19,9 +20,11 @@ def eventually(what, condition):
 
 
 @contextlib.contextmanager
-def running(directory, count):
-    """A cluster whose brokers keep their ports when they restart."""
-    with contextlib.closing(cluster.in_folder(os.environ["CAUDAL_BIN"], directory, count)) as brokers:
+def running(directory, count, listeners=(), settings=()):
+    """A cluster whose brokers keep their ports when they restart. `listeners` names those to enable in addition."""
+    with contextlib.closing(cluster.in_folder(os.environ["CAUDAL_BIN"], directory, count, settings)) as brokers:
+        for broker in brokers.brokers:
+            broker.settings += [f"{name}.listen=127.0.0.1:{cluster.free_ports(1)[0]}" for name in listeners]
         brokers.start()
         brokers.wait_until_well()
         try:
@@ -29,6 +32,13 @@ def running(directory, count):
         except Exception:
             print(brokers.tail())
             raise
+
+
+def java_trust(ca):
+    """The environment in which Java trusts a CA."""
+    store = ca.with_suffix(".p12")
+    subprocess.run(["keytool", "-importcert", "-noprompt", "-file", ca, "-keystore", store, "-storepass", "changeit"], check=True, capture_output=True)
+    return {"JDK_JAVA_OPTIONS": f"-Djavax.net.ssl.trustStore={store} -Djavax.net.ssl.trustStorePassword=changeit"}
 
 
 def lag(brokers, subscription):

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 from programs import Drivers
-from servers import eventually, lag, running
+from servers import eventually, java_trust, lag, running
 
 TOPIC = "projects/shop/topics/orders"
 PLAIN, ORDERED, ONCE, BOTH = (f"projects/shop/subscriptions/{name}" for name in ("plain", "ordered", "once", "ordered-once"))
@@ -95,9 +95,7 @@ def trust(client, ca):
     """The environment in which a client trusts a CA."""
     if client != "java":
         return {"SSL_CERT_FILE" if client == "go" else "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": str(ca)}
-    store = ca.with_suffix(".p12")
-    subprocess.run(["keytool", "-importcert", "-noprompt", "-file", ca, "-keystore", store, "-storepass", "changeit"], check=True, capture_output=True)
-    return {"JDK_JAVA_OPTIONS": f"-Djavax.net.ssl.trustStore={store} -Djavax.net.ssl.trustStorePassword=changeit"}
+    return java_trust(ca)
 
 
 def test_a_credentials_file_authenticates_its_user(client, tmp_path, monkeypatch):
