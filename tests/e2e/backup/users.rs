@@ -86,7 +86,9 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     target.ok(&format!("backup restore {backup} --topic __audit --as old-audit"), "");
 
     // An existing user is not overwritten.
-    target.ok(&format!("user revoke-key ann {} --yes", keys(&source)[0]["id"].as_str().unwrap()), "");
+    for key in keys(&source).as_array().unwrap() {
+        target.ok(&format!("user revoke-key ann {} --yes", key["id"].as_str().unwrap()), "");
+    }
     target.ok("user password ann --password-stdin", "second-password");
     target.ok(&format!("backup restore {backup} --run 1 --skip-existing"), "");
     assert_eq!(target.error_as_ann("second-password", "consume t -e"), None);

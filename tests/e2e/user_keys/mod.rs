@@ -1,5 +1,6 @@
-//! What Pub/Sub clients need from the catalog of a secured cluster: the keys of users, and topic annotations.
+//! What Pub/Sub and Kinesis clients need from the catalog of a secured cluster: the keys of users, and topic annotations.
 
+mod access_keys;
 mod annotations;
 mod tokens;
 
