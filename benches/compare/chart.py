@@ -34,7 +34,7 @@ def bar(x: float, y: float, width: float, system: str) -> str:
 def quantity(row: Row, amount: float) -> str:
     metric = row.metrics[0]
     if more_is_better(metric):
-        return f"{number(amount)} {metric}" if amount else "limit not met"
+        return f"{number(amount)} {metric}" if amount else "(no rate passed)"
     return f"{metric} {number(amount / 1000)} ms" if amount >= 1000 else f"{metric} {number(amount)} µs"
 
 

@@ -20,6 +20,8 @@ TRIAL_SECONDS = 1.5
 CLUSTER_WARM_UP_SECONDS = 8
 # A new Kafka gets this multiple of --warm for each of its brokers.
 NEW_BROKER_FACTOR = 4
+# The additional time that a new load JVM may warm up.
+NEW_CLIENT_SECONDS = 30
 STARTED = time.monotonic()
 
 
@@ -30,6 +32,10 @@ def log(row: Row, step: str, system: str, sample: Sample) -> Sample:
     note = "" if sample.get("sustained", True) else "; not sustained"
     print(f"{time.monotonic() - STARTED:4.0f} s  {row.name}, {step}: {system}: {values}{note}", flush=True)
     return sample
+
+
+def warm_up_deadline(runs: Runs, budget: float) -> float:
+    return time.monotonic() + budget + (NEW_CLIENT_SECONDS if budget and not runs.java else 0)
 
 
 @contextmanager
@@ -87,7 +93,7 @@ class Measurement:
         if system == KAFKA:
             budget *= 1 if self.runs.is_running(row, system) and not row.tls else NEW_BROKER_FACTOR * (1 if row.tls else row.replicas)
             seconds = min(CLUSTER_WARM_UP_SECONDS, budget) if row.replicas > 1 else seconds
-        deadline = time.monotonic() + budget
+        deadline = warm_up_deadline(self.runs, budget)
         while True:
             sample = log(row, "warming up", system, self.runs.run(row, system, row.choices(system)[0], seconds, settled=False))
             if sample["compiling"] <= WARM_COMPILING or time.monotonic() + seconds >= deadline:

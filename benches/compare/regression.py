@@ -4,7 +4,7 @@ import argparse
 import time
 from statistics import median
 
-from measurement import TRIAL_SECONDS, log
+from measurement import TRIAL_SECONDS, log, warm_up_deadline
 from rows import LABELS, OURS, Metric, Row, more_is_better
 from runs import FAILURES, Runs, Sample, saturating
 from tables import WARM_COMPILING, line, number, ratio, spread, table
@@ -20,7 +20,7 @@ def measure(runs: Runs, row: Row, system: str, options: argparse.Namespace) -> l
         settings = row.choices(system)[0]
         return {age: log(row, f"{step}, {age}", system, runs.run(row, system, settings, seconds, settled=settled, binary=path)) for age, path in builds}
 
-    deadline = time.monotonic() + options.warm
+    deadline = warm_up_deadline(runs, options.warm)
     while time.monotonic() < deadline:
         samples = pair("warming up", min(TRIAL_SECONDS, options.seconds / 2), settled=False)
         if min(sample["compiling"] for sample in samples.values()) <= WARM_COMPILING:

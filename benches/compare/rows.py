@@ -98,7 +98,7 @@ def highest_rate(name: str, title: str, backlog: int = 0, tls: bool = False) -> 
 
 PUBLISHED = [
     Row(
-        "fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1),
+        "fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1, 15),
         (Goal("p99", 10_000, None), Goal("p99", 1)), size=100, replicas=3, rate=100_000,
     ),
     highest_rate("rate", "Highest rate of 1 KiB with p99 under 50 ms"),

@@ -68,6 +68,8 @@ def verdict(goal: Goal, result: Result, system: str) -> str:
         values = [ratio(*pair) for pair in zip(values, series(result, goal.against, goal.metric))]
     if not values:
         return ""
+    if goal.against and not all(map(math.isfinite, values)):
+        return "no ratio"
     met = median(values) >= goal.bound if more_is_better(goal.metric) else median(values) <= goal.bound
     return f"{'met' if met else '**missed**'}: {spread(values)}"
 
