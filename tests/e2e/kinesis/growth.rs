@@ -86,7 +86,7 @@ async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_ord
 }
 
 #[tokio::test]
-async fn a_restored_stream_keeps_its_shards_even_if_it_has_fewer_records() {
+async fn a_restore_closes_the_shards_so_that_later_checkpoints_skip_nothing() {
     let (stage, client) = start(1).await;
     client.put_texts(&["old"]).await;
     // The next record must get a later timestamp.
@@ -99,11 +99,15 @@ async fn a_restored_stream_keeps_its_shards_even_if_it_has_fewer_records() {
     client.put_texts(&["child"]).await;
     let backup = stage.broker.data().with_file_name("backup");
     caudal(&stage.broker, &format!("backup create {}", backup.display()));
-    for (flags, expected) in [("", ["old parent", "child new"]), (&until, ["old", "new"])] {
+    let checkpoint = &client.put_texts(&["lost", "too"]).await[1]["SequenceNumber"];
+    for (flags, expected) in [("", ["old parent", "child"]), (&until, ["old", ""])] {
         client.ok("DeleteStream", json!({})).await;
         caudal(&stage.broker, &format!("backup restore {} --topic orders{flags}", backup.display()));
         client.put_texts(&["new"]).await;
         assert_eq!([client.read(0).await.join(" "), client.read(1).await.join(" ")], expected);
+        let resumed = client.iterator_at(1, "AFTER_SEQUENCE_NUMBER", checkpoint).await.unwrap();
+        assert_eq!(client.get(&resumed).await.unwrap()["ChildShards"][0]["ShardId"], shard_id(3));
+        assert_eq!(client.read(3).await, ["new"]);
     }
 }
 

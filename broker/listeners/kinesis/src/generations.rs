@@ -1,4 +1,4 @@
-//! The history of a stream's shards. Each growth of the topic closes all shards, and opens a new one for each partition.
+//! The history of a stream's shards. Each growth or restore of the topic closes all shards, and opens a new one for each partition.
 //!
 //! The annotation is `TOPIC_ID FIRST_SHARD`, followed by ` PARTITIONS,SINCE_MS,START,START…` for each generation.
 
@@ -64,7 +64,7 @@ impl Generation {
     fn follows(&self, previous: Option<&Generation>) -> bool {
         let before = previous.map_or(0, |previous| previous.partitions);
         let is_later = |(at, start): (usize, &i64)| previous.is_some_and(|it| it.start(at) <= *start);
-        self.partitions > before
+        self.partitions >= before.max(1)
             && self.starts.len() == before as usize
             && self.starts.iter().enumerate().all(is_later)
     }
@@ -130,16 +130,14 @@ impl Generations {
         })
     }
 
-    /// Adapts the history to its topic. `ends` has the end offset of each partition of the newest generation.
+    /// Starts a generation. `ends` has the end offset of each partition of the newest generation.
     pub(crate) fn update(&mut self, topic_id: String, partitions: u32, ends: Vec<i64>, since_ms: i64) {
         self.topic_id = topic_id;
         // A restored partition may be shorter, and new records must not go to a closed shard.
         for generation in &mut self.all {
             generation.starts.iter_mut().zip(&ends).for_each(|(start, end)| *start = (*start).min(*end));
         }
-        if partitions > self.newest().partitions {
-            self.all.push(Generation { first_shard: self.shards().end, partitions, since_ms, starts: ends });
-        }
+        self.all.push(Generation { first_shard: self.shards().end, partitions, since_ms, starts: ends });
         // The second generation takes over the records of the first, and the stream's creation time.
         while self.to_string().len() > GENERATIONS_BYTES_MAX {
             let removed = self.all.remove(0);

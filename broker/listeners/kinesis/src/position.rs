@@ -44,7 +44,8 @@ pub(crate) async fn resolve(
             if found.offset < 0 { found.high_watermark } else { found.offset }
         }
         _ => match sequence.optional(Field::text)?.and_then(names::parse_sequence_number) {
-            Some((of, next)) if of == number && next <= find(END).await?.offset => {
+            // After a restore, a checkpoint can lie beyond the end of its closed shard.
+            Some((of, next)) if of == number && (shard.end.is_some() || next <= find(END).await?.offset) => {
                 next - i64::from(kind == "AT_SEQUENCE_NUMBER")
             }
             _ => {
