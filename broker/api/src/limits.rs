@@ -302,3 +302,9 @@ pub const FETCH_MISSES_MAX: usize = 16;
 
 /// How many offsets at the end of a partition are read to learn whether a consumer's lag is only markers and aborted records.
 pub const OMITTED_OFFSETS_SCANNED_MAX: i64 = 100_000;
+
+/// A batch that the broker builds is closed at this size, because every read of one of its records decodes it from the start.
+pub const SPLIT_BATCH_BYTES: usize = 1024 * 1024;
+
+/// The same in records.
+pub const SPLIT_BATCH_RECORDS: usize = 4096;

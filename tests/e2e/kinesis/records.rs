@@ -180,3 +180,13 @@ async fn an_empty_get_records_reads_no_file() {
         assert_eq!(wakeups() - before >= 50, records > 0);
     }
 }
+
+#[tokio::test]
+async fn a_large_aggregate_is_stored_in_several_batches() {
+    let (stage, client) = start(1).await;
+    client.put(&[aggregate(&["a"], &vec![(0, "x"); 5000])]).await;
+    let mut kafka = crate::kafka::client::Client::connect(&stage.broker).await;
+    let stored = bytes::Bytes::from(kafka.fetch("orders", 0, 4999, 0).await.records.0.concat());
+    assert_eq!(records(&stored, 1 << 20).unwrap().header().base_offset, 4096);
+    assert_eq!(client.read(0).await.len(), 5000);
+}

@@ -7,6 +7,7 @@ use caudal_proto::batch::{Builder, Codec};
 use caudal_proto::v1::{self, PartitionError};
 
 use crate::errors::{Refusal, partition_error};
+use crate::limits::{SPLIT_BATCH_BYTES, SPLIT_BATCH_RECORDS};
 use crate::topics::{Topic, topic_id_bytes};
 use crate::{Boxed, RequestContext};
 
@@ -21,6 +22,12 @@ pub struct SplitWrite<'a> {
 struct Batch {
     records: Builder,
     positions: Vec<usize>,
+}
+
+impl Batch {
+    fn is_full(&self) -> bool {
+        self.records.len() >= SPLIT_BATCH_RECORDS || self.records.bytes() >= SPLIT_BATCH_BYTES
+    }
 }
 
 /// The outcome for consecutive records of one partition.
@@ -57,7 +64,7 @@ impl<'a> SplitWrite<'a> {
             fits
         };
         let batches = self.batches.entry(partition).or_default();
-        if !batches.back_mut().is_some_and(push) {
+        if !batches.back_mut().filter(|batch| !batch.is_full()).is_some_and(push) {
             let mut batch = Batch::default();
             if !push(&mut batch) {
                 return Err(format!("it is too large for topic {name}, whose max.message.bytes is {limit}"));
