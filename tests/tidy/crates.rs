@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 7] = ["base", "log", "queues", "state", "node", "runtime", "api"];
+const LAYERS: [&str; 8] = ["base", "fs", "log", "queues", "state", "node", "runtime", "api"];
 
 /// The largest crate, in lines of Rust: an edit compiles all of it again.
 const CRATE_LINES_MAX: usize = 20_000;

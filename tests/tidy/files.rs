@@ -17,7 +17,7 @@ const UNFINISHED: &[&str] = &[
 
 /// The only files with `unsafe`, each with its reason.
 const UNSAFE: &[(&str, &str)] = &[
-    ("broker/log/src/mmap.rs", "a file that is mapped can change"),
+    ("broker/fs/src/mmap.rs", "a file that is mapped can change"),
     ("broker/runtime/src/memory.rs", "calls of the C library that no crate makes safe"),
 ];
 
@@ -126,7 +126,7 @@ fn each_rule_can_be_broken() {
 fn good_files_pass() {
     let broken = |path: &str, text: &str| breaches(&[Source::new(path, text)]);
     assert!(broken("broker/src/a.rs", "//! A.\n// unsafe Instant::now\nlet s = \"unsafe\";").is_empty());
-    assert!(broken("broker/log/src/mmap.rs", "//! A.\nunsafe { map() }").is_empty());
+    assert!(broken("broker/fs/src/mmap.rs", "//! A.\nunsafe { map() }").is_empty());
     assert!(broken("broker/runtime/src/clock.rs", "//! A.\nInstant::now()").is_empty());
     assert!(broken("proto/caudal/v1/a.proto", "syntax = \"proto3\";").is_empty());
 }

@@ -33,6 +33,7 @@ const BYTES: &[&str] = &[
 /// The beginning of a path, and the crates and modules that its files must not name.
 const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/base/src/", PURE),
+    ("broker/fs/src/", BYTES),
     ("broker/log/src/", BYTES),
     ("broker/queues/src/", PURE),
     ("broker/state/src/", PURE),

@@ -9,20 +9,17 @@ mod contents;
 mod damage;
 mod deleted;
 mod disk;
-mod disk_fs;
 mod entry;
 mod fatal;
 mod folder;
 mod footer;
 mod frame;
-mod fs;
 mod gather;
 mod index;
 pub mod limits;
 mod mend;
 pub mod meta;
 mod meta_change;
-mod mmap;
 mod outcomes;
 mod pages;
 pub mod paths;
@@ -45,18 +42,17 @@ mod writer;
 mod written_ends;
 
 pub use aside::{is_aside, set_aside};
+pub use caudal_broker_fs::{DiskFs, File, Fs, Location, Map, OpenMode};
 pub use clean::{
     CleanError, CleanFileContents, CleanPlan, CleanProgress, CleanStatus, CleanWriter, Fingerprint,
     PieceFacts, StoredBatch, Summary, inspect_clean_file, pack_batches, unpack_batches,
 };
 pub use damage::{Hole, OffsetRange};
 pub use disk::{Disk, Left, RemovalError, Removals, sync_files};
-pub use disk_fs::DiskFs;
 pub use entry::{Entry, EntryEnd, Kind};
 pub use fatal::{Fatal, is_no_space};
 pub use folder::{Folder, FolderError, Home, Identity, LockFile, raise_format};
 pub use frame::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, FrameError, FrameHeader, Tip};
-pub use fs::{File, Fs, Location, Map, OpenMode};
 pub use gather::Gather;
 pub use index::{INDEX_STEP_BYTES, IndexEntry, SparseIndex};
 pub use meta::MetaLog;

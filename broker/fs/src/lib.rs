@@ -1,0 +1,10 @@
+//! The file system as the log uses it, and its implementation for Linux. All calls block.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+mod disk_fs;
+mod fs;
+mod mmap;
+
+pub use disk_fs::DiskFs;
+pub use fs::{File, Fs, Location, Map, OpenMode};
