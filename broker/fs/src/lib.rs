@@ -4,7 +4,9 @@
 
 mod disk_fs;
 mod fs;
+mod mapped_files;
 mod mmap;
 
 pub use disk_fs::DiskFs;
 pub use fs::{File, Fs, Location, Map, OpenMode};
+pub use mapped_files::{FOLIO_BYTES_MAX, mapped_file};

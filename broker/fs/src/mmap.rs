@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use memmap2::{Advice, Mmap, MmapOptions};
 
-use super::Map;
+use super::{Map, mapped_files};
 
 /// The first bytes of a file, mapped.
 ///
@@ -35,6 +35,7 @@ struct Owner {
 
 impl Drop for Owner {
     fn drop(&mut self) {
+        mapped_files::remove(&self.map);
         if let Some(range) = self.range {
             range.leave();
         }
@@ -127,6 +128,7 @@ impl FileMap {
         // mapped length (`File::set_len`); the folder's lock keeps other brokers away. What lies beyond the end of the file is
         // mapped but never read.
         let map = Arc::new(unsafe { MmapOptions::new().len(length).map(&**file)? });
+        mapped_files::insert(&map, file);
         let whole = Bytes::from_owner(Owner { map: Arc::clone(&map), range: MappedRange::take(&map) });
         Ok(FileMap { map, whole, file: Arc::clone(file) })
     }

@@ -185,7 +185,10 @@ pub const RETENTION_TICKS: u64 = 100;
 pub const LOGS_REMOVED_AT_ONCE: usize = 32;
 
 /// Bytes that are cut off a removed file at a time: a sync may have to wait for one such step.
-pub const REMOVAL_STEP_BYTES: u64 = 8 * 1024 * 1024;
+pub const REMOVAL_STEP_BYTES: u64 = 4 * caudal_broker_fs::FOLIO_BYTES_MAX;
+
+/// Smaller batches are copied to a socket, many with one system call.
+pub const ZERO_COPY_BYTES_MIN: usize = 64 * 1024;
 
 /// After this many ms a removed file that readers still use is tried again.
 pub const REMOVAL_IN_USE_MS: u64 = 1000;

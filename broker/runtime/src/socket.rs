@@ -1,5 +1,7 @@
 //! A TCP socket below TLS. It can move to another runtime, and notices when the other side takes no bytes.
 
+mod zero_copy;
+
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -81,7 +83,11 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = self.pinned()?.poll_write_vectored(cx, slices);
+        let result = match zero_copy::poll_write(self.tcp()?, cx, slices) {
+            Poll::Ready(Some(written)) => Poll::Ready(Ok(written)),
+            Poll::Ready(None) => self.pinned()?.poll_write_vectored(cx, slices),
+            Poll::Pending => Poll::Pending,
+        };
         self.wrote(cx, result)
     }
 

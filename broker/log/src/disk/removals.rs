@@ -127,7 +127,8 @@ impl Removals {
                 }
                 file => file?,
             };
-            file.set_len(length - self.step_bytes)?;
+            // At a multiple of the step: a cut elsewhere would clear cached bytes that a socket may still be sending.
+            file.set_len((length - 1) / self.step_bytes * self.step_bytes)?;
             // Otherwise the next sync would wait for all steps since the last one.
             file.sync()?;
             self.found.push(RemovedPath::Path(path.to_owned()));
@@ -176,7 +177,7 @@ mod tests {
             lengths.extend(fs::metadata(&path).ok().map(|file| file.len() - HEAD_BYTES));
         }
         lengths.dedup();
-        assert_eq!(lengths, [10, 6, 2]);
+        assert_eq!(lengths, [10, 8, 4]);
         assert!(removals.freed.load(Ordering::Acquire));
         assert_eq!(fs::read_dir(dir.path().join("removed")).unwrap().count(), 0);
     }
