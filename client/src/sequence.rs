@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use caudal_proto::batch::Producer;
+use caudal_proto::checksum;
 
 /// The positions of a batch's checksum, of the bytes that it covers, and of the producer fields; see `docs/internals/on-disk-format.md`.
 const CRC: std::ops::Range<usize> = 17..21;
@@ -35,7 +36,7 @@ pub(crate) fn restamp(batch: &Bytes, producer: Producer) -> Bytes {
     bytes[PRODUCER_ID].copy_from_slice(&producer.id.to_be_bytes());
     bytes[PRODUCER_EPOCH].copy_from_slice(&producer.epoch.to_be_bytes());
     bytes[BASE_SEQUENCE].copy_from_slice(&producer.sequence.to_be_bytes());
-    let crc = crc32c::crc32c(&bytes[CHECKED_FROM..]);
+    let crc = checksum::crc32c(&bytes[CHECKED_FROM..]);
     bytes[CRC].copy_from_slice(&crc.to_be_bytes());
     bytes.freeze()
 }

@@ -38,6 +38,7 @@ pub mod peer {
 pub mod authority;
 pub mod batch;
 pub mod body;
+pub mod checksum;
 pub mod name;
 pub mod partitioner;
 pub mod scram;

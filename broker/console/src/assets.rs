@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
+use caudal_proto::checksum;
 use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{Response, StatusCode};
 
@@ -18,7 +19,7 @@ const ASSETS: [(&str, &str, &str); 3] = [
 
 /// A checksum of all assets. It is part of their URLs, so that browsers load them again after an upgrade.
 static VERSION: LazyLock<u32> = LazyLock::new(|| {
-    ASSETS.iter().fold(0, |sum, (_, _, content)| crc32c::crc32c_append(sum, content.as_bytes()))
+    ASSETS.iter().fold(0, |sum, (_, _, content)| checksum::crc32c_append(sum, content.as_bytes()))
 });
 
 pub(crate) fn url(options: &Options, name: &str) -> Url {

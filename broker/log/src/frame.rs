@@ -8,6 +8,7 @@
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Term};
+use caudal_proto::checksum;
 
 use super::{Entry, Kind, LogStart};
 
@@ -129,7 +130,7 @@ impl FrameHeader {
                 crc.copy_from_slice(&payload[BATCH_CRC_AT..BATCH_CRC_AT + 4]);
                 u32::from_be_bytes(crc)
             }
-            _ => crc32c::crc32c(payload),
+            _ => checksum::crc32c(payload),
         };
         let mut header = FrameHeader {
             kind: entry.kind,
@@ -219,9 +220,9 @@ impl FrameHeader {
             Kind::Batch => {
                 payload.len() >= BATCH_HEADER_BYTES
                     && payload[..BATCH_UNSUMMED_BYTES] == self.unsummed()
-                    && crc32c::crc32c(&payload[BATCH_UNSUMMED_BYTES..]) == self.payload_crc
+                    && checksum::crc32c(&payload[BATCH_UNSUMMED_BYTES..]) == self.payload_crc
             }
-            _ => crc32c::crc32c(payload) == self.payload_crc,
+            _ => checksum::crc32c(payload) == self.payload_crc,
         }
     }
 

@@ -8,6 +8,8 @@
 
 use std::io;
 
+use caudal_proto::checksum;
+
 use super::frame::BATCH_UNSUMMED_BYTES;
 use super::pages::Pages;
 use super::{FRAME_HEADER_BYTES, FrameHeader, Kind, Tip};
@@ -78,7 +80,7 @@ pub(super) fn mend_payload(pages: &mut Pages, header: &FrameHeader, position: u6
         let Some((_, summed)) = payload.split_at_checked(BATCH_UNSUMMED_BYTES) else {
             return Ok(Payload::Unknown);
         };
-        if crc32c::crc32c(summed) != header.payload_crc {
+        if checksum::crc32c(summed) != header.payload_crc {
             let bit = changed_bit(summed, header.payload_crc);
             return Ok(if bit.is_some() { Payload::Damaged } else { Payload::Unknown });
         }
@@ -101,7 +103,7 @@ pub(super) fn mend_payload(pages: &mut Pages, header: &FrameHeader, position: u6
 /// The one changed bit that explains a wrong checksum: the position of its byte, and the bit as a mask. `None` if nothing is
 /// wrong, or more than one bit.
 fn changed_bit(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
-    let wrong = crc32c::crc32c(bytes) ^ crc;
+    let wrong = checksum::crc32c(bytes) ^ crc;
     // How a changed bit changes the checksum depends on the number of bits after it.
     let mut effect = 1_u32;
     for (at, bit) in (0..bytes.len()).rev().flat_map(|at| (0..8).rev().map(move |bit| (at, 1 << bit))) {
@@ -116,7 +118,7 @@ fn changed_bit(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
 /// The one changed byte that explains a wrong checksum: its position, and which bits of it changed. `None` if nothing is wrong,
 /// or more than one byte.
 fn changed_byte(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
-    let mut wrong = crc32c::crc32c(bytes) ^ crc;
+    let mut wrong = checksum::crc32c(bytes) ^ crc;
     for at in (0..bytes.len()).rev() {
         // No two entries of the table have the same highest byte.
         let change = CRC32C_OF_BYTE.iter().position(|of_byte| of_byte >> 24 == wrong >> 24)?;
@@ -204,7 +206,7 @@ mod tests {
     fn any_changed_byte_is_found_by_the_checksum_and_two_are_not() {
         for length in [1, 8, 300] {
             let whole: Vec<u8> = (0..length).map(|n: usize| (n * 7) as u8).collect();
-            let crc = crc32c::crc32c(&whole);
+            let crc = checksum::crc32c(&whole);
             assert_eq!(changed_byte(&whole, crc), None);
             for place in 0..length {
                 for change in [1, 0x80, 0x5A, 0xFF] {
@@ -224,7 +226,7 @@ mod tests {
     fn any_changed_bit_is_found_by_the_checksum_and_two_are_not() {
         for length in [1, 8, 300] {
             let whole: Vec<u8> = (0..length).map(|n: usize| (n * 7) as u8).collect();
-            let crc = crc32c::crc32c(&whole);
+            let crc = checksum::crc32c(&whole);
             assert_eq!(changed_bit(&whole, crc), None);
             for place in 0..length * 8 {
                 let mut bytes = whole.clone();

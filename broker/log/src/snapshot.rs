@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_proto::checksum;
 
 use super::pages::is_bad_sector;
 use super::{Fs, OpenMode, paths};
@@ -135,7 +136,8 @@ pub fn read(
     if snapshot.index != index || head[16..36] != partition.to_bytes() {
         return Err(damaged("it is the snapshot of another partition or index"));
     }
-    if u64_at(head, 56) != snapshot.data.len() as u64 || u32_at(head, 64) != crc32c::crc32c(&snapshot.data) {
+    if u64_at(head, 56) != snapshot.data.len() as u64 || u32_at(head, 64) != checksum::crc32c(&snapshot.data)
+    {
         return Err(damaged("its content is corrupt"));
     }
     Ok(snapshot)
@@ -179,7 +181,7 @@ fn header(partition: PartitionId, snapshot: &Snapshot) -> [u8; HEADER_BYTES] {
     head[40..48].copy_from_slice(&snapshot.index.0.to_le_bytes());
     head[48..56].copy_from_slice(&snapshot.term.0.to_le_bytes());
     head[56..64].copy_from_slice(&(snapshot.data.len() as u64).to_le_bytes());
-    head[64..68].copy_from_slice(&crc32c::crc32c(&snapshot.data).to_le_bytes());
+    head[64..68].copy_from_slice(&checksum::crc32c(&snapshot.data).to_le_bytes());
     let sum = crc32fast::hash(&head[..SUMMED_BYTES]);
     head[SUMMED_BYTES..].copy_from_slice(&sum.to_le_bytes());
     head

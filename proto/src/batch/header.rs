@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut};
 
 use super::{Codec, Error};
+use crate::checksum;
 
 /// The size of the header.
 pub const HEADER_BYTES: usize = 61;
@@ -117,7 +118,7 @@ impl Header {
         if let Some(head) = batch.first_chunk_mut() {
             self.write(head);
         }
-        let crc = crc32c::crc32c(&batch[CHECKED_FROM..]);
+        let crc = checksum::crc32c(&batch[CHECKED_FROM..]);
         batch[CRC_AT..CHECKED_FROM].copy_from_slice(&crc.to_be_bytes());
     }
 
@@ -185,7 +186,7 @@ impl Header {
         if self.claimed() != bytes.len() as i64 {
             return Err(Error::Length { claimed: self.claimed(), bytes: bytes.len() });
         }
-        let computed = crc32c::crc32c(bytes.get(CHECKED_FROM..).unwrap_or_default());
+        let computed = checksum::crc32c(bytes.get(CHECKED_FROM..).unwrap_or_default());
         if computed != self.crc {
             return Err(Error::Checksum { stored: self.crc, computed });
         }

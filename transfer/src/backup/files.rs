@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use caudal_proto::checksum;
+
 use super::directory::names;
 use super::error::{Damage, Error, unreadable};
 use super::manifest::Partition;
@@ -84,7 +86,7 @@ impl Files {
     /// The manifest's entry for these files.
     pub(super) fn entry(&self, start: i64, end: i64) -> Partition {
         let names = self.list.iter().map(DataFile::name);
-        let names_crc32c = names.fold(0, |crc, name| crc32c::crc32c_append(crc, name.as_bytes()));
+        let names_crc32c = names.fold(0, |crc, name| checksum::crc32c_append(crc, name.as_bytes()));
         let bytes = self.list.iter().map(|file| file.bytes).sum();
         Partition { copy: self.copy, start, end, bytes, names_crc32c }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use caudal_client::TopicId;
+use caudal_proto::checksum;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -129,7 +130,7 @@ struct Seal {
 pub(super) fn seal(document: &impl Serialize) -> Vec<u8> {
     let mut body = serde_json::to_vec(document).expect("invariant: the documents of a backup are JSON");
     body.push(b'\n');
-    let seal = Seal { format: FORMAT, crc32c: Some(crc32c::crc32c(&body)) };
+    let seal = Seal { format: FORMAT, crc32c: Some(checksum::crc32c(&body)) };
     let first = serde_json::to_vec(&seal).expect("invariant: numbers are JSON");
     [&first[..], b"\n", &body].concat()
 }
@@ -142,7 +143,7 @@ pub(super) fn unseal<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T
     if seal.format != FORMAT {
         return Err(Error::Format { path: path.to_owned(), format: seal.format });
     }
-    if seal.crc32c != Some(crc32c::crc32c(body)) {
+    if seal.crc32c != Some(checksum::crc32c(body)) {
         return Err(Damage::Checksum.of(path));
     }
     serde_json::from_slice(body).map_err(|error| Damage::Json(error).of(path))

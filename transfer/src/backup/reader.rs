@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use caudal_proto::batch::{HEADER_BYTES, Header};
+use caudal_proto::checksum;
 
 use super::error::{Damage, Error, unreadable};
 use super::files::DataFile;
@@ -33,7 +34,7 @@ impl Reader {
         loop {
             match handle.read(&mut buffer).map_err(unreadable(&path))? {
                 0 => break,
-                count => crc = crc32c::crc32c_append(crc, &buffer[..count]),
+                count => crc = checksum::crc32c_append(crc, &buffer[..count]),
             }
         }
         if crc != file.crc32c {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use caudal_proto::batch::{self, Builder, Codec, Header};
+use caudal_proto::checksum;
 
 use super::files::{DataFile, Files};
 use super::limits::CHUNK_BYTES;
@@ -107,7 +108,8 @@ fn invalid_batches_with_a_correct_file_checksum_end_in_an_error_or_stay_within_t
     let path = directory.path().join("file");
     for bytes in damaged(&[batch(0, &[1, 2], 3), batch(5, &[3], 3)].concat()) {
         fs::write(&path, &bytes).unwrap();
-        let file = DataFile { first: 0, end: 10, bytes: bytes.len() as u64, crc32c: crc32c::crc32c(&bytes) };
+        let file =
+            DataFile { first: 0, end: 10, bytes: bytes.len() as u64, crc32c: checksum::crc32c(&bytes) };
         let mut reader = Reader::open(path.clone(), file).unwrap();
         if let Ok(batches) = reader.chunk(reader.buffer()) {
             assert!(batches.iter().all(|(header, _)| (0..10).contains(&header.last_offset())));

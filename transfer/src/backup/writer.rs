@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use caudal_proto::batch::Header;
+use caudal_proto::checksum;
 
 use super::directory::{Unfinished, create_directory, names};
 use super::error::{Error, unwritable};
@@ -79,7 +80,7 @@ impl Writer {
             let corrupt = |cause| Error::CorruptResponse { path: self.files.directory.clone(), cause };
             records += u64::from(header.map_err(corrupt)?.count.unsigned_abs());
             file.bytes += batch.len() as u64;
-            file.crc32c = crc32c::crc32c_append(file.crc32c, batch);
+            file.crc32c = checksum::crc32c_append(file.crc32c, batch);
         }
         // Small batches are joined, to save system calls.
         for group in batches.chunk_by(|a, b| a.len().max(b.len()) < CHUNK_BYTES as usize / 256) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use caudal_broker_api::access::Operation;
 use caudal_broker_api::errors::shown;
 use caudal_display::time::show_time;
+use caudal_proto::checksum;
 use caudal_proto::v1;
 use caudal_proto::v1::seek_group_request::To;
 use maud::{Markup, html};
@@ -137,7 +138,7 @@ fn fingerprint(partitions: &[v1::SoughtPartition]) -> u32 {
     partitions.iter().fold(0, |sum, one| {
         let parts =
             [&one.topic_id[..], &one.partition.to_be_bytes(), &one.before.unwrap_or(-1).to_be_bytes()];
-        crc32c::crc32c_append(sum, &parts.concat())
+        checksum::crc32c_append(sum, &parts.concat())
     })
 }
 

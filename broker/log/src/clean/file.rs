@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
+use caudal_proto::checksum;
 
 use super::format::{BLOCK_HEADER_BYTES, Block, SUMMARY_BYTES, StoredBatch, Summary, SummaryError};
 use crate::pages::{From, Pages, is_bad_sector};
@@ -113,7 +114,7 @@ impl CleanFile {
         for (at, block) in blocks.iter().enumerate() {
             has_both_copies &=
                 pages.get(block.position, BLOCK_HEADER_BYTES)? == block.to_bytes(self.summary.number);
-            if crc32c::crc32c(pages.get(block.payload_position(), block.length as usize)?) != block.crc {
+            if checksum::crc32c(pages.get(block.payload_position(), block.length as usize)?) != block.crc {
                 damaged.push(self.range_of(&blocks, at));
             }
         }
@@ -197,7 +198,7 @@ impl Batches {
             Err(error) => return Some(Err(Unreadable::Io(error))),
         }
         let payload = map.slice(position, bytes);
-        if crc32c::crc32c(&payload) == block.crc { Some(Ok(payload)) } else { damaged }
+        if checksum::crc32c(&payload) == block.crc { Some(Ok(payload)) } else { damaged }
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::Offset;
 use caudal_proto::batch::Header;
+use caudal_proto::checksum;
 
 use crate::File;
 use crate::clean::format::{BLOCK_HEADER_BYTES, Block, SUMMARY_BYTES, Summary, put_batch};
@@ -77,7 +78,7 @@ impl BlockFile {
             return Ok(());
         }
         let block =
-            Block { length: self.payload.len() as u32, crc: crc32c::crc32c(&self.payload), ..self.block };
+            Block { length: self.payload.len() as u32, crc: checksum::crc32c(&self.payload), ..self.block };
         let header = block.to_bytes(self.number);
         self.file.write_at(&[IoSlice::new(&header), IoSlice::new(&self.payload)], block.position)?;
         self.index.extend_from_slice(&header);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use caudal_proto::batch::Marker;
+use caudal_proto::checksum;
 
 use super::*;
 use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
@@ -17,7 +18,7 @@ fn log(config: LogConfig) -> Rig {
         let entry = script.produced(id, 0);
         let mut payload = entry.payload.to_vec();
         payload[ATTRIBUTES.0] |= 0x10;
-        let crc = crc32c::crc32c(&payload[21..]);
+        let crc = checksum::crc32c(&payload[21..]);
         payload[17..21].copy_from_slice(&crc.to_be_bytes());
         Entry { payload: payload.into(), ..entry }
     };
