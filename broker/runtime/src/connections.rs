@@ -115,6 +115,14 @@ impl Connection {
         self.counted.0.stalls.timeout()
     }
 
+    /// From now on, the current thread polls the socket. Its limits and counters stay those of the shard that accepted it.
+    ///
+    /// # Errors
+    /// The socket cannot be registered, and is closed.
+    pub fn reattach(&mut self) -> io::Result<()> {
+        self.io.socket_mut().reattach()
+    }
+
     /// Waits until there is something to read, or the connection ends.
     ///
     /// # Errors

@@ -40,6 +40,12 @@ impl Socket {
         self.tcp.take().ok_or(io::ErrorKind::NotConnected)?.into_std()
     }
 
+    /// Registers the connection with the current runtime instead of its previous one.
+    pub(super) fn reattach(&mut self) -> io::Result<()> {
+        self.tcp = Some(TcpStream::from_std(self.detach()?)?);
+        Ok(())
+    }
+
     pub(super) fn tcp(&self) -> io::Result<&TcpStream> {
         Ok(self.tcp.as_ref().ok_or(io::ErrorKind::NotConnected)?)
     }

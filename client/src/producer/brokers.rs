@@ -1,7 +1,7 @@
 //! Chooses the stream for a partition: there is one for each shard of the leader's broker.
 //!
 //! The kernel chooses the shard for a connection. So the client opens connections until it has one to each shard that it needs,
-//! but not more than twice their number. If a shard was not reached, the broker forwards the batches to it internally.
+//! but at most four times their number. If a shard was not reached, the broker forwards the batches to it internally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -144,7 +144,7 @@ impl Brokers {
 
 impl Broker {
     fn may_open(&self, now: Instant) -> bool {
-        let worth_it = self.by_shard.is_empty() || self.attempts < self.shards.saturating_mul(2);
+        let worth_it = self.by_shard.is_empty() || self.attempts < self.shards.saturating_mul(4);
         worth_it && self.opening.is_none() && self.retry_at.is_none_or(|at| at <= now)
     }
 }

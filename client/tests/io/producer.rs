@@ -299,14 +299,14 @@ async fn each_shard_gets_its_own_stream_and_partitions_move_to_it_in_order() {
             soon("flush", producer.flush()).await.unwrap();
         }
     }
-    cluster.until("twice as many streams as shards are tried", |state| state.streams_opened == 6).await;
+    cluster.until("four times as many streams as shards are tried", |state| state.streams_opened == 12).await;
     soon("close", producer.close()).await.unwrap();
     for partition in 0..3usize {
         let expected: Vec<String> = (0..200).map(|round| (round * 3 + partition).to_string()).collect();
         assert_eq!(cluster.values("t", partition), expected);
     }
     let state = cluster.lock();
-    assert_eq!(state.streams_opened, 6, "no more than twice the shards");
+    assert_eq!(state.streams_opened, 12, "no more than four times the shards");
     let last = |partition| state.arrivals.iter().rev().find(|(_, p, _)| *p == partition).unwrap().2;
     assert_eq!((last(0), last(1)), (0, 1), "shards that were reached are used");
     assert!(state.arrivals.iter().all(|(_, _, shard)| *shard < 2), "shard 2 was never reached: a hop");

@@ -1,6 +1,7 @@
 //! Kafka's protocol, as a client sends it: what is offered works, and both listeners have the same records.
 
 mod admin;
+mod affinity;
 mod bad_input;
 mod both_protocols;
 mod catch_up;

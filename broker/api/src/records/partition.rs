@@ -18,6 +18,12 @@ impl PartitionHandle {
         self.0.id
     }
 
+    /// The shard that holds it.
+    #[inline]
+    pub fn shard(&self) -> u32 {
+        self.0.shard.0
+    }
+
     pub fn topic(&self) -> &str {
         &self.0.topic
     }

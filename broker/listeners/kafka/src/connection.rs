@@ -4,22 +4,23 @@
 //! Only `Produce` requests overlap with each other. Any other request waits until all earlier ones are answered, and is
 //! answered alone. The begun requests of one connection are limited: above the limit its socket is not read.
 
-use std::collections::VecDeque;
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::budget::{LOOK, RequestSlot};
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::listener::Connection;
+use caudal_broker_api::listener::{Connection, Task};
 use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader, next_request, request_size};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
+use super::affinity::Reservation;
+use super::chunks::Chunks;
 use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES};
 use super::produce::Produces;
 use super::throttle::Throttle;
@@ -55,8 +56,8 @@ pub(super) enum Closed {
 }
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(kafka: Kafka, io: Connection, client: ClientConnection) {
-    let mut session = Session {
+pub(super) fn serve(kafka: Kafka, io: Connection, client: ClientConnection) -> Task<()> {
+    let session = Session {
         kafka,
         io,
         received: BytesMut::new(),
@@ -65,13 +66,9 @@ pub(super) async fn serve(kafka: Kafka, io: Connection, client: ClientConnection
         throttle: Throttle::default(),
         partial: Partial { client, slot: None, last: None },
         answer: None,
+        has_moved: false,
     };
-    if let Err(why) = session.run().await {
-        log_end(session.io.peer(), &why);
-    }
-    drop(session.io);
-    // Boxed, or every idle connection would carry the memory of this call.
-    Box::pin(share::release_on_disconnect(&session.kafka)).await;
+    session.into_task()
 }
 
 pub(super) fn log_end(peer: SocketAddr, why: &Closed) {
@@ -93,11 +90,31 @@ struct Session {
     partial: Partial,
     /// The slot of the last request that was answered alone; held until its answer is sent.
     answer: Option<RequestSlot>,
+    has_moved: bool,
 }
 
 impl Session {
-    /// Runs until the client disconnects, or until the broker stops and all begun requests are answered.
-    async fn run(&mut self) -> Result<(), Closed> {
+    fn into_task(mut self) -> Task<()> {
+        Box::pin(async move {
+            match self.run().await {
+                Ok(Some(destination)) => {
+                    return destination.spawn(Session { has_moved: true, ..self }.into_task());
+                }
+                Ok(None) => {}
+                Err(why) => log_end(self.io.peer(), &why),
+            }
+            drop(self.io);
+            // Boxed, or every idle connection would carry the memory of this call.
+            Box::pin(share::release_on_disconnect(&self.kafka)).await;
+        })
+    }
+
+    /// Runs until the client disconnects, the broker stops and all begun requests are answered, or the connection should move.
+    async fn run(&mut self) -> Result<Option<Reservation>, Closed> {
+        if self.has_moved {
+            self.io.reattach()?;
+            tracing::debug!(peer = %self.io.peer(), "a Kafka producer has moved to the shard of its partitions");
+        }
         let stopping = self.kafka.context.stopping();
         tokio::pin!(stopping);
         // The next request, if it has to wait for earlier ones.
@@ -136,9 +153,13 @@ impl Session {
             }
             ends |= self.kafka.take_redirect();
             if ends && is_told && has_room {
-                return Ok(());
+                return Ok(None);
             }
             let reads = !ends && next.is_none() && has_room;
+            // A request in `next` would be lost.
+            if reads && let Some(destination) = self.better_shard() {
+                return Ok(Some(destination));
+            }
             let redirect = self.kafka.redirect_in();
             tokio::select! {
                 biased;
@@ -148,11 +169,20 @@ impl Session {
                 () = async { sleep(muted.map_or(LOOK, |wait| wait.min(LOOK))).await }, if !has_room => {}
                 read = read_more(&self.kafka.context, &mut self.io, &mut self.received, &mut self.partial), if reads => {
                     if read? == 0 {
-                        return Ok(());
+                        return Ok(None);
                     }
                 }
             }
         }
+    }
+
+    fn better_shard(&mut self) -> Option<Reservation> {
+        let shard = self
+            .produces
+            .streak
+            .take()
+            .filter(|shard| !self.has_moved && *shard != self.kafka.context.shard())?;
+        self.kafka.destinations.reserve(shard)
     }
 
     /// Refuses a large request of a client that must log in first, before it is read.
@@ -373,34 +403,6 @@ impl Partial {
     }
 }
 
-/// The buffers to send, without copying them together.
-struct Chunks(VecDeque<Bytes>);
-
-impl Buf for Chunks {
-    fn remaining(&self) -> usize {
-        self.0.iter().map(Bytes::len).sum()
-    }
-
-    fn chunk(&self) -> &[u8] {
-        self.0.front().map_or(&[], |chunk| chunk)
-    }
-
-    fn advance(&mut self, mut sent: usize) {
-        while let Some(chunk) = self.0.front_mut() {
-            if chunk.len() > sent {
-                return chunk.advance(sent);
-            }
-            sent -= chunk.len();
-            self.0.pop_front();
-        }
-    }
-
-    fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let both = slices.iter_mut().zip(&self.0);
-        both.map(|(slice, chunk)| *slice = IoSlice::new(chunk)).count()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -423,17 +425,5 @@ mod tests {
             received.resize(here + room.min(whole - here), 0);
         }
         assert_eq!(received.capacity(), whole);
-    }
-
-    #[test]
-    fn chunks_are_sent_whole_and_in_order() {
-        let mut chunks = Chunks(["ab", "cde", "f"].map(Bytes::from).into());
-        let mut slices = [IoSlice::new(&[]); 2];
-        assert_eq!((chunks.remaining(), chunks.chunks_vectored(&mut slices)), (6, 2));
-        assert_eq!((&*slices[0], &*slices[1]), (&b"ab"[..], &b"cde"[..]));
-        chunks.advance(3);
-        assert_eq!((chunks.remaining(), chunks.chunk()), (3, &b"de"[..]));
-        chunks.advance(3);
-        assert_eq!((chunks.remaining(), chunks.chunk()), (0, &b""[..]));
     }
 }

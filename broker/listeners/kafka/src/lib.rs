@@ -10,8 +10,10 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod admin;
+mod affinity;
 mod allowed;
 mod brokers;
+mod chunks;
 mod codes;
 mod connection;
 mod duplicates;
@@ -42,11 +44,13 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::{
-    Accepted, Config, ConnectedClient, Endpoint, Greeting, Listener, Port, Protocol, Serving,
+    Accepted, Config, ConnectedClient, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
 };
 use caudal_broker_api::topics::TopicDefaults;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use crate::affinity::Destinations;
 use crate::groups::{Beginnings, Generations, Holdings};
 use crate::redirect::Redirect;
 use crate::sessions::FetchSession;
@@ -65,6 +69,7 @@ pub struct KafkaListener {
     settings: Arc<Settings>,
     beginnings: Arc<Beginnings>,
     share_groups: Arc<ShareGroups>,
+    destinations: Arc<Destinations>,
 }
 
 struct Settings {
@@ -99,6 +104,7 @@ struct Kafka {
     /// Whether this connection is to be closed, so that its client asks another broker.
     redirect: Redirect,
     order: ConnectionOrder,
+    destinations: Arc<Destinations>,
 }
 
 impl KafkaListener {
@@ -118,7 +124,13 @@ impl KafkaListener {
         let new_topics =
             NewTopics { create: config.kafka_auto_create_topics, partitions: config.kafka_partitions };
         let settings = Arc::new(Settings { new_topics, topics: config.topic.clone() });
-        KafkaListener { endpoints, settings, beginnings: Arc::default(), share_groups: Arc::default() }
+        KafkaListener {
+            endpoints,
+            settings,
+            beginnings: Arc::default(),
+            share_groups: Arc::default(),
+            destinations: Arc::default(),
+        }
     }
 }
 
@@ -135,7 +147,9 @@ impl Listener for KafkaListener {
         let (settings, beginnings) = (Arc::clone(&self.settings), Arc::clone(&self.beginnings));
         let share_groups = Arc::clone(&self.share_groups);
         let sessions = FetchSession::default();
-        Box::pin(serve(context, connections, move |context| Kafka {
+        let destinations = Arc::clone(&self.destinations);
+        let moved = destinations.register(context.shard());
+        Box::pin(serve(context, connections, moved, move |context| Kafka {
             endpoint,
             settings: Arc::clone(&settings),
             beginnings: Arc::clone(&beginnings),
@@ -147,6 +161,7 @@ impl Listener for KafkaListener {
             share_session: ShareSession::default(),
             redirect: Redirect::default(),
             order: ConnectionOrder::new(&context),
+            destinations: Arc::clone(&destinations),
             context,
         }))
     }
@@ -156,6 +171,7 @@ impl Listener for KafkaListener {
 async fn serve(
     context: RequestContext,
     mut connections: Accepted,
+    mut moved: mpsc::Receiver<Task<()>>,
     kafka: impl Fn(RequestContext) -> Kafka,
 ) -> io::Result<()> {
     let mut serving = JoinSet::new();
@@ -169,9 +185,14 @@ async fn serve(
                     Err(refusal) => connection::log_end(io.peer(), &refusal.into()),
                 }
             }
+            Some(task) = moved.recv() => drop(serving.spawn(task)),
             Some(_) = serving.join_next() => {}
             () = context.stopping() => break,
         }
+    }
+    moved.close();
+    while let Some(task) = moved.recv().await {
+        serving.spawn(task);
     }
     // Each connection ends when its begun requests are answered.
     while serving.join_next().await.is_some() {}

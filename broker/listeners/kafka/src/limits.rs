@@ -70,3 +70,12 @@ pub(super) const SHARE_RELEASE_AT_SHUTDOWN_MS: u64 = 500;
 
 /// A message before the login; tokens of OpenID providers have a few KiB.
 pub const LOGIN_MESSAGE_BYTES_MAX: usize = 64 * 1024;
+
+/// A connection moves to a shard after this many small batches in a row for it. A sticky partitioner switches sooner.
+pub(super) const MOVE_AFTER_BATCHES: u32 = 1000;
+
+/// Larger batches are faster if one thread receives them and another one writes them.
+pub(super) const MOVE_BATCH_BYTES_MAX: usize = 64 * 1024;
+
+/// Connections that one shard takes from others, so that the many producers of a busy partition do not all share its thread.
+pub(super) const MOVED_CONNECTIONS_MAX: usize = 4;

@@ -17,6 +17,7 @@ use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
 use tokio::time::timeout;
 
+use super::affinity::Streak;
 use super::connection::Closed;
 use super::first_sequences::{FirstSequences, Position, topic_key};
 use super::limits::{PRODUCE_LOCAL_MS, PRODUCE_MS_MAX};
@@ -47,6 +48,7 @@ pub(super) struct Produces {
     told: u64,
     refused: Refused,
     first_sequences: FirstSequences,
+    pub(super) streak: Streak,
 }
 
 struct PendingResponse {
@@ -237,6 +239,7 @@ impl Produces {
         // As in Kafka, the request's transactional id is not even checked for other batches.
         let transaction =
             transaction.filter(|_| batch::Header::parse(&batch).is_ok_and(|it| it.is_transactional()));
+        self.streak.note(view.shard(), batch.len());
         let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
         if let Err(refusal) =
             appender.submit_with(&kafka.context, key, view, batch, acks, (first_sequence, transaction)).await
