@@ -24,6 +24,7 @@ mod directory;
 mod envelope;
 mod event;
 mod frame;
+mod gather;
 mod hello;
 mod incoming;
 mod link;

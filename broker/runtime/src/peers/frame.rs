@@ -14,7 +14,7 @@ use crate::tls::Stream;
 const READ_BYTES: usize = 64 * 1024;
 
 /// A write buffer that has grown beyond this is freed after use.
-const WRITE_BYTES_KEPT: usize = 1024 * 1024;
+pub(super) const WRITE_BYTES_KEPT: usize = 1024 * 1024;
 
 /// The incoming frames of a connection.
 pub(super) type Frames = FramedRead<Stream, LengthDelimitedCodec>;

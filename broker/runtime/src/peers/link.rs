@@ -263,7 +263,7 @@ impl LinkTask {
                     Ok(Some(next)) => {
                         let (envelope, _) = self.writing.insert(next);
                         envelope.wall_ms = wall_ms();
-                        frame::write(&mut outgoing, envelope, &mut self.buffer).await
+                        super::gather::write(&mut outgoing, envelope, &mut self.buffer).await
                     }
                     // The shard's end was dropped, so this task ends in a moment.
                     Ok(None) => return Err(io::ErrorKind::BrokenPipe.into()),
