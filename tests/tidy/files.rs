@@ -17,6 +17,7 @@ const UNFINISHED: &[&str] = &[
 
 /// The only files with `unsafe`, each with its reason.
 const UNSAFE: &[(&str, &str)] = &[
+    ("broker/fs/src/disk_fs/writeback.rs", "a system call that no dependency makes safe"),
     ("broker/fs/src/mmap.rs", "a file that is mapped can change"),
     ("broker/runtime/src/memory.rs", "calls of the C library that no crate makes safe"),
 ];

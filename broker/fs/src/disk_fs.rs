@@ -1,6 +1,7 @@
 //! The real file system.
 
 mod mirror;
+mod writeback;
 
 use std::fs;
 use std::io::{self, IoSlice};
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use rustix::fs::{Advice, CWD, FallocateFlags, FlockOperation, IFlags, Mode, OFlags, RenameFlags, SeekFrom};
 
 use self::mirror::MirroredFile;
+use self::writeback::Writeback;
 use super::mmap::FileMap;
 use super::{File, Fs, Map, OpenMode};
 
@@ -109,11 +111,15 @@ struct DiskFile {
     path: PathBuf,
     /// For reads past the cache, if they were asked for and the file system can do them.
     direct: Option<fs::File>,
+    writeback: Writeback,
 }
 
 impl File for DiskFile {
     fn write_at(&self, slices: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        write_all(slices, position, |rest, at| Ok(rustix::io::pwritev(&self.file, rest, at)?)).map_err(full)
+        write_all(slices, position, |rest, at| Ok(rustix::io::pwritev(&self.file, rest, at)?))
+            .map_err(full)?;
+        self.writeback.wrote(&self.file, slices.iter().map(|slice| slice.len() as u64).sum());
+        Ok(())
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -148,6 +154,7 @@ impl File for DiskFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        self.writeback.reset();
         self.file.sync_data().map_err(full)
     }
 
@@ -220,7 +227,7 @@ impl DiskFile {
             write_in_place(&file);
         }
         let direct = if mode == OpenMode::Direct { open_direct(path)? } else { None };
-        Ok(DiskFile { file: Arc::new(file), path: path.to_owned(), direct })
+        Ok(DiskFile { file: Arc::new(file), path: path.to_owned(), direct, writeback: Writeback::default() })
     }
 
     /// Whether a short file has exactly these bytes in the cache. Then they stay there, which saves the next read from the disk.

@@ -89,7 +89,12 @@ fn only_a_cache_with_the_very_bytes_of_the_disk_is_kept() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     fs::write(&path, b"cached").unwrap();
-    let file = DiskFile { file: Arc::new(fs::File::open(&path).unwrap()), path, direct: None };
+    let file = DiskFile {
+        file: Arc::new(fs::File::open(&path).unwrap()),
+        path,
+        direct: None,
+        writeback: Writeback::default(),
+    };
     assert!(file.cache_agrees(b"cached"));
     assert!(!file.cache_agrees(b"cachet") && !file.cache_agrees(b"cached\0"));
 }
@@ -149,7 +154,7 @@ fn zeros_take_room_where_nothing_else_does() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     let file = fs::File::options().read(true).write(true).create_new(true).open(&path).unwrap();
-    let file = DiskFile { file: Arc::new(file), path, direct: None };
+    let file = DiskFile { file: Arc::new(file), path, direct: None, writeback: Writeback::default() };
     file.write_at(&[IoSlice::new(b"kept")], 0).unwrap();
     file.write_zeros(4, 200_000).unwrap();
     assert_eq!(file.len().unwrap(), 200_000);
