@@ -109,7 +109,9 @@ class Caudal(Servers):
         self.processes = [broker.process for broker in self.cluster.brokers]
         self._wait_for(self._healthy)
         if tls:
-            self.tls_properties.write_bytes(self.cluster.must("user", "create", "load", "--admin", "--for", "kafka", *self.flags))
+            # The command writes the CA certificate to the current directory.
+            with contextlib.chdir(folder):
+                self.tls_properties.write_bytes(self.cluster.must("user", "create", "load", "--admin", "--for", "kafka", *self.flags))
 
     def _healthy(self) -> contextlib.AbstractContextManager[object]:
         if self.cluster.run("cluster", "health", *self.flags)[0] != 0:
