@@ -67,7 +67,10 @@ fn mentioned(text: &str) -> Flags {
     let flag = |word: &&str| {
         let name = word.trim_start_matches('-');
         let dashes = word.len() - name.len();
-        let letters = name.bytes().all(|b| b.is_ascii_alphabetic() || b == b'-');
+        let letters = name
+            .bytes()
+            .enumerate()
+            .all(|(at, b)| b.is_ascii_alphabetic() || b == b'-' || (at > 0 && b.is_ascii_digit()));
         let short = dashes == 1 && name.len() == 1;
         letters && (short || dashes == 2 && name.len() > 1)
     };
