@@ -1,8 +1,13 @@
 #!/usr/bin/env bash
 # Compiles caudal and caudal-lake as static binaries, in target/release. Run it in the repository's root.
+# With PGO=1, caudal is compiled by pgo/build.sh.
 set -Eeuo pipefail
-static=(-- -C target-feature=+crt-static)
+static=(-C target-feature=+crt-static)
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}
 
-cargo rustc --locked --release -p caudal --bin caudal "${static[@]}"
-cargo rustc --locked --release --manifest-path lake/Cargo.toml -p caudal-lake --bin caudal-lake "${static[@]}"
+if [ "${PGO:-}" = 1 ]; then
+    packages/pgo/build.sh "${static[@]}"
+else
+    cargo rustc --locked --release -p caudal --bin caudal -- "${static[@]}"
+fi
+cargo rustc --locked --release --manifest-path lake/Cargo.toml -p caudal-lake --bin caudal-lake -- "${static[@]}"
