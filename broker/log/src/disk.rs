@@ -152,7 +152,7 @@ impl Disk {
         let mut done = Vec::with_capacity(rounds.len());
         for round in rounds {
             let places = (&mut self.reserve, &mut self.removed);
-            let jobs = job::run_all(&*self.fs, &self.root, places, round.jobs)?;
+            let jobs = job::run_all(&self.fs, &self.root, places, round.jobs)?;
             done.push(RoundDone { number: round.number, jobs });
         }
         Ok(done)
@@ -174,8 +174,8 @@ impl Disk {
 /// A sync failed.
 pub fn sync_files<'a>(fs: &dyn Fs, files: impl Iterator<Item = &'a SyncFile>) -> Result<(), Fatal> {
     let mut seen = BTreeSet::new();
-    let files: Vec<&SyncFile> = files.filter(|sync| seen.insert(address(&sync.file))).collect();
-    each(fs, &files, |sync| sync_file(sync))
+    let files = files.filter(|sync| seen.insert(address(&sync.file))).cloned().collect();
+    each(fs, files, |sync| sync_file(&sync))
 }
 
 fn sync_file(sync: &SyncFile) -> Result<(), Fatal> {

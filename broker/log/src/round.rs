@@ -38,6 +38,7 @@ impl Round {
 }
 
 /// A file to sync, and the partition that it belongs to.
+#[derive(Clone)]
 pub struct SyncFile {
     /// The partition, for messages.
     pub partition: PartitionId,

@@ -15,7 +15,8 @@ pub(super) struct NewLog {
 }
 
 /// Creates logs, durably. If the disk is full, the result says so; every other failure is fatal.
-pub(super) fn create(fs: &dyn Fs, root: &Path, logs: &[NewLog]) -> Result<Vec<JobDone>, Fatal> {
+pub(super) fn create(fs: &Arc<dyn Fs>, root: &Path, logs: &[NewLog]) -> Result<Vec<JobDone>, Fatal> {
+    let (shared, fs) = (Arc::clone(fs), &**fs);
     let (mut done, mut files, mut folders) = (Vec::with_capacity(logs.len()), Vec::new(), BTreeSet::new());
     for log in logs {
         match log.make(fs, root) {
@@ -33,8 +34,9 @@ pub(super) fn create(fs: &dyn Fs, root: &Path, logs: &[NewLog]) -> Result<Vec<Jo
         }
     }
     let folders: Vec<PathBuf> = folders.into_iter().map(PathBuf::from).collect();
-    let sync_folder = |folder: &PathBuf| fs.sync_dir(folder).map_err(|e| Fatal::file("sync", folder, e));
-    match sync_files(fs, files.iter()).and_then(|()| each(fs, &folders, sync_folder)) {
+    let sync_folder =
+        move |folder: PathBuf| shared.sync_dir(&folder).map_err(|e| Fatal::file("sync", &folder, e));
+    match sync_files(fs, files.iter()).and_then(|()| each(fs, folders, sync_folder)) {
         // It is not known which of them had no room, so all are removed. They will be created again together.
         Err(fatal) if is_no_space(&fatal.source) => {
             logs.iter().try_for_each(|log| log.remove(fs, root))?;

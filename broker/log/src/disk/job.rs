@@ -11,7 +11,7 @@ use crate::{Job, JobDone, PartitionMeta, aside, footer, is_no_space};
 
 /// Runs jobs in order. If the disk is full, the result says so; every other failure is fatal.
 pub(super) fn run_all(
-    fs: &dyn Fs,
+    fs: &Arc<dyn Fs>,
     root: &Path,
     (reserve, removed): (&mut Reserve, &mut Removed),
     jobs: Vec<Job>,
@@ -34,8 +34,13 @@ pub(super) fn run_all(
 }
 
 /// Creates logs, perhaps where others were removed.
-fn make(fs: &dyn Fs, root: &Path, removed: &mut Removed, logs: &[NewLog]) -> Result<Vec<JobDone>, Fatal> {
-    if logs.is_empty() || settled(fs, root, removed)? {
+fn make(
+    fs: &Arc<dyn Fs>,
+    root: &Path,
+    removed: &mut Removed,
+    logs: &[NewLog],
+) -> Result<Vec<JobDone>, Fatal> {
+    if logs.is_empty() || settled(&**fs, root, removed)? {
         return create(fs, root, logs);
     }
     Ok(logs.iter().map(|_| JobDone::NoSpace).collect())
@@ -51,11 +56,12 @@ fn settled(fs: &dyn Fs, root: &Path, removed: &mut Removed) -> Result<bool, Fata
 }
 
 fn run(
-    fs: &dyn Fs,
+    shared: &Arc<dyn Fs>,
     root: &Path,
     (reserve, removed): (&mut Reserve, &mut Removed),
     job: Job,
 ) -> Result<JobDone, Fatal> {
+    let fs = &**shared;
     let frees = matches!(
         job,
         Job::Remove { .. } | Job::RemoveGeneration { .. } | Job::RemoveLog { .. } | Job::SetAside { .. }
@@ -66,7 +72,7 @@ fn run(
     let (what, partition, done) = match job {
         Job::Create { partition, start, producers } => {
             let new = NewLog { partition, start, producers };
-            return Ok(create(fs, root, &[new])?.remove(0));
+            return Ok(create(shared, root, &[new])?.remove(0));
         }
         Job::Producers { partition, start, producers } => {
             let dir = paths::partition_dir(root, partition, start.generation);
