@@ -11,6 +11,7 @@
 //! that become ready together all queue their batches before the loop runs, so one pass writes all of them.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -101,10 +102,14 @@ impl EventLoop {
     }
 
     /// Runs until the shard has stopped in order, or the broker has failed.
-    pub async fn run(mut self) {
-        if let Err(fatal) = self.serve().await {
-            self.parts.life.fail(fatal);
-        }
+    ///
+    /// An unboxed future would be compiled in the caller's crate, which is optimised for size.
+    pub fn run(mut self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(async move {
+            if let Err(fatal) = self.serve().await {
+                self.parts.life.fail(fatal);
+            }
+        })
     }
 
     async fn serve(&mut self) -> Result<(), Fatal> {
