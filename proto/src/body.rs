@@ -152,7 +152,8 @@ impl Pieces {
     }
 }
 
-fn put_length(field: u32, length: usize, out: &mut BytesMut) {
+/// Encodes the key and length of a field whose content follows.
+pub fn put_length(field: u32, length: usize, out: &mut BytesMut) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(length as u64, out);
 }

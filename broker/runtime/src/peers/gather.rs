@@ -4,9 +4,10 @@ use std::io::{self, IoSlice};
 use std::mem::take;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use caudal_proto::body::put_length;
 use caudal_proto::peer::{Entry, Envelope};
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint, message};
+use prost::encoding::message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::frame::{self, WRITE_BYTES_KEPT};
@@ -76,11 +77,6 @@ fn encode(envelope: &mut Envelope, out: &mut BytesMut) -> Vec<(usize, Bytes)> {
     }
     envelope.messages = messages;
     omitted
-}
-
-fn put_length(field: u32, length: usize, out: &mut BytesMut) {
-    encode_key(field, WireType::LengthDelimited, out);
-    encode_varint(length as u64, out);
 }
 
 #[cfg(test)]
