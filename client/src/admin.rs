@@ -13,6 +13,7 @@ mod import;
 mod queue_state;
 mod queue_wire;
 mod queues;
+mod recovery;
 mod redrive;
 mod rules;
 mod security;
@@ -24,8 +25,7 @@ use caudal_proto::v1 as wire;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 
 pub use cluster::{
-    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, Recovery, RecoveryDetails,
-    RecoveryPlan, ReplicaRemains, ReplicaState,
+    ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ReplicaState,
 };
 pub use credentials::Credential;
 pub use export::{ExportedBatches, TopicExport};
@@ -39,6 +39,7 @@ pub use queue_state::{
     QueuePosition, QueueTopic, QueueTotals,
 };
 pub use queues::{QueueAlteration, QueueBuilder};
+pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
 pub use redrive::Redriven;
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, ToleratedClient};
