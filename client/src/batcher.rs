@@ -59,7 +59,7 @@ pub(crate) struct Sealed {
 
 impl Sealed {
     /// Adds a record unless the batch would have more than `limit` bytes. Returns the added weight, and the record's index.
-    #[inline]
+    #[inline(always)]
     fn push(
         &mut self,
         limit: usize,
@@ -109,6 +109,8 @@ pub(crate) struct Batcher {
     compresses: bool,
     slots: Vec<Slot>,
     by_name: BTreeMap<Arc<str>, usize>,
+    /// The topic of the last record, which is usually that of the next.
+    last_slot: usize,
     /// Partitions with a batch, open or sealed.
     active: BTreeSet<TopicPartition>,
     /// Partitions in which a batch was opened or sealed since the task looked.
@@ -143,6 +145,7 @@ impl Batcher {
             compresses: config.codec != Codec::None,
             slots: Vec::new(),
             by_name: BTreeMap::new(),
+            last_slot: 0,
             active: BTreeSet::new(),
             changed: Vec::new(),
             unfinished: BTreeMap::new(),
@@ -200,7 +203,11 @@ impl Batcher {
         record: &NewRecord<'_>,
         deliver: impl FnOnce(&Arc<Outcome>, u32) -> T,
     ) -> Result<T, PushError> {
-        let topic = self.slot(record.topic)?;
+        if !self.slots.get(self.last_slot).is_some_and(|slot| slot.known && *slot.topic.name == *record.topic)
+        {
+            self.last_slot = self.slot(record.topic)?;
+        }
+        let topic = self.last_slot;
         let slot = &mut self.slots[topic];
         if record.key.is_none() && slot.topic.compacted {
             // The broker would reject the other records of its batch too.
@@ -276,7 +283,6 @@ impl Batcher {
     }
 
     /// The index of a topic.
-    #[inline]
     fn slot(&self, topic: &str) -> Result<usize, PushError> {
         match self.by_name.get(topic) {
             Some(&slot) if self.slots[slot].known => Ok(slot),

@@ -71,7 +71,7 @@ impl Builder {
     ///
     /// # Errors
     /// As [`Builder::push`].
-    #[inline]
+    #[inline(always)]
     pub fn push_within<'a, H>(
         &mut self,
         limit: usize,
@@ -258,7 +258,7 @@ fn nullable_size(bytes: Option<&[u8]>) -> u64 {
     bytes.map_or(1, |bytes| (varint::size(bytes.len() as i64) + bytes.len()) as u64)
 }
 
-#[inline]
+#[inline(always)]
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => varint::put(out, -1),
