@@ -346,6 +346,11 @@ impl Batcher {
         batch
     }
 
+    /// Whether a batch of a partition is full or was flushed.
+    pub(crate) fn has_sealed(&self, key: TopicPartition) -> bool {
+        self.queue(key).is_some_and(|queue| !queue.sealed.is_empty())
+    }
+
     /// When the first record of a partition's oldest batch arrived.
     pub(crate) fn oldest(&self, key: TopicPartition) -> Option<Instant> {
         let queue = self.queue(key)?;

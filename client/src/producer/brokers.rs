@@ -129,6 +129,11 @@ impl Brokers {
         self.links.iter_mut().map(|(id, link)| (*id, link))
     }
 
+    /// The batches without a response, on all streams.
+    pub(super) fn in_flight(&self) -> usize {
+        self.links.values().map(Link::in_flight).sum()
+    }
+
     /// Closes the sending side of all streams, which tells the brokers that they have ended.
     pub(super) fn close(&mut self) {
         self.links.clear();

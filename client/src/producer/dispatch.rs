@@ -7,6 +7,7 @@ use super::brokers::StreamId;
 use super::task::Task;
 use crate::batcher::{Sealed, TopicPartition, too_large};
 use crate::clock;
+use crate::config::IN_FLIGHT_MAX;
 use crate::error::{Error, ErrorKind};
 use crate::metadata::Topic;
 use crate::offsets::no_leader;
@@ -114,6 +115,7 @@ impl Task {
 
     /// Sends one batch of a partition on a stream.
     fn send_one(&mut self, key: TopicPartition, topic: &Topic, stream: StreamId, now: Instant) -> Step {
+        let keeps_filling = self.keeps_filling(key);
         let Some(queue) = self.queues.get_mut(&key) else { return Step::Idle };
         let Some(link) = self.brokers.link(stream) else { return Step::Idle };
         if let Some(batch) = queue.next_to_send(now) {
@@ -124,7 +126,7 @@ impl Task {
             queue.sent(number);
             return Step::Moved;
         }
-        if !queue.can_take() {
+        if keeps_filling || !queue.can_take() {
             return Step::Idle;
         }
         if !link.has_room(0) {
@@ -148,6 +150,15 @@ impl Task {
             }
         }
         Step::Moved
+    }
+
+    /// Whether a partition's open batch waits beyond its linger time, for the response to the previous batch. A broker's work
+    /// grows with the number of batches, so a pipeline of small ones for each of many partitions would only queue up there.
+    fn keeps_filling(&self, key: TopicPartition) -> bool {
+        !self.shared.config.linger.is_zero()
+            && self.queues.get(&key).is_some_and(PartitionQueue::is_waiting)
+            && self.brokers.in_flight() >= IN_FLIGHT_MAX
+            && !self.shared.lock().batcher.has_sealed(key)
     }
 
     /// Gives up expired batches, whether they were sent or not.

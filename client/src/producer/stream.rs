@@ -123,6 +123,10 @@ impl Link {
         true
     }
 
+    pub(super) fn in_flight(&self) -> usize {
+        self.unanswered.len()
+    }
+
     /// The broker allows this many more bytes.
     pub(super) fn grant(&mut self, bytes: u64) {
         self.window = self.window.saturating_add(bytes);

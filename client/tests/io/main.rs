@@ -12,3 +12,4 @@ mod network;
 mod producer;
 mod retries;
 mod security;
+mod small_batches;
