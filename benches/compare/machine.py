@@ -54,6 +54,13 @@ def compiler_threads(pids: Iterable[int]) -> list[Path]:
     return files
 
 
+def set_priority(threads: Iterable[Path], nice: int) -> None:
+    """Takes the threads' `stat` files. Only root may raise a priority."""
+    for stat in threads:
+        with contextlib.suppress(OSError):
+            os.setpriority(os.PRIO_PROCESS, int(stat.parent.name), nice)
+
+
 def compiler_seconds(pids: Iterable[int]) -> float:
     return stat_seconds(compiler_threads(pids))
 

@@ -17,9 +17,9 @@ from tables import WARM_COMPILING, Result, number
 
 TRIAL_SECONDS = 1.5
 # Kafka's warm-up runs on a cluster are longer, because each new topic and group takes seconds.
-CLUSTER_WARM_UP_SECONDS = 8
-# A new Kafka gets this multiple of --warm for each of its brokers.
-NEW_BROKER_FACTOR = 4
+CLUSTER_WARM_UP_SECONDS = 15
+# Kafka gets --warm for each of its brokers, and this multiple of it if they are new or have not served TLS yet.
+NEW_BROKER_FACTOR, TLS_FACTOR = 8, 2
 # The additional time that a new load JVM may warm up.
 NEW_CLIENT_SECONDS = 30
 STARTED = time.monotonic()
@@ -91,7 +91,7 @@ class Measurement:
         if system == DISK or not budget:
             return
         if system == KAFKA:
-            budget *= 1 if self.runs.is_running(row, system) and not row.tls else NEW_BROKER_FACTOR * (1 if row.tls else row.replicas)
+            budget *= row.replicas * (NEW_BROKER_FACTOR if not self.runs.is_running(row, system) else TLS_FACTOR if row.tls else 1)
             seconds = min(CLUSTER_WARM_UP_SECONDS, budget) if row.replicas > 1 else seconds
         deadline = warm_up_deadline(self.runs, budget)
         while True:
@@ -121,11 +121,11 @@ class Measurement:
 
     def _search(self) -> dict[str, Sample]:
         """The systems take turns probe by probe."""
-        saturated = self._round("full speed", saturating(self.row), self.trial_seconds)
+        saturated = self._round("full speed", saturating(self.row), self.options.seconds)
         searches = {system: Search(sample["records/s"], self.row.limit_ms) for system, sample in saturated.items()}
         while probes := [(system, rate) for system in self._rotated() if (rate := searches[system].next_rate())]:
             for system, rate in probes:
                 with self._isolated(system):
                     probe = replace(self.row, rate=rate)
                     searches[system].record(rate, self._run(f"probing {rate:,}/s", probe, system, self.settings[system], self.options.seconds))
-        return {system: searches[system].best for system in self.systems}
+        return {system: searches[system].best | {"full speed": saturated[system]["records/s"]} for system in self.systems}

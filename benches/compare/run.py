@@ -44,7 +44,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--repeats", type=int, default=3, help="runs of each system in a row; default: %(default)s")
     parser.add_argument("--searches", type=int, default=1, help="repeats of each search for the highest rate; default: %(default)s")
     parser.add_argument("--seconds", type=float, default=10, help="of one run; default: %(default)s")
-    parser.add_argument("--warm", type=float, default=12, help="seconds that a system may warm up for a row; a new Kafka gets more; default: %(default)s")
+    parser.add_argument("--warm", type=float, default=20, help="seconds that a system may warm up for a row; a new Kafka gets more; default: %(default)s")
     parser.add_argument("--rate", type=int, help="records per second, instead of a row's own rate or search")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for packages, data and results; default: target/compare")
     parser.add_argument("--page", type=Path, default=PAGE, help="write this page and its chart instead of the benchmarks page and the README")

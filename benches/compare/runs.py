@@ -75,7 +75,7 @@ class Runs:
                 load.run("pipelined", row, settings, min(seconds / 2, FILL_SECONDS_MAX))
             quiet = settled and machine.settle()
             with around or nullcontext():
-                report, costs = usage.observe(partial(drive, load, row, settings, seconds), servers.pids, load)
+                report, costs = usage.observe(partial(drive, load, row, settings, seconds), servers.pids, load, warming_up=not settled)
             load.delete()
             machine.wait_for_deletion(self.scratch, used)
         except FAILURES:

@@ -101,6 +101,8 @@ def results_table(measured: Measured) -> str:
             lines.append((["", "CPU cores, brokers / clients"], result, ("broker cores", "client cores"), 1))
         else:
             lines.append(([name, " / ".join(row.metrics) + ("" if more_is_better(row.metrics[0]) else ", µs")], result, row.metrics, 1))
+        if row.limit_ms:
+            lines.append((["", "without a latency limit"], result, ("full speed",), 1))
     return by_system(["workload", "unit"], lines)
 
 

@@ -1,5 +1,6 @@
 """Samples the CPU time and memory of servers and client during a run."""
 
+import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -8,11 +9,15 @@ import machine
 from loads import CaudalBench, JavaLoad, Report
 
 INTERVAL_SECONDS = 0.2
+# Among the hundreds of threads of a saturated cluster, JIT compilers would get little time.
+WARM_UP_NICE = -8
 
 
-def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | JavaLoad) -> tuple[Report, dict[str, float]]:
+def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | JavaLoad, warming_up: bool) -> tuple[Report, dict[str, float]]:
     """Returns the report and the costs. If the report says when its measurement started, only that period counts."""
     compilers = machine.compiler_threads([*pids, load.process.pid] if isinstance(load, JavaLoad) else [])
+    if warming_up:
+        machine.set_priority(compilers, WARM_UP_NICE)
 
     def read() -> tuple[float, ...]:
         return time.time(), machine.cpu_seconds(pids), load.cpu_seconds(), machine.stat_seconds(compilers)
@@ -26,6 +31,7 @@ def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | Jav
         done = bool(wait([running], INTERVAL_SECONDS).done)
         readings.append(read())
         memory = max(memory, machine.memory_bytes(pids))
+    machine.set_priority(compilers, os.nice(0))
     report = running.result()
     inside = [reading for reading in readings if 0 <= reading[0] - report.get("started_ms", 0) / 1000 <= report["seconds"]]
     windowed = len(inside) > 1
