@@ -9,6 +9,7 @@ mod claims;
 mod decode;
 mod grouped;
 mod handle;
+mod heap;
 mod lease;
 mod member;
 mod records;
