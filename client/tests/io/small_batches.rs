@@ -19,7 +19,7 @@ async fn second_record(partitions: usize, linger_ms: u64) -> (Cluster, Producer)
     cluster.topic("t", 10);
     cluster.faults(vec![Fault::Hold; partitions]);
     let builder = cluster.client().await.producer().linger(Duration::from_millis(linger_ms));
-    let producer = builder.batch_bytes(1000).build().await.unwrap();
+    let producer = builder.batch_bytes(1024).build().await.unwrap();
     for partition in (0..).take(partitions) {
         send(&producer, partition, "first").await;
     }
@@ -58,7 +58,7 @@ async fn it_does_not_wait_with_few_in_flight_or_without_linger() {
 #[tokio::test]
 async fn a_full_batch_does_not_wait() {
     let (cluster, producer) = second_record(5, 1).await;
-    send(&producer, 0, &"x".repeat(1000)).await;
+    send(&producer, 0, &"x".repeat(1024)).await;
     second_batch(&cluster).await;
     assert_eq!(cluster.values("t", 0)[1], "second");
 }
