@@ -34,7 +34,7 @@ def bar(x: float, y: float, width: float, system: str) -> str:
 def quantity(row: Row, amount: float) -> str:
     metric = row.metrics[0]
     if more_is_better(metric):
-        return f"{number(amount)} {metric}" if amount else "(no rate passed)"
+        return f"{number(amount)} {metric}"
     return f"{metric} {number(amount / 1000)} ms" if amount >= 1000 else f"{metric} {number(amount)} µs"
 
 
@@ -49,11 +49,21 @@ def speed_bar(speed: float, y: float, system: str) -> Iterator[str]:
     yield text(PARITY_X - side * 6, y + 10, f"{speed:.2f} ×", "small", "end" if side > 0 else "start")
 
 
+def title_and_metric(row: Row, result: Result) -> tuple[str, str]:
+    """A system that met the latency limit at no rate leaves no ratio, so the row then compares the rates at full speed."""
+    if not row.limit_ms:
+        return row.title, row.metrics[0]
+    if all(value(result, system, row.metrics[0]) for system in result["samples"]):
+        return f"{row.title}, p99 under {row.limit_ms} ms", row.metrics[0]
+    return f"{row.title}, no latency limit", "full speed"
+
+
 def draw_row(row: Row, result: Result, y: int) -> Iterator[str]:
     higher = more_is_better(row.metrics[0])
-    values = {system: value(result, system, row.metrics[0]) for system in result["samples"]}
+    title, metric = title_and_metric(row, result)
+    values = {system: value(result, system, metric) for system in result["samples"]}
     peers = sorted((system for system in values if system not in OURS), key=lambda system: values[system], reverse=higher)
-    yield text(MARGIN, y + 11, row.title)
+    yield text(MARGIN, y + 11, title)
     others = "".join(f"; {peer} {quantity(row, values[peer])}" for peer in peers[1:] if peer == KAFKA)
     yield text(MARGIN, y + 26, f"vs. {peers[0]} {quantity(row, values[peers[0]])}{others}" if peers else "no other result", "note")
     for index, system in enumerate(system for system in OURS if system in row.systems):

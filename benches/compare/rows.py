@@ -101,8 +101,8 @@ PUBLISHED = [
         "fleet", "Fleet tracking, 100,000 records/s of 100 B", "fleet", ("p99",), fleet(64 * KIB, 5, 1, 15),
         (Goal("p99", 10_000, None), Goal("p99", 1)), size=100, replicas=3, rate=100_000,
     ),
-    highest_rate("rate", "Highest rate of 1 KiB with p99 under 50 ms"),
-    highest_rate("rate-catch-up", "Highest rate while a consumer catches up", backlog=25_000),
+    highest_rate("rate", "Highest rate of 1 KiB"),
+    highest_rate("rate-catch-up", "Highest rate during a catch-up read", backlog=25_000),
     highest_rate("rate-tls", "Highest rate with TLS", tls=True),
     Row(
         "W1", "Produce 100 B", "pipelined", ("records/s",),

@@ -99,10 +99,11 @@ def results_table(measured: Measured) -> str:
         if row.workload == "fleet" and not row.limit_ms:
             lines.append(([name, "p50 / p99 / p99.9, ms"], result, ("p50", "p99", "p99.9"), 1e-3))
             lines.append((["", "CPU cores, brokers / clients"], result, ("broker cores", "client cores"), 1))
+        elif row.limit_ms:
+            lines.append(([name, f"records/s, p99 under {row.limit_ms} ms"], result, row.metrics, 1))
+            lines.append((["", "records/s, no latency limit"], result, ("full speed",), 1))
         else:
             lines.append(([name, " / ".join(row.metrics) + ("" if more_is_better(row.metrics[0]) else ", µs")], result, row.metrics, 1))
-        if row.limit_ms:
-            lines.append((["", "without a latency limit"], result, ("full speed",), 1))
     return by_system(["workload", "unit"], lines)
 
 
