@@ -3,7 +3,42 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::releases::Release;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::releases::{self, Release};
+
+/// A temporary copy of an archive.
+pub(crate) struct Fixture {
+    pub(crate) path: PathBuf,
+    /// What the release's clients saw when it was written.
+    pub(crate) saved: Value,
+    _directory: TempDir,
+}
+
+/// If a release is being recorded, keeps the directory that `write` fills as `NAME.tar.gz`, and its result as `NAME.json`.
+pub(crate) async fn record(name: &str, write: impl AsyncFnOnce(&Path) -> Value) {
+    let Some(release) = releases::to_record() else { return };
+    let directory = tempfile::tempdir().unwrap();
+    let saved = write(&directory.path().join(name)).await;
+    release.pack(directory.path(), name);
+    release.write(&format!("{name}.json"), &[format!("{saved:#}")]);
+}
+
+/// What [`record`] has kept, for each release that has it.
+#[expect(clippy::print_stdout, reason = "a failed test shows which release it concerns")]
+pub(crate) fn fixtures(name: &str) -> impl Iterator<Item = Fixture> {
+    let mut releases = releases::all();
+    releases.retain(|release| release.has_archive(name));
+    assert!(!releases.is_empty(), "no release has the archive {name:?}");
+    releases.into_iter().map(move |release| {
+        println!("opening {}", release.archive(name).display());
+        let directory = tempfile::tempdir().unwrap();
+        release.unpack(directory.path(), name);
+        let saved = serde_json::from_str(&release.lines(&format!("{name}.json")).concat()).unwrap();
+        Fixture { path: directory.path().join(name), saved, _directory: directory }
+    })
+}
 
 impl Release {
     /// Keeps the folder `name` below `from`. Files are mostly room that was taken ahead: its zeros are left out.

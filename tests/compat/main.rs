@@ -6,11 +6,16 @@
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
 mod archives;
+mod backup;
 mod brokers;
 mod data;
+mod features;
 mod holdings;
 mod kafka_groups;
+mod levels;
+mod migration;
 mod raw;
 mod releases;
 mod secured;
+mod site;
 mod written;

@@ -19,13 +19,24 @@ use std::process::{Command, Stdio};
 
 use caudal_harness::broker_bin::{Broker, binary};
 use caudal_harness::cluster_key::KeyFile;
+use caudal_harness::wait;
 use serde_json::Value;
 
 use crate::releases;
 
 /// Fields whose values scripts compare: each is one of a few words.
-const WORDS: [&str; 9] =
-    ["bench", "cause", "codec", "key_encoding", "kind", "reason", "source", "state", "value_encoding"];
+const WORDS: [&str; 10] = [
+    "action",
+    "bench",
+    "cause",
+    "codec",
+    "key_encoding",
+    "kind",
+    "reason",
+    "source",
+    "state",
+    "value_encoding",
+];
 
 /// The same for users and ACLs.
 const SECURITY_WORDS: [&str; 4] = ["effect", "operation", "resource", "security"];
@@ -129,6 +140,7 @@ fn all(kept: &[Said]) -> Vec<Said> {
         shell.env("PATH", format!("{}:{path}", folder.path().display()));
         shell.env("DATA", broker.data()).env("NODE", broker.ready("node").unwrap());
         shell.env("SECURED", format!("--brokers {} --cluster-key {}", secured.address(), key.path.display()));
+        shell.env("KAFKA", broker.ready("kafka").unwrap());
         shell.env("NOBODY", nobody.local_addr().unwrap().to_string());
         shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path().join("config"));
         shell.output().unwrap()
@@ -136,12 +148,12 @@ fn all(kept: &[Said]) -> Vec<Said> {
     let says = |said: &Said| {
         let lines = match said.command.as_str() {
             FLAGS => flags(&binary(), &[]),
-            READY => ["grpc", "peer", "http", "kafka", "node", "cluster"]
+            READY => ["grpc", "peer", "http", "kafka", "node", "cluster", "console"]
                 .into_iter()
                 .filter(|field| broker.ready(field).is_some_and(|value| !value.is_empty()))
                 .map(str::to_owned)
                 .collect(),
-            METRICS => metrics(broker.ready("http").unwrap()),
+            METRICS => sampled_metrics(broker.ready("http").unwrap(), &said.lines),
             command => {
                 let output = shell(command);
                 let mut lines = printed(&output.stdout);
@@ -226,6 +238,12 @@ fn flag(entry: &str) -> Option<String> {
     // What it does stands behind two blanks. How its value is called is for people.
     let flag = entry.split("  ").next().filter(|flag| flag.starts_with('-'))?;
     Some(flag.split_once('<').map_or_else(|| flag.to_owned(), |(flag, _)| format!("{flag}VALUE")))
+}
+
+/// Waits for the `expected` metrics, because groups and queues are sampled only every few seconds.
+fn sampled_metrics(address: &str, expected: &BTreeSet<String>) -> BTreeSet<String> {
+    let mut pages = wait::polls().map(|()| metrics(address));
+    pages.find(|page| expected.iter().all(|line| fits(line, page))).unwrap_or_else(|| metrics(address))
 }
 
 /// Families with their types, and samples with the names of their labels.

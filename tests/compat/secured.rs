@@ -10,6 +10,8 @@ use caudal_client::{Client, ClientBuilder, Error, NewRecord, Operation, Resource
 use caudal_harness::broker_bin::Broker;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_proto::authority::{ClusterKey, Role};
+use caudal_proto::v1::CreateUserKeyRequest;
+use caudal_proto::v1::access_service_client::AccessServiceClient;
 
 use crate::data::all_there;
 use crate::{releases, written};
@@ -67,6 +69,24 @@ impl Secured {
         Client::builder(self.broker.address()).authority(self.key.key.signer().hash().to_string())
     }
 
+    /// Gives a user a key for Pub/Sub and one for Kinesis.
+    pub(crate) async fn add_keys(&self, user: &str) {
+        let file = self.key.path.with_file_name(format!("{user}.json"));
+        let arguments = ["user", "key", user, "--for", "pubsub", "--file", file.to_str().unwrap()];
+        let output = self.key.caudal(self.broker.address(), &arguments, b"").unwrap();
+        assert!(output.status.success(), "{output:?}");
+        self.kinesis_secret(user).await;
+    }
+
+    /// Creates a user's access key. Brokers derive its secret, so a repeated request returns the same one.
+    async fn kinesis_secret(&self, user: &str) -> String {
+        let seed = digest(&SHA256, user.as_bytes()).as_ref().to_vec().into();
+        let request =
+            CreateUserKeyRequest { user: user.into(), kind: "kinesis".into(), seed, ..Default::default() };
+        let mut access = AccessServiceClient::new(self.key.operator(self.broker.address()));
+        access.create_user_key(request).await.unwrap().into_inner().secret
+    }
+
     /// Users, ACLs and records, and what each user can do, as lines of text.
     async fn holdings(&self) -> Vec<String> {
         let operator = self.operator().await;
@@ -77,6 +97,14 @@ impl Secured {
             lines.push(format!(
                 "acl {user} {operation} {resource} {name:?} prefixed={prefixed} deny={deny} host={host:?}"
             ));
+        }
+        for key in operator.admin().list_user_keys().await.unwrap() {
+            let (user, crc) = (&key.user, crc32fast::hash(&key.public_key));
+            lines.push(format!("key {user} {} at={} crc32={crc:08x}", key.kind, key.created_ms));
+            if key.kind == "kinesis" {
+                let crc = crc32fast::hash((key.id + &self.kinesis_secret(user).await).as_bytes());
+                lines.push(format!("credentials {user} crc32={crc:08x}"));
+            }
         }
         for user in operator.admin().list_users().await.unwrap() {
             assert_ne!(user.name, "deleted", "a deleted user is back");

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use caudal_client::{Admin, Client, Consumer, GroupConfig, NewOffset, TopicAlteration};
+use caudal_client::{Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord, TopicAlteration};
+
+use crate::site::{FOREVER_MS, Site};
 
 pub(crate) mod alone;
 pub(crate) mod secured;
@@ -13,10 +15,10 @@ pub(crate) mod three;
 pub(crate) const GROUP: &str = "handlers";
 
 /// Commands of a partition that holds state, after which its log begins with a snapshot.
-const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
+pub(crate) const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
 
 /// Alters a topic until the control partition has a snapshot.
-async fn snapshot_control_partition(admin: Admin, topic: &'static str) {
+pub(crate) async fn snapshot_control_partition(admin: Admin, topic: &'static str) {
     let mut working = tokio::task::JoinSet::new();
     for worker in 0..64 {
         let admin = admin.clone();
@@ -32,7 +34,7 @@ async fn snapshot_control_partition(admin: Admin, topic: &'static str) {
 }
 
 /// A member of the group that has handled seven records of each partition of a topic. To be kept until the brokers die.
-async fn member(client: &Client, topic: &str) -> Consumer {
+pub(crate) async fn member(client: &Client, topic: &str) -> Consumer {
     // It is waited for when the brokers start again.
     let group = GroupConfig::new(GROUP).session_timeout(Duration::from_secs(1)).auto_commit(None);
     let mut member = client.consumer().group(group).subscribe([topic]).build().await.unwrap();
@@ -42,4 +44,27 @@ async fn member(client: &Client, topic: &str) -> Consumer {
     });
     member.commit_offsets(handled.collect()).await.unwrap();
     member
+}
+
+/// Topics whose offsets have gaps, which a copy must keep. `orders:0` begins with an aborted transaction, `orders:1` is
+/// trimmed, and `prices` has been cleaned once and is never cleaned again.
+pub(crate) async fn orders_and_prices(site: &Site) {
+    site.create_topic("orders -p 2");
+    let mut producer = site.client().await.transactional_producer("checkout").build().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(NewRecord::to("orders").partition(0).value("aborted")).await.unwrap();
+    producer.flush().await.unwrap();
+    producer.abort().await.unwrap();
+    // A successor waits for the marker.
+    site.client().await.transactional_producer("checkout").build().await.unwrap();
+    for partition in ["orders -p 0 -H trace=7", "orders -p 1 -z lz4"] {
+        site.produce(partition, "a=1 b=2 c=3 d=4 e=5 f=6 g=7 h=8");
+    }
+    site.run("topic trim orders -p 1 --before-offset 3 --yes");
+    site.create_topic(&format!(
+        "prices -c cleanup.policy=compact -c segment.ms=100 -c delete.retention.ms={FOREVER_MS}"
+    ));
+    site.produce("prices", "pear=1 apple=2 apple=3");
+    site.wait_for("prices", "0:pear=1 2:apple=3");
+    site.run(&format!("topic alter prices --set min.compaction.lag.ms={FOREVER_MS}"));
 }

@@ -44,11 +44,13 @@ pub(crate) async fn write(directory: &Path) {
         revoked.clone(),
     ];
     admin.alter_rules(&[], &rules).await.unwrap();
+    secured.add_keys("billing").await;
 
     snapshot_control_partition(admin.clone(), "wages").await;
 
     admin.user("shipping").password("replaced").create().await.unwrap();
     admin.user("shipping").password(PASSWORD).quota(Quota::Requests, 9000).alter().await.unwrap();
+    secured.add_keys("shipping").await;
     admin.user("deleted").password(PASSWORD).create().await.unwrap();
     let rules = ["shipping", "deleted"].map(|user| Rule::allow(user, Operation::All, Resource::Topic, "*"));
     admin.alter_rules(&[revoked], &rules).await.unwrap();

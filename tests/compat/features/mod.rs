@@ -1,0 +1,80 @@
+//! A broker that was killed while it used compaction, transactions, queues, Pub/Sub and Kinesis.
+//!
+//! Each module writes its part of the archive, returns what its clients would remember, and tests that they can continue.
+
+mod compaction;
+mod kinesis;
+mod pubsub;
+mod queues;
+mod transactions;
+
+use std::path::Path;
+
+use caudal_client::{SeekTo, TopicPartitions};
+use serde_json::{Value, json};
+use tokio::sync::OnceCell;
+
+use crate::archives;
+use crate::site::Site;
+use crate::written::{COMMANDS_TO_A_SNAPSHOT, snapshot_control_partition};
+
+const ARCHIVE: &str = "features";
+
+/// Everything is written twice, because a snapshot and the log after it have different formats.
+const STAGES: [&str; 2] = ["snapshot", "log"];
+
+/// The number of partitions of `__groups`.
+const COORDINATORS: u32 = 16;
+
+/// A name that begins with `stem`, such that `PREFIX NAME SUFFIX` belongs to the partition of `__groups` that has a snapshot.
+fn colocated_within(prefix: &str, stem: &str, suffix: &str) -> String {
+    let hash = |name: &str| crc32fast::hash(format!("{prefix}{name}{suffix}").as_bytes());
+    (0..u32::MAX)
+        .map(|number| format!("{stem}-{number}"))
+        .find(|name| hash(name).is_multiple_of(COORDINATORS))
+        .unwrap()
+}
+
+fn colocated(stem: &str) -> String {
+    colocated_within("", stem, "")
+}
+
+async fn write(directory: &Path) -> Value {
+    let site = Site::start(&directory.join("1"), None);
+    let mut saved = json!({});
+    for stage in STAGES {
+        saved[stage] = json!({
+            "compaction": compaction::write(&site, stage).await,
+            "transactions": transactions::write(&site, stage).await,
+            "queues": queues::write(&site, stage).await,
+            "pubsub": pubsub::write(&site, stage).await,
+            "kinesis": kinesis::write(&site, stage),
+        });
+        if stage == STAGES[0] {
+            force_snapshots(&site).await;
+        }
+    }
+    saved
+}
+
+async fn force_snapshots(site: &Site) {
+    site.create_topic("filler");
+    let (admin, group) = (site.client().await.admin(), colocated("filler"));
+    snapshot_control_partition(admin.clone(), "filler").await;
+    for _ in 0..COMMANDS_TO_A_SNAPSHOT {
+        let all = vec![TopicPartitions { topic: "filler".to_owned(), partitions: Vec::new() }];
+        admin.seek_group(&group, SeekTo::Offset(0), all, false).await.unwrap();
+    }
+}
+
+/// Calls `test` for each release and stage, with today's broker on the release's data and with what `feature` has saved.
+async fn upgrade(feature: &str, test: impl AsyncFn(&mut Site, &str, &Value)) {
+    static RECORDED: OnceCell<()> = OnceCell::const_new();
+    RECORDED.get_or_init(|| archives::record(ARCHIVE, write)).await;
+    for fixture in archives::fixtures(ARCHIVE) {
+        let mut site = Site::start(&fixture.path.join("1"), None);
+        for stage in STAGES {
+            test(&mut site, stage, &fixture.saved[stage][feature]).await;
+        }
+    }
+}

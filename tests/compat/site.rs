@@ -1,0 +1,150 @@
+//! One broker with all its listeners, and the commands that tests run against it.
+
+use std::path::Path;
+
+use caudal_client::Client;
+use caudal_harness::broker_bin::{self, Broker};
+use caudal_harness::cluster_key::KeyFile;
+use caudal_harness::wait;
+use serde_json::Value;
+use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
+
+/// A thousand years in milliseconds, for settings that cannot be unlimited. Fixtures must not expire.
+pub(crate) const FOREVER_MS: i64 = 1000 * 365 * 24 * 3_600_000;
+
+/// A cluster of one broker. Dropping it kills the broker.
+pub(crate) struct Site {
+    pub(crate) broker: Broker,
+    key: Option<KeyFile>,
+}
+
+impl Site {
+    pub(crate) fn start(data: &Path, key: Option<KeyFile>) -> Site {
+        std::fs::create_dir_all(data.parent().unwrap()).unwrap();
+        let key_setting = key.as_ref().map(KeyFile::setting);
+        let mut settings = vec!["shards=1", "kafka.listen=127.0.0.1:0", "kinesis.listen=127.0.0.1:0"];
+        settings.extend(key_setting.as_deref());
+        Site { broker: Broker::start(data, &settings).unwrap(), key }
+    }
+
+    pub(crate) fn kill_and_restart(&mut self) {
+        self.broker.kill().unwrap();
+        self.broker.restart().unwrap();
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        let mut builder = Client::builder(self.broker.address()).request_timeout(wait::PATIENCE);
+        if let Some(key) = &self.key {
+            builder = builder.cluster_key_file(&key.path);
+        }
+        builder.connect().await.unwrap()
+    }
+
+    /// A plaintext connection.
+    pub(crate) fn channel(&self) -> Channel {
+        Channel::from_shared(self.broker.uri()).unwrap().connect_lazy()
+    }
+
+    /// Runs `caudal` with the words of `line`, followed by `arguments`. Returns its stdout, or its stderr if it fails.
+    pub(crate) fn try_run(&self, line: &str, arguments: &[&str], stdin: &str) -> Result<String, String> {
+        let mut words = vec!["--timeout", "2m"];
+        words.extend(line.split(' '));
+        words.extend(arguments);
+        let output = match &self.key {
+            Some(key) => key.caudal(self.broker.address(), &words, stdin.as_bytes()).unwrap(),
+            None => broker_bin::caudal(self.broker.address(), &words, stdin.as_bytes()).unwrap(),
+        };
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    pub(crate) fn run(&self, line: &str) -> String {
+        self.try_run(line, &[], "").unwrap_or_else(|error| panic!("caudal {line}: {error}"))
+    }
+
+    pub(crate) fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{line} --json"))).unwrap()
+    }
+
+    /// Creates a topic without retention. In this and the following methods, flags may follow the topic's name.
+    pub(crate) fn create_topic(&self, topic: &str) {
+        self.run(&format!("topic create {topic} -c retention.ms=-1"));
+    }
+
+    /// Writes records in the form `KEY=VALUE KEY=VALUE`. An empty value is a tombstone.
+    pub(crate) fn produce(&self, topic: &str, records: &str) {
+        self.try_run(&format!("produce {topic} --tombstone -f"), &["%k=%v "], &format!("{records} "))
+            .unwrap();
+    }
+
+    /// All records, in the form `OFFSET:KEY=VALUE OFFSET:KEY=VALUE`. A tombstone has the value `null`.
+    pub(crate) fn consume(&self, topic: &str) -> String {
+        let records = self.try_run(&format!("consume {topic} -e --null null -f"), &["%o:%k=%v "], "");
+        records.unwrap().trim_end().to_owned()
+    }
+
+    /// Waits until [`Site::consume`] returns `expected`.
+    #[track_caller]
+    pub(crate) fn wait_for(&self, topic: &str, expected: &str) {
+        if !wait::polls().any(|()| self.consume(topic) == expected) {
+            assert_eq!(self.consume(topic), expected, "{topic}");
+        }
+    }
+
+    /// All records with all their fields, by partition and offset.
+    pub(crate) fn records(&self, topic: &str) -> Value {
+        let lines = self.run(&format!("consume {topic} -e --json"));
+        let mut records: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        records.sort_by_key(|record| record["partition"].as_i64());
+        records.into()
+    }
+
+    /// A group's committed offsets, each as `TOPIC:PARTITION=OFFSET METADATA`.
+    pub(crate) async fn offsets(&self, group: &str) -> Vec<String> {
+        let partitions = self.client().await.admin().describe_group(group).await.unwrap().partitions;
+        let lines = partitions.iter().filter_map(|one| {
+            Some(format!("{}:{}={} {}", one.topic, one.partition, one.committed?, one.metadata))
+        });
+        lines.map(|line| line.trim_end().to_owned()).collect()
+    }
+}
+
+/// Repeats a call while the broker is unavailable, as it is until its partitions have elected it.
+pub(crate) async fn retried<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
+    for () in wait::polls() {
+        match call().await {
+            Err(status) if status.code() == Code::Unavailable => {}
+            result => return result.unwrap().into_inner(),
+        }
+    }
+    panic!("the broker remains unavailable")
+}
+
+/// Asserts that `found` equals `saved`, except that its objects may have more fields.
+#[track_caller]
+pub(crate) fn assert_includes(found: &Value, saved: &Value) {
+    assert!(!saved.is_null() && includes(found, saved), "the release had\n{saved}\nbut found\n{found}");
+}
+
+fn includes(found: &Value, saved: &Value) -> bool {
+    match (found, saved) {
+        (Value::Object(found), Value::Object(saved)) => {
+            saved.iter().all(|(name, saved)| found.get(name).is_some_and(|found| includes(found, saved)))
+        }
+        (Value::Array(found), Value::Array(saved)) => {
+            found.len() == saved.len() && found.iter().zip(saved).all(|(found, saved)| includes(found, saved))
+        }
+        _ => found == saved,
+    }
+}
+
+#[test]
+fn a_new_field_is_the_only_difference_that_is_allowed() {
+    use serde_json::json;
+    let saved = json!([{"a": 1}]);
+    assert!(includes(&json!([{"a": 1, "b": 2}]), &saved));
+    for found in [json!([]), json!([{}]), json!([{"a": 2}]), json!([{"a": 1}, {"a": 1}])] {
+        assert!(!includes(&found, &saved), "{found}");
+    }
+}
