@@ -6,5 +6,6 @@ mod faulty;
 mod maintenance;
 mod model;
 mod races;
+mod releases;
 mod rows;
 mod world;

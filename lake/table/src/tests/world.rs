@@ -40,6 +40,7 @@ pub(super) type Row = BTreeMap<String, String>;
 /// A store with the table `t`.
 #[derive(Clone)]
 pub(super) struct World {
+    url: String,
     objects: Arc<InMemory>,
     pub(super) mode: Mode,
     pub(super) retention: Retention,
@@ -69,7 +70,11 @@ pub(super) fn record(partition: i32, offset: i64, key: &str, value: Option<&str>
 
 impl World {
     pub(super) fn new(mode: Mode) -> World {
-        World { objects: Arc::default(), mode, retention: Retention::default() }
+        World::at(URL, InMemory::new(), mode)
+    }
+
+    pub(super) fn at(url: &str, objects: InMemory, mode: Mode) -> World {
+        World { url: url.to_owned(), objects: Arc::new(objects), mode, retention: Retention::default() }
     }
 
     /// An independent copy.
@@ -84,7 +89,7 @@ impl World {
 
     pub(super) fn connect(&self) -> (Lake, Faulty) {
         let connection = Faulty::new(self.objects.clone());
-        (Lake::at(Store::new(Arc::new(connection.clone()), Path::default(), URL)), connection)
+        (Lake::at(Store::new(Arc::new(connection.clone()), Path::default(), &self.url)), connection)
     }
 
     pub(super) fn store(&self, table: &str) -> Store {

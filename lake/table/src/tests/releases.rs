@@ -1,0 +1,92 @@
+//! Tables that earlier releases wrote are continued. `tests/compat/record_tables.sh` has their records.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use caudal_client::Record;
+use caudal_lake_decode::Mode;
+use futures::TryStreamExt;
+use object_store::local::LocalFileSystem;
+use object_store::memory::InMemory;
+use object_store::{ObjectStore, ObjectStoreExt};
+
+use super::world::{World, record};
+
+fn archives() -> Vec<PathBuf> {
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/compat/releases");
+    let archives = releases.read_dir().unwrap().map(|release| release.unwrap().path().join("tables.tar.gz"));
+    let archives: Vec<PathBuf> = archives.filter(|archive| archive.exists()).collect();
+    assert!(!archives.is_empty(), "no release has tables");
+    archives
+}
+
+/// A store in memory with the archive's tables of one mode, under the URL that they were written to.
+async fn open(archive: &Path, mode: Mode) -> World {
+    let (directory, prefix) = (tempfile::tempdir().unwrap(), format!("tables/{mode:?}").to_lowercase());
+    let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
+    assert!(unpacked.unwrap().success());
+    let files = LocalFileSystem::new_with_prefix(directory.path().join(&prefix)).unwrap();
+    let objects = InMemory::new();
+    for file in files.list(None).try_collect::<Vec<_>>().await.unwrap() {
+        let content = files.get(&file.location).await.unwrap().bytes().await.unwrap();
+        objects.put(&file.location, content.into()).await.unwrap();
+    }
+    World::at(&format!("s3://{prefix}"), objects, mode)
+}
+
+/// A record that writes a row, or deletes its key.
+fn change(mode: Mode, partition: i32, offset: i64, key: &str, row: Option<&str>) -> Record {
+    if mode != Mode::Debezium {
+        return record(partition, offset, key, row);
+    }
+    let (operation, after) = row.map_or(("d", "null"), |row| ("u", row));
+    let event = format!(r#"{{"op": "{operation}", "after": {after}}}"#);
+    record(partition, offset, &format!(r#"{{"id": "{key}"}}"#), Some(&event))
+}
+
+/// `superseded` are the rows that only an append table has.
+async fn assert_rows(world: &World, current: &[&str], superseded: &[&str]) {
+    let mut expected: Vec<String> = (3..12).map(|offset| format!("0 {offset} true")).collect();
+    let superseded = superseded.iter().filter(|_| world.mode == Mode::Append);
+    expected.extend(current.iter().chain(superseded).map(|row| (*row).to_owned()));
+    expected.sort();
+    let columns = ["_src_partition", "_src_offset", "n", "N_2", "tags", "user", "padding", "added", "_rest"];
+    let rows = world.select("t", &columns).await;
+    let without_nulls: Vec<String> = rows.iter().map(|row| row.replace(" -", "")).collect();
+    assert_eq!(without_nulls, expected, "{:?}", world.mode);
+}
+
+async fn continue_table(world: World) {
+    let (nested, mismatched) = ("0 2 3 renamed [x, y] {id: 7}", r#"1 2 {"n":"many"}"#);
+    assert_rows(&world, &[nested, "0 12 5 true", "1 0 4", mismatched], &["0 0 1", "0 1 2", "0 13"]).await;
+    assert_eq!(world.version("t").await.totals().delete_files > 0, world.mode != Mode::Append);
+
+    let mut member = world.eager().member(&[0, 1]).await;
+    assert_eq!(Vec::from_iter(member.writer.positions()), [(0, 14), (1, 3)]);
+    let records = [
+        change(world.mode, 0, 14, "a", Some(r#"{"N": "again", "n": 6}"#)),
+        change(world.mode, 1, 3, "d", None),
+        change(world.mode, 1, 4, "e", Some("{")),
+    ];
+    member.load(&records).await.unwrap();
+    let superseded = ["0 0 1", "0 1 2", "0 12 5 true", "0 13", "1 0 4", "1 3"];
+    assert_rows(&world, &[nested, "0 14 6 again", mismatched], &superseded).await;
+
+    // A fraction rewrites the release's files, and maintenance expires its snapshots.
+    member.load(&[change(world.mode, 1, 5, "g", Some(r#"{"n": 0.5}"#))]).await.unwrap();
+    member.maintain().await.unwrap();
+    assert_eq!(member.writer.progress().rewrites, 1);
+    let current = ["0 2 3.0 renamed [x, y] {id: 7}", "0 14 6.0 again", mismatched, "1 5 0.5"];
+    assert_rows(&world, &current, &["0 0 1.0", "0 1 2.0", "0 12 5.0 true", "0 13", "1 0 4.0", "1 3"]).await;
+    assert_eq!(world.select("t_errors", &["_src_partition", "_src_offset"]).await, ["1 1", "1 4"]);
+    world.referenced("t").await;
+}
+
+#[tokio::test]
+async fn tables_of_a_release_are_read_continued_and_maintained() {
+    for archive in archives() {
+        for mode in [Mode::Append, Mode::Upsert, Mode::Debezium] {
+            continue_table(open(&archive, mode).await).await;
+        }
+    }
+}
