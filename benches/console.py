@@ -8,7 +8,6 @@ and the maximum.
 import argparse
 import html
 import re
-import signal
 import subprocess
 import sys
 import time
@@ -17,10 +16,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urljoin
 
-from figures.measurements.arguments import add_caudal, add_count, program
-from figures.measurements.brokers import TIMEOUT, Cluster, Failed, running
-from figures.measurements.results import Report, report, spread
-from figures.measurements.system import die_with_parent
+from benches.figures.measurements.arguments import add_caudal, add_count, program
+from benches.figures.measurements.brokers import TIMEOUT, Cluster, running
+from benches.figures.measurements.results import Report, report, spread
+from testbed import Broken, lifeline
 
 PAGES = [
     *("", "topics", "topics?sort=size", "groups", "groups?sort=lag", "group?id=group-0", "transactions"),
@@ -35,7 +34,7 @@ _DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def get(cluster: Cluster, path: str) -> bytes:
-    with _DIRECT.open(urljoin(cluster.brokers[0].console, path), timeout=TIMEOUT) as response:
+    with _DIRECT.open(urljoin(cluster.brokers[0].ready["console"], path), timeout=TIMEOUT) as response:
         body: bytes = response.read()
         return body
 
@@ -59,15 +58,15 @@ def idle(options: argparse.Namespace) -> Report:
 
 def populate(cluster: Cluster, partitions: int, groups: int) -> None:
     small = [f"small-{number}" for number in range(max(1, partitions // 20))]
-    cluster.run("topic", "create", "large", "-r", "1", "-p", str(max(1, partitions - 10 * len(small))))
+    cluster.must("topic", "create", "large", "-r", "1", "-p", str(max(1, partitions - 10 * len(small))))
     for first in range(0, len(small), 100):
-        cluster.run("topic", "create", *small[first : first + 100], "-r", "1", "-p", "10")
-    cluster.wait_until_healthy()
+        cluster.must("topic", "create", *small[first : first + 100], "-r", "1", "-p", "10")
+    cluster.wait_until_well()
     for topic in ("large", "small-0"):
-        cluster.run("produce", topic, "-f", r"%k %v\n", stdin=b"".join(b'%d {"id":%d}\n' % (n, n) for n in range(20_000)))
+        cluster.must("produce", topic, "-f", r"%k %v\n", stdin=b"".join(b'%d {"id":%d}\n' % (n, n) for n in range(20_000)))
 
     def create_group(number: int) -> None:
-        cluster.run("group", "seek", f"group-{number}", "--to", "start", "--topic", small[number % len(small)], "--execute")
+        cluster.must("group", "seek", f"group-{number}", "--to", "start", "--topic", small[number % len(small)], "--execute")
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(create_group, range(groups)))
@@ -91,8 +90,7 @@ def tail_lag(cluster: Cluster, seconds: int) -> Report:
         return html.unescape(re.findall(r'data-cursor="([^"]+)"', page)[0])
 
     def produce() -> None:
-        command = cluster.command("produce", "small-0")
-        with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, preexec_fn=die_with_parent) as producer:
+        with cluster.caudal("produce", "small-0", stdin=subprocess.PIPE, bufsize=0) as producer:
             assert producer.stdin
             for _ in range(20 * seconds):
                 time.sleep(0.05)
@@ -108,7 +106,7 @@ def tail_lag(cluster: Cluster, seconds: int) -> Report:
             position = cursor(page)
             time.sleep(max(0, since + POLL_SECONDS - time.monotonic()))
     if len(lags) != 20 * seconds:
-        raise Failed(f"the live tail returned {len(lags)} of {20 * seconds} records")
+        raise Broken(f"the live tail returned {len(lags)} of {20 * seconds} records")
     return {"live_tail_lag_ms": spread(lags), "records": len(lags)}
 
 
@@ -124,8 +122,6 @@ def main() -> None:
     parser.add_argument("--dir", help="a directory for the brokers' data (default: TMPDIR)")
     parser.set_defaults(measurement="console")
     options = parser.parse_args()
-    # As an exception, so that brokers are stopped and scratch directories removed.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))
     try:
         report(idle(options))
         with running(options, options.caudal, options.brokers) as cluster:
@@ -134,11 +130,9 @@ def main() -> None:
             for times in page_times(cluster, options.loads):
                 report(times)
             report(tail_lag(cluster, options.tail_seconds))
-    except (Failed, OSError) as error:
+    except (Broken, OSError) as error:
         sys.exit(f"error: {error}")
-    except KeyboardInterrupt:
-        sys.exit(130)
 
 
 if __name__ == "__main__":
-    main()
+    lifeline.main(main)

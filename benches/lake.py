@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures caudal-lake on one broker and a local directory, and prints lines of JSON. See benches/README.md."""
 
 import argparse
@@ -17,15 +16,11 @@ from collections.abc import Iterator
 from contextlib import closing, redirect_stdout
 from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[1] / path) for path in ("benches/compare", "lake/tests", "tests/engines", "tests/faults")]
-
-import duck
-import lifeline
-import machine
-from clients import PATIENCE, Broken, Broker
-from cluster import free_ports
-from harness import Lake, metric
-from programs import Programs, print_logs
+from benches.compare import machine
+from lake.tests import duck
+from lake.tests.harness import Lake, metric
+from testbed import PATIENCE, Broken, Broker, free_ports, lifeline
+from tests.engines.programs import Programs, print_logs
 
 RECORD_BYTES, PARTITIONS, RECORDS_PER_COMMIT = 160, 4, 100
 QUERY = "SELECT region, count(*), sum(units) FROM iceberg_scan({}) GROUP BY ALL ORDER BY ALL"

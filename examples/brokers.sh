@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # Brokers for the examples of other languages, in a scratch folder that is removed in the end. A run.sh sources this file.
 # CAUDAL_BIN names a binary; without it, one is built.
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=testbed/env.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../testbed/env.sh"
 scratch=$(mktemp -d)
 brokers=()
 
@@ -21,10 +22,7 @@ finish() {
 }
 trap finish EXIT
 
-if [ -z "${CAUDAL_BIN:-}" ]; then
-    (cd "$root" && cargo build --locked --bin caudal)
-    CAUDAL_BIN=${CARGO_TARGET_DIR:-$root/target}/debug/caudal
-fi
+use_caudal
 
 # start NAME SEEDS PEER [FLAG…]: a broker that listens for peers at PEER.
 start() {
@@ -74,7 +72,6 @@ start_three() {
 with_secured_brokers() {
     local addresses
     echo "--- three brokers with a key"
-    CAUDAL_BIN=$(realpath "$(command -v "$CAUDAL_BIN")")
     cd "$scratch" || exit
     export XDG_CONFIG_HOME=$scratch
     "$CAUDAL_BIN" --quiet security init >/dev/null

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from html import escape
 from itertools import groupby
 
-from rows import CAUDAL, KAFKA, LABELS, LISTENER, OURS, Row, more_is_better
-from tables import SECTIONS, Measured, Result, number, ratio, value
+from benches.compare.rows import CAUDAL, KAFKA, LABELS, LISTENER, OURS, Row, more_is_better
+from benches.compare.tables import SECTIONS, Measured, Result, number, ratio, value
 
 TITLE = "Caudal's speed relative to the fastest other system in each workload"
 WIDTH, MARGIN, ROW_HEIGHT, BAR_HEIGHT = 840, 20, 38, 12

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures log compaction on one broker, and prints lines of JSON. See benches/README.md.
 
 rate  records cleaned per CPU second of the cleaner thread, in Caudal and in Kafka
@@ -17,14 +16,11 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
-
-import lifeline
-import machine
-from clients import PATIENCE, Broken
-from loads import JavaLoad
-from packages import ROOT, Packages, Unavailable
-from servers import Caudal, Kafka, Servers
+from benches.compare import machine
+from benches.compare.loads import JavaLoad
+from benches.compare.packages import ROOT, Packages, Unavailable
+from benches.compare.servers import Caudal, Kafka, Servers
+from testbed import PATIENCE, Broken, lifeline
 
 # A cleaner is idle if it uses less CPU time than this during IDLE_SECONDS.
 IDLE_CPU_SECONDS, IDLE_SECONDS = 0.01, 0.7

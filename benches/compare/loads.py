@@ -8,11 +8,10 @@ import subprocess
 from pathlib import Path
 from typing import TypedDict
 
-import lifeline
-import machine
-from clients import PATIENCE, Broken
-from rows import FLEET_CONSUMERS, FLEET_PARTITIONS, SATURATING_RATE, Row, Workload
-from servers import JVM, Caudal, Servers
+from benches.compare import machine
+from benches.compare.rows import FLEET_CONSUMERS, FLEET_PARTITIONS, SATURATING_RATE, Row, Workload
+from benches.compare.servers import JVM, Caudal, Servers
+from testbed import PATIENCE, Broken, lifeline
 
 
 class Report(TypedDict, total=False):

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-import lifeline
-from rows import DISK, KAFKA, LISTENER, ROWS, Row, more_is_better
-from runs import FAILURES, Runs, Sample, saturating
-from search import Search
-from tables import WARM_COMPILING, Result, number
+from benches.compare.rows import DISK, KAFKA, LISTENER, ROWS, Row, more_is_better
+from benches.compare.runs import FAILURES, Runs, Sample, saturating
+from benches.compare.search import Search
+from benches.compare.tables import WARM_COMPILING, Result, number
+from testbed import lifeline
 
 TRIAL_SECONDS = 1.5
 # Kafka's warm-up runs on a cluster are longer, because each new topic and group takes seconds.

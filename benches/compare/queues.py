@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures queues on Caudal, share groups on Kafka and pull consumers on NATS JetStream, and prints lines of JSON. See benches/README.md.
 
 Caudal syncs every lease and acknowledgement; the others do not.
@@ -18,14 +17,11 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
-
-import lifeline
-import machine
-from clients import Broken
-from drivers import Driver
-from packages import ROOT, Packages, Unavailable
-from servers import JVM, Caudal, Kafka, Nats, Servers
+from benches.compare import machine
+from benches.compare.packages import ROOT, Packages, Unavailable
+from benches.compare.servers import JVM, Caudal, Kafka, Nats, Servers
+from testbed import Broken, lifeline
+from tests.faults.drivers import Driver
 
 SYSTEMS = ["caudal-sdk", "caudal-java", "kafka", "nats"]
 TOPIC = "jobs"

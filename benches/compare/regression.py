@@ -4,10 +4,10 @@ import argparse
 import time
 from statistics import median
 
-from measurement import TRIAL_SECONDS, log, warm_up_deadline
-from rows import LABELS, OURS, Metric, Row, more_is_better
-from runs import FAILURES, Runs, Sample, saturating
-from tables import WARM_COMPILING, line, number, ratio, spread, table
+from benches.compare.measurement import TRIAL_SECONDS, log, warm_up_deadline
+from benches.compare.rows import LABELS, OURS, Metric, Row, more_is_better
+from benches.compare.runs import FAILURES, Runs, Sample, saturating
+from benches.compare.tables import WARM_COMPILING, line, number, ratio, spread, table
 
 TOLERANCE = 0.05
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares Caudal with Kafka, NATS JetStream and Redis streams, and writes the results into the benchmarks page and the README.
 
 With --only, the other rows keep their last results. --baseline, --systems, --rate and --profile only print. See benches/README.md.
@@ -15,18 +14,13 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
-
-import chart
-import lifeline
-import machine
-import regression
-import tables
-from measurement import Measurement
-from packages import ROOT, Packages, output
-from rows import PUBLISHED, ROWS, SATURATING_RATE, SYSTEMS, Row
-from runs import FAILURES, Runs, saturating
-from tables import Result
+from benches.compare import chart, machine, regression, tables
+from benches.compare.measurement import Measurement
+from benches.compare.packages import ROOT, Packages, output
+from benches.compare.rows import PUBLISHED, ROWS, SATURATING_RATE, SYSTEMS, Row
+from benches.compare.runs import FAILURES, Runs, saturating
+from benches.compare.tables import Result
+from testbed import lifeline
 
 # Shorter runs are below the resolution of processor time; after longer ones the load counts as hung.
 SECONDS_MIN, SECONDS_MAX = 0.1, 20

@@ -10,13 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-import machine
-import usage
-from clients import Broken
-from loads import CaudalBench, JavaLoad, Report
-from packages import Packages, Unavailable, output
-from rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, SATURATING_RATE, Row
-from servers import Caudal, Kafka, Nats, Redis, Servers
+from benches.compare import machine, usage
+from benches.compare.loads import CaudalBench, JavaLoad, Report
+from benches.compare.packages import Packages, Unavailable, output
+from benches.compare.rows import CAUDAL, DISK, KAFKA, NATS, OURS, REDIS, SATURATING_RATE, Row
+from benches.compare.servers import Caudal, Kafka, Nats, Redis, Servers
+from testbed import Broken
 
 BARE_BLOCK_BYTES = 1 << 20
 # The backlog of a catch-up must fit into the page cache, so it is written for at most this long and read repeatedly.

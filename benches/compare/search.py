@@ -2,7 +2,7 @@
 
 import math
 
-from runs import Sample
+from benches.compare.runs import Sample
 
 # The search descends, because a probe that fails stops early and one that passes takes the full time. It also means that one
 # unlucky probe lowers the result by one step at most.

@@ -11,11 +11,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import Any
 
-import lifeline
-from clients import PATIENCE, Broken
-from cluster import free_ports, in_folder
-from packages import Packages, output
+from benches.compare.packages import Packages, output
+from testbed import PATIENCE, Broken, free_ports, in_folder, lifeline
 
 # The heap is touched at the start and not during a run. Compiler threads stay, so that their processor time can be read.
 JVM = ["java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-XX:+UseTransparentHugePages", "-XX:-UseDynamicNumberOfCompilerThreads"]
@@ -56,7 +55,7 @@ class Servers:
         self.ports: list[int] = free_ports(count)
         # If TLS is enabled: its ports, and the settings that the Java client needs for them.
         self.tls_ports, self.tls_properties = self.ports, folder / "client.properties"
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.processes: list[subprocess.Popen[Any]] = []
 
     @property
     def pids(self) -> list[int]:

@@ -7,8 +7,8 @@ from pathlib import Path
 from statistics import median
 from typing import TypedDict
 
-from rows import LABELS, OURS, SYSTEMS, Goal, Row, more_is_better
-from runs import Sample
+from benches.compare.rows import LABELS, OURS, SYSTEMS, Goal, Row, more_is_better
+from benches.compare.runs import Sample
 
 BEGIN, END = "<!-- benches/compare/run.py writes from here -->", "<!-- to here -->"
 LINE_WIDTH = 130

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures transactions with the same Java client on Caudal and on Kafka, and prints lines of JSON. See benches/README.md.
 
 Caudal syncs every write, and Kafka does not. Each figure is the median, the minimum and the maximum.
@@ -12,14 +11,11 @@ import tempfile
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
-
-import lifeline
-import machine
-from clients import Broken
-from drivers import Driver
-from packages import ROOT, Packages, Unavailable
-from servers import JVM, Caudal, Kafka, Servers
+from benches.compare import machine
+from benches.compare.packages import ROOT, Packages, Unavailable
+from benches.compare.servers import JVM, Caudal, Kafka, Servers
+from testbed import Broken, lifeline
+from tests.faults.drivers import Driver
 
 # The command of each load, and the names of its results.
 LOADS = {

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures backup, restore and migration against synced produce throughput, and prints a line of JSON. See benches/README.md."""
 
 import argparse
@@ -12,13 +11,10 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/faults"))
-
-import lifeline
-import machine
-from clients import Broken
-from packages import ROOT
-from servers import Caudal
+from benches.compare import machine
+from benches.compare.packages import ROOT
+from benches.compare.servers import Caudal
+from testbed import Broken, lifeline
 
 TOPIC, RECORD_BYTES = "events", 1024
 

@@ -5,8 +5,8 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 
-import machine
-from loads import CaudalBench, JavaLoad, Report
+from benches.compare import machine
+from benches.compare.loads import CaudalBench, JavaLoad, Report
 
 INTERVAL_SECONDS = 0.2
 # Among the hundreds of threads of a saturated cluster, JIT compilers would get little time.

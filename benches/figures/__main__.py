@@ -1,12 +1,11 @@
 """Runs one measurement of a whole broker or of the machine. `benches/README.md` describes them."""
 
 import argparse
-import signal
 import sys
 from typing import Protocol
 
-from measurements import blocks, catchup, commits, one_record, partitions, producers, rebalance, removals, scrub, tables, tls
-from measurements.brokers import Failed
+from benches.figures.measurements import blocks, catchup, commits, one_record, partitions, producers, rebalance, removals, scrub, tables, tls
+from testbed import Broken, lifeline
 
 
 class Measurement(Protocol):
@@ -34,7 +33,7 @@ MEASUREMENTS: dict[str, Measurement] = {
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python3 benches/figures", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python3 -m benches.figures", description=__doc__)
     subcommands = parser.add_subparsers(dest="measurement", metavar="MEASUREMENT", required=True)
     for name, measurement in MEASUREMENTS.items():
         text = measurement.__doc__ or ""
@@ -43,15 +42,11 @@ def main() -> None:
         measurement.add_options(subcommand)
         subcommand.add_argument("--dir", help="a directory on the disk to measure (default: TMPDIR)")
     options = parser.parse_args()
-    # As an exception, so that brokers are stopped and scratch directories removed.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped by SIGTERM"))
     try:
         MEASUREMENTS[options.measurement].run(options)
-    except (Failed, OSError) as error:
+    except (Broken, OSError) as error:
         sys.exit(f"error: {error}")
-    except KeyboardInterrupt:
-        sys.exit(130)
 
 
 if __name__ == "__main__":
-    main()
+    lifeline.main(main)

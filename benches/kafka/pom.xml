@@ -1,4 +1,4 @@
-<!-- The jars of Kafka that `python3 benches/figures cluster` compares with: see benches/README.md. -->
+<!-- The jars of Kafka that `python3 -m benches.figures cluster` compares with: see benches/README.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>caudal</groupId>

@@ -1,18 +1,13 @@
-#!/usr/bin/env python3
 """Measures the Kinesis listener in alternating pairs of runs, and prints lines of JSON. Needs Go. See benches/README.md."""
 
 import argparse
-import sys
 from collections.abc import Iterator
 from functools import partial
 from itertools import product
-from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[2] / path) for path in ("benches/pubsub", "benches/compare", "tests/faults", "tests/pubsub")]
-
-import lifeline
-import paired
-from paired import Bench, Results
+from benches.pubsub import paired
+from benches.pubsub.paired import Bench, Results
+from testbed import lifeline
 
 # PutRecords takes at most 500 records.
 CASES = list(product(("json", "cbor"), (100, 500)))

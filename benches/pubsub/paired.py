@@ -14,11 +14,8 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
-import lifeline
-import machine
-import offline
-from clients import PATIENCE, Broken, Broker
-from cluster import Cluster, in_folder
+from benches.compare import machine
+from testbed import PATIENCE, Broken, Broker, Cluster, in_folder, lifeline, offline
 
 HERE = Path(__file__).resolve().parent
 TOPICS = (f"bench{number}" for number in itertools.count())
@@ -44,7 +41,7 @@ class Bench:
         brokers.must("topic", "create", topic, "-p", "1", "-r", str(len(brokers.brokers)))
         if len(brokers.brokers) > 1:
             self.wait_until_last_leads_nothing()
-        leader, quiet = brokers.leader(0, topic=topic), machine.busy_cores(0.3) < machine.QUIET_CORES
+        leader, quiet = brokers.leader(topic, 0), machine.busy_cores(0.3) < machine.QUIET_CORES
         arguments = {"mode": mode, "address": (through or leader).ready[listener], "topic": topic, "duration": f"{self.options.seconds}s", **flags}
         command = [str(self.load), *(f"-{name}={value}" for name, value in arguments.items())]
         count, seconds = map(float, subprocess.check_output(command, timeout=PATIENCE, preexec_fn=lifeline.tie).split())

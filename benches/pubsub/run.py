@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
 """Measures the Pub/Sub listener in alternating pairs of runs, and prints lines of JSON. Needs Go. See benches/README.md."""
 
 import argparse
-import sys
 from collections.abc import Iterator
 from functools import partial
-from pathlib import Path
 
-sys.path += [str(Path(__file__).resolve().parents[2] / path) for path in ("benches/compare", "tests/faults", "tests/pubsub")]
-
-import lifeline
-import paired
-from paired import Bench, Results
+from benches.pubsub import paired
+from benches.pubsub.paired import Bench, Results
+from testbed import lifeline
 
 BATCHES = (100, 1000)
 # Go's client sends its acknowledgements every 100 ms, so its default limit allows about 10,000 messages a second on any server.

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Sends the 336,776 flights that left New York in 2013 through brokers that die on the way, and checks the copy.
 
-usage: flights.py CAUDAL FLIGHTS_CSV_ZIP FOLDER one|three|HOST:PORT[,…]      run.sh gets the first three
+usage: python3 -m examples.flights.flights CAUDAL FLIGHTS_CSV_ZIP FOLDER one|three|HOST:PORT[,…]      run.sh gets the first three
 
 One CSV line is one record, its key the tail number, in twelve partitions. `caudal produce` reads the lines from a
 pipe and is not told what happens to the brokers:
@@ -12,20 +11,15 @@ pipe and is not told what happens to the brokers:
   HOST:PORT  the brokers are yours, and so are the kills
 """
 
-import signal
 import sys
 import zipfile
 
-import one
-import three
-import yours
-from verdict import check
+from examples.flights import one, three, yours
+from examples.flights.verdict import check, run_example
 
 
 def main():
     binary, archive, folder, where = sys.argv[1:]
-    # So that brokers are ended whoever ends this.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     with zipfile.ZipFile(archive) as z:
         lines = z.read("flights.csv").splitlines()[1:]
     check("336776 flights in the file", len(lines) == 336_776)
@@ -41,7 +35,4 @@ def main():
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_example(main)

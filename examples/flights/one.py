@@ -2,21 +2,19 @@
 
 import threading
 
-from broker import Broker, Caudal
-from producer import TOPIC, Producer
-from verdict import PARTITIONS, check, compare, read_all
+from examples.flights.producer import TOPIC, Producer
+from examples.flights.verdict import PARTITIONS, check, compare, read_all
+from testbed import in_folder
 
 
 def run(binary, lines, folder):
-    data = f"{folder}/data"
-    broker, producer = Broker(binary, data), None
+    [broker], producer = in_folder(binary, folder, 1).brokers, None
     try:
         broker.start()
-        caudal = Caudal(binary, broker.address)
-        caudal.run("topic", "create", TOPIC, "-p", str(PARTITIONS))
+        broker.must("topic", "create", TOPIC, "-p", str(PARTITIONS))
         # However fast it goes, a sixth of the lines is on its way or to come when the broker is killed.
         gates = {len(lines) * 3 // 6: threading.Event(), len(lines) * 5 // 6: threading.Event()}
-        producer = Producer(caudal, lines, gates)
+        producer = Producer(broker, lines, gates)
         for part, gate in enumerate(gates.values(), 1):
             producer.wait_for(len(lines) * part // 3)
             broker.kill()
@@ -25,10 +23,9 @@ def run(binary, lines, folder):
             gate.set()
             broker.start()
         producer.wait_for_the_end()
-        compare(lines, producer.acked, read_all(caudal))
-        broker.terminate()
-        broker.wait_for_the_end()
-        caudal.run("log", "verify", data)
+        compare(lines, producer.acked, read_all(broker))
+        broker.stop()
+        broker.must("log", "verify", broker.data)
         check("every checksum on the disk, after an orderly stop", True)
     finally:
         broker.close()

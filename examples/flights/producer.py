@@ -4,7 +4,7 @@ import subprocess
 import threading
 import time
 
-from broker import PATIENCE, fail
+from testbed import PATIENCE, Broken
 
 TOPIC = "flights"
 KEY = 11  # the column of the tail number
@@ -15,12 +15,12 @@ FORM = r"%p\t%o\t%v\n"
 class Producer:
     """With a thread that feeds it and one that reads what was acknowledged. It is never told that a broker dies."""
 
-    def __init__(self, caudal, lines, gates, per_second=None, options=()):
+    def __init__(self, cluster, lines, gates, per_second=None, options=()):
         self.acked, self.lines, self.per_second = [], lines, per_second
         # By place in the file: further lines are held back until the event is set.
         self.gates = gates
         command = ("produce", TOPIC, "-f", r"%k\t%v\n", "--print", FORM, *options)
-        self.child = caudal.spawn(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.child = cluster.caudal(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.threads = [threading.Thread(target=self.feed), threading.Thread(target=self.listen)]
         for thread in self.threads:
             thread.daemon = True
@@ -48,18 +48,18 @@ class Producer:
         until = time.monotonic() + PATIENCE
         while len(self.acked) < acked:
             if self.child.poll() is not None or time.monotonic() > until:
-                fail(f"{len(self.acked)} records acknowledged, waited for {acked}; produce: {self.child.poll()}")
+                raise Broken(f"{len(self.acked)} records acknowledged, waited for {acked}; produce: {self.child.poll()}")
             time.sleep(0.001)
 
     def wait_for_the_end(self, patience=PATIENCE):
         try:
             code = self.child.wait(patience)
         except subprocess.TimeoutExpired:
-            fail(f"{len(self.acked)} records acknowledged, and no end within {patience} s")
+            raise Broken(f"{len(self.acked)} records acknowledged, and no end within {patience} s") from None
         for thread in self.threads:
             thread.join()
         if code != 0:
-            fail(f"caudal produce ended with {code}")
+            raise Broken(f"caudal produce ended with {code}")
 
     def close(self):
         if self.child.poll() is None:

@@ -7,20 +7,16 @@
 # CAUDAL_BIN names a binary; without it, one is built. FLIGHTS_ZIP names a flights.csv.zip that is there already.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$(cd "$here/../.." && pwd)
+# shellcheck source=testbed/env.sh
+source "$here/../../testbed/env.sh"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
-if [ -z "${CAUDAL_BIN:-}" ]; then
-    (cd "$root" && cargo build --locked --release --bin caudal)
-    CAUDAL_BIN=${CARGO_TARGET_DIR:-$root/target}/release/caudal
-fi
-
+use_caudal
 # shellcheck source=examples/flights/data.sh
 source "$here/data.sh"
 
-export PYTHONDONTWRITEBYTECODE=1
 for where in "${@:-one}"; do
     mkdir "$scratch/$where"
-    python3 "$here/flights.py" "$CAUDAL_BIN" "$FLIGHTS_ZIP" "$scratch/$where" "$where"
+    python3 -m examples.flights.flights "$CAUDAL_BIN" "$FLIGHTS_ZIP" "$scratch/$where" "$where"
 done

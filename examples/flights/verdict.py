@@ -1,22 +1,31 @@
 """What must hold of the flights when they are read back."""
 
+import sys
 from collections import Counter, defaultdict
 
-from broker import fail
-from producer import FORM, KEY, TOPIC
+from examples.flights.producer import FORM, KEY, TOPIC
+from testbed import Broken, lifeline
 
 PARTITIONS = 12
 SUMMED = {"dep_delay": 5, "arr_delay": 8, "air_time": 14, "distance": 15}  # columns
 
 
+def run_example(main):
+    """Reports a failure without a traceback."""
+    try:
+        lifeline.main(main)
+    except Broken as failure:
+        sys.exit(f"FAILED: {failure}")
+
+
 def check(what, holds):
     if not holds:
-        fail(what)
+        raise Broken(what)
     print(f"checked: {what}", flush=True)
 
 
-def read_all(caudal):
-    return caudal.run("consume", TOPIC, "-o", "start", "-e", "-f", FORM).splitlines()
+def read_all(cluster):
+    return cluster.must("consume", TOPIC, "-o", "start", "-e", "-f", FORM).splitlines()
 
 
 def murmur2(key):

@@ -50,7 +50,7 @@ if wanted kcat && there kcat kcat; then kcat=yes; fi
 run() {
     local brokers topic=kcat-$RANDOM
     for program in clients administer; do
-        if wanted python; then PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/$program.py" "$@"; fi
+        if wanted python; then "$scratch/venv/bin/python" "$here/$program.py" "$@"; fi
     done
     if [ "$java" = yes ]; then
         java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$scratch/jars/*" "$here/Clients.java" "$@"
@@ -79,7 +79,7 @@ secured() {
     printf '%s' 'a "b" \ río' | caudal user create 'java=1,2' --admin --password-stdin --for kafka >java.properties
     caudal user certificate shop
     for user in shop python; do caudal access allow "$user" produce,consume orders --group 'shop-*' >/dev/null; done
-    if wanted python; then PYTHONDONTWRITEBYTECODE=1 "$scratch/venv/bin/python" "$here/secured.py"; fi
+    if wanted python; then "$scratch/venv/bin/python" "$here/secured.py"; fi
     if [ "$java" = yes ]; then
         java -Dorg.slf4j.simpleLogger.defaultLogLevel=off -cp "$scratch/jars/*" "$here/Secured.java"
     fi

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from html import escape
 
-from expected import Row
+from examples.pipeline.expected import Row
 
 WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM = 540, 230, 40, 16, 10, 24
 

@@ -6,7 +6,7 @@ from dataclasses import astuple
 from datetime import datetime, timedelta
 from typing import Any
 
-from evening import Evening, Event, Subscription, Title
+from examples.pipeline.evening import Evening, Event, Subscription, Title
 
 Row = tuple[Any, ...]
 HALF_HOUR = timedelta(minutes=30)

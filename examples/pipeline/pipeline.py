@@ -1,6 +1,6 @@
 """Runs the pipeline on three brokers, kills one of them, checks every table, and writes the report. run.sh passes the arguments.
 
-usage: pipeline.py CAUDAL CAUDAL_LAKE RECOMMENDER JARS DIRECTORY
+usage: python3 -m examples.pipeline.pipeline CAUDAL CAUDAL_LAKE RECOMMENDER JARS DIRECTORY
 """
 
 import json
@@ -11,20 +11,16 @@ from contextlib import closing
 from dataclasses import astuple
 from pathlib import Path
 
-import connect
-import expected
-import lifeline
-import postgres
-import report
-import warehouse
-from brokers import Brokers
-from checks import check, say, wait_until
-from clients import Broken
-from duck import literal
-from evening import MINUTES, Evening, Subscription, Title, at, encode
-from flink import LOOPBACK, OPENS
-from programs import Program, Programs, print_logs
-from rest import Api
+from examples.pipeline import expected, report, warehouse
+from examples.pipeline.evening import MINUTES, Evening, Subscription, Title, at, encode
+from lake.tests.duck import literal
+from testbed import Broken, lifeline
+from tests.engines import connect, postgres
+from tests.engines.brokers import Brokers
+from tests.engines.checks import check, say, wait_until
+from tests.engines.flink import LOOPBACK, OPENS
+from tests.engines.programs import Program, Programs, print_logs
+from tests.engines.rest import Api
 
 HERE = Path(__file__).resolve().parent
 SEED = 1
@@ -114,7 +110,7 @@ class Pipeline:
         self.play(0, KILL - 10)
         self.wait_for_minute(KILL - 15)
         self.play(KILL - 10, KILL)
-        victim = self.brokers.leader(0, topic="activity")
+        victim = self.brokers.leader("activity", 0)
         victim.kill()
         say(f"killed broker {victim.node}, the leader of activity[0]")
         self.play(KILL, RESTART)

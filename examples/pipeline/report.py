@@ -3,9 +3,9 @@
 from html import escape
 from pathlib import Path
 
-from charts import bars, lines
-from evening import START
-from expected import Row
+from examples.pipeline.charts import bars, lines
+from examples.pipeline.evening import START
+from examples.pipeline.expected import Row
 
 
 def card(question: str, note: str, chart: str) -> str:

@@ -33,4 +33,4 @@ fetch flink-sql "$here/pom.xml"
 
 output=${1:-$root/target/pipeline}
 if [ $# -eq 0 ]; then rm -rf "$output"; fi
-python3 "$here/pipeline.py" "$CAUDAL_BIN" "$CAUDAL_LAKE_BIN" "$RECOMMENDER_BIN" "$kept" "$output"
+python3 -m examples.pipeline.pipeline "$CAUDAL_BIN" "$CAUDAL_LAKE_BIN" "$RECOMMENDER_BIN" "$kept" "$output"

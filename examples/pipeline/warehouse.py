@@ -4,10 +4,11 @@ from collections import Counter
 from contextlib import closing
 from pathlib import Path
 
-import duck
-from checks import wait_until
 from duckdb import DuckDBPyConnection, Error
-from expected import Row
+
+from examples.pipeline.expected import Row
+from lake.tests import duck
+from tests.engines.checks import wait_until
 
 
 def scan(tables: Path, name: str) -> str:

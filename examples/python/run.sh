@@ -9,11 +9,11 @@ source "$here/../brokers.sh"
 python3 -m venv "$scratch/venv"
 # shellcheck disable=SC2086 # several arguments
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check ${PIP_ARGS:-} 'grpcio>=1.66,<2' 'grpcio-tools>=1.66,<2'
+packages=$("$scratch/venv/bin/python" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 "$scratch/venv/bin/python" -m grpc_tools.protoc -I "$root/proto" \
-    --python_out="$scratch" --grpc_python_out="$scratch" "$root"/proto/caudal/v1/*.proto
+    --python_out="$packages" --grpc_python_out="$packages" "$root"/proto/caudal/v1/*.proto
 
 run() {
-    export PYTHONPATH="$scratch:$here" PYTHONDONTWRITEBYTECODE=1
     # As on many desks: a proxy for the web, which leads to no broker. Nobody listens on port 9.
     export http_proxy=http://127.0.0.1:9
     "$scratch/venv/bin/python" "$here/produce_fetch.py" "$@"

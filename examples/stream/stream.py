@@ -1,25 +1,25 @@
-#!/usr/bin/env python3
 """Apache Flink counts the flights of each day and airport while they are written, and while brokers die.
 
-usage: stream.py CAUDAL FLIGHTS_CSV_ZIP FOLDER JAVA_COMMAND...      run.sh gets them all
+usage: python3 -m examples.stream.stream CAUDAL FLIGHTS_CSV_ZIP FOLDER JAVA_COMMAND...      run.sh gets them all
 
 `caudal produce` writes the flights in the order of their days; `Departures.java` reads them by Flink's Kafka connector, sums them
 up by windows of a day, and writes the sums to another topic. The broker that leads a partition of the flights is killed twice. What
 the job wrote must be what the file says.
 """
 
-import signal
 import subprocess
 import sys
 import zipfile
 from collections import Counter
+from contextlib import closing
 
-from broker import Caudal, fail, three, wait_until
-from producer import TOPIC, Producer
-from three import PER_SECOND, kill, leader, wait_until_well
-from verdict import PARTITIONS, check
+from examples.flights.producer import TOPIC, Producer
+from examples.flights.three import PER_SECOND, WATCHED, kill, wait_until_well
+from examples.flights.verdict import PARTITIONS, check, run_example
+from testbed import Broken, in_folder
 
 DAYS = "departures"
+JOB_SECONDS = 300  # for each step of the job
 YEAR, MONTH, DAY, ORIGIN, MILES = 0, 1, 2, 12, 15  # columns
 LATER = ",".join(["2014", "1", "1", *["NA"] * 9, "JFK", "LAX", "NA", "0", *["NA"] * 3])
 
@@ -40,52 +40,48 @@ def totals(lines):
     return {key: f"{flights[key]} {miles[key]}" for key in flights}
 
 
-def written(caudal):
+def written(cluster):
     """What the job has written, by day and airport: each line, however often it is there."""
     found = {}
-    for line in caudal.run("consume", DAYS, "-o", "start", "-e", "-f", r"%v\n").decode().splitlines():
+    for line in cluster.must("consume", DAYS, "-o", "start", "-e", "-f", r"%v\n").decode().splitlines():
         date, origin, sums = line.split(" ", 2)
         found.setdefault(f"{date} {origin}", set()).add(sums)
     return found
 
 
-def end_last_day(caudal):
+def end_last_day(cluster):
     """Flink works out a day when it has seen a later one in every partition."""
-    child = caudal.spawn("produce", TOPIC, "-f", r"%p\t%v\n", stdin=subprocess.PIPE)
+    child = cluster.caudal("produce", TOPIC, "-f", r"%p\t%v\n", stdin=subprocess.PIPE)
     child.communicate("".join(f"{partition}\t{LATER}\n" for partition in range(PARTITIONS)).encode())
     if child.returncode != 0:
-        fail(f"caudal produce ended with {child.returncode}")
+        raise Broken(f"caudal produce ended with {child.returncode}")
 
 
-def journey(binary, lines, folder, brokers, java):
-    for broker in brokers:
-        broker.spawn()
-    for broker in brokers:
-        broker.wait_until_ready()
-    caudal = Caudal(binary, ",".join(broker.address for broker in brokers))
-    caudal.run("topic", "create", TOPIC, "-p", str(PARTITIONS), "-r", "3")
-    caudal.run("topic", "create", DAYS, "-p", "3", "-r", "3")
-    command = [*java, "Departures", ",".join(broker.kafka for broker in brokers), TOPIC, DAYS, f"{folder}/checkpoints"]
+def journey(cluster, lines, folder, java):
+    cluster.start()
+    cluster.must("topic", "create", TOPIC, "-p", str(PARTITIONS), "-r", "3")
+    cluster.must("topic", "create", DAYS, "-p", "3", "-r", "3")
+    command = [*java, "Departures", cluster.addresses("kafka"), TOPIC, DAYS, f"{folder}/checkpoints"]
     with open(f"{folder}/job.log", "w") as log:
         job = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-    producer = Producer(caudal, lines, {}, PER_SECOND // 3)
+    producer = Producer(cluster, lines, {}, PER_SECOND // 3)
     try:
         for part in (1, 2):
             producer.wait_for(len(lines) * part // 4)
-            wait_until("the job writes", lambda: job.poll() is not None or written(caudal))
-            broker = leader(caudal, brokers)
+            cluster.wait_until("the job writes", lambda: job.poll() is not None or written(cluster))
+            broker = cluster.leader(TOPIC, WATCHED)
             kill(broker, producer, lines, f"node {broker.node}, which leads a partition that the job reads")
-            seen = len(written(caudal))
-            wait_until("the job goes on", lambda seen=seen: job.poll() is not None or len(written(caudal)) > seen)
+            seen = len(written(cluster))
+            cluster.wait_until("the job goes on", lambda seen=seen: job.poll() is not None or len(written(cluster)) > seen)
             check("the job goes on without it", job.poll() is None)
             broker.start()
-            wait_until_well(caudal)
+            wait_until_well(cluster)
         producer.wait_for_the_end()
-        end_last_day(caudal)
+        end_last_day(cluster)
         wanted = totals(lines)
-        wait_until("every day is written", lambda: job.poll() is not None or len(written(caudal)) >= len(wanted))
+        cluster.wait_until("every day is written", lambda: job.poll() is not None or len(written(cluster)) >= len(wanted))
         check("the job is still running", job.poll() is None)
-        found = written(caudal)
+        found = written(cluster)
         check(f"{len(wanted)} sums, of 365 days and 3 airports", found.keys() == wanted.keys())
         check(f"{len(lines)} flights in them, and every sum is right", found == {key: {sums} for key, sums in wanted.items()})
     except BaseException:
@@ -100,22 +96,14 @@ def journey(binary, lines, folder, brokers, java):
 
 def main():
     binary, archive, folder, *java = sys.argv[1:]
-    # So that brokers are ended whoever ends this.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     with zipfile.ZipFile(archive) as z:
         lines = sorted(z.read("flights.csv").splitlines()[1:], key=day)
     if not lines:
-        fail("no flights in the file")
-    brokers = three(binary, folder, kafka=True)
-    try:
-        journey(binary, lines, folder, brokers, java)
-    finally:
-        for broker in brokers:
-            broker.close()
+        raise Broken("no flights in the file")
+    with closing(in_folder(binary, folder, 3, listeners=["kafka"])) as cluster:
+        cluster.patience = JOB_SECONDS
+        journey(cluster, lines, folder, java)
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except KeyboardInterrupt:
-        sys.exit(130)
+    run_example(main)

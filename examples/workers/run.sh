@@ -3,20 +3,11 @@
 # CAUDAL_BIN and WORKER_BIN name binaries; without them, they are built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$(cd "$here/../.." && pwd)
+# shellcheck source=testbed/env.sh
+source "$here/../../testbed/env.sh"
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
-target=${CARGO_TARGET_DIR:-$root/target}
-if [ -z "${CAUDAL_BIN:-}" ]; then
-    (cd "$root" && cargo build --locked --bin caudal)
-    CAUDAL_BIN=$target/debug/caudal
-fi
-if [ -z "${WORKER_BIN:-}" ]; then
-    (cd "$root" && cargo build --locked -p caudal-client --example worker)
-    WORKER_BIN=$target/debug/examples/worker
-fi
-
-# Brokers and the command line as the flights start them.
-export PYTHONPATH=$root/examples/flights PYTHONDONTWRITEBYTECODE=1
-python3 "$here/workers.py" "$CAUDAL_BIN" "$WORKER_BIN" "$scratch"
+use_caudal
+use_binary WORKER_BIN debug/examples/worker --example worker
+python3 -m examples.workers.workers "$CAUDAL_BIN" "$WORKER_BIN" "$scratch"

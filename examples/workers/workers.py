@@ -6,8 +6,8 @@ import subprocess
 import sys
 import threading
 
-from broker import PATIENCE, Broker, Caudal, fail, wait_until
-from verdict import check
+from examples.flights.verdict import check, run_example
+from testbed import PATIENCE, Broken, in_folder, wait_until
 
 TOPIC, PARTITIONS, ORDERS = "orders", 12, 12_000
 
@@ -37,9 +37,9 @@ class Worker:
 class Orders:
     """Orders come in all the time, until somebody says that it is enough."""
 
-    def __init__(self, caudal):
+    def __init__(self, cluster):
         self.sent, self.enough = [], threading.Event()
-        self.produce = caudal.spawn("produce", TOPIC, "-f", r"%k %v\n", stdin=subprocess.PIPE)
+        self.produce = cluster.caudal("produce", TOPIC, "-f", r"%k %v\n", stdin=subprocess.PIPE)
         self.thread = threading.Thread(target=self.come, daemon=True)
         self.thread.start()
 
@@ -56,11 +56,11 @@ class Orders:
         self.enough.set()
         self.thread.join()
         if self.produce.wait(PATIENCE) != 0:
-            fail("caudal produce failed")
+            raise Broken("caudal produce failed")
 
 
-def share(caudal, workers):
-    orders = Orders(caudal)
+def share(cluster, workers):
+    orders = Orders(cluster)
 
     def handled():
         return {value for worker in workers for _, _, value in list(worker.handled)}
@@ -93,19 +93,18 @@ def share(caudal, workers):
         for partition, offset, _ in worker.handled:
             offsets[partition].append(offset)
         if any(places != sorted(places) for places in offsets.values()):
-            fail("a worker handled orders of one partition out of order")
+            raise Broken("a worker handled orders of one partition out of order")
 
 
-def main(binary, worker, folder):
-    broker, workers = Broker(binary, f"{folder}/data"), []
+def main():
+    binary, worker, folder = sys.argv[1:]
+    [broker], workers = in_folder(binary, folder, 1).brokers, []
     try:
         broker.start()
-        caudal = Caudal(binary, broker.address)
-        caudal.run("topic", "create", TOPIC, "-p", str(PARTITIONS))
+        broker.must("topic", "create", TOPIC, "-p", str(PARTITIONS))
         workers += [Worker(worker, broker.address) for _ in range(3)]
-        share(caudal, workers)
-        broker.terminate()
-        broker.wait_for_the_end()
+        share(broker, workers)
+        broker.stop()
     finally:
         for worker in workers:
             if worker.process.poll() is None:
@@ -113,4 +112,5 @@ def main(binary, worker, folder):
         broker.close()
 
 
-main(*sys.argv[1:])
+if __name__ == "__main__":
+    run_example(main)

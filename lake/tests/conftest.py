@@ -5,10 +5,11 @@ import os
 from contextlib import closing
 
 import pytest
-import s3
-from clients import Broker
-from harness import Lake
-from programs import Programs, print_logs
+
+from lake.tests import s3
+from lake.tests.harness import Lake
+from testbed import Broker
+from tests.engines.programs import Programs, print_logs
 
 NUMBERS = itertools.count()
 

@@ -6,12 +6,12 @@ import subprocess
 import urllib.request
 from contextlib import closing
 
-import duck
-import s3
-from checks import wait_until
-from clients import PATIENCE
 from duckdb import Error
 from pyiceberg.table import StaticTable
+
+from lake.tests import duck, s3
+from testbed import PATIENCE
+from tests.engines.checks import wait_until
 
 
 def as_bytes(value):

@@ -4,10 +4,10 @@ import os
 import subprocess
 from contextlib import contextmanager
 
-import lifeline
-from checks import wait_until
-from cluster import free_ports
 from pyarrow.fs import S3FileSystem
+
+from testbed import free_ports, lifeline
+from tests.engines.checks import wait_until
 
 BUCKET, USER, PASSWORD, REGION = "tables", "test-user", "test-password", "us-east-1"
 

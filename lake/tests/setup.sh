@@ -12,9 +12,8 @@ if [ -z "${CAUDAL_LAKE_BIN:-}" ]; then
     build_in_lake --bin caudal-lake
     CAUDAL_LAKE_BIN=$lake_target/debug/caudal-lake
 fi
-CAUDAL_BIN=$(realpath "$(command -v "$CAUDAL_BIN")")
 CAUDAL_LAKE_BIN=$(realpath "$(command -v "$CAUDAL_LAKE_BIN")")
-export CAUDAL_BIN CAUDAL_LAKE_BIN PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$root/tests/faults:$root/tests/engines:$root/lake/tests
+export CAUDAL_LAKE_BIN
 
 # use_python REQUIREMENTS: puts a virtual environment with these packages first in PATH. It is kept in the target directory.
 use_python() {

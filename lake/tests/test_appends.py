@@ -4,7 +4,7 @@ import json
 from datetime import datetime, timezone
 from decimal import Decimal
 
-from checks import wait_until
+from tests.engines.checks import wait_until
 
 NOON = datetime(2026, 3, 6, 12, tzinfo=timezone.utc)
 

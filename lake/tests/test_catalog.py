@@ -1,11 +1,12 @@
 """Readers find the tables through the REST catalog, and through the queries of `status`."""
 
 import pytest
-from checks import wait_until
-from harness import in_order
 from pyiceberg.catalog.rest import RestCatalog
 from pyiceberg.exceptions import NoSuchTableError
-from rest import Api
+
+from lake.tests.harness import in_order
+from tests.engines.checks import wait_until
+from tests.engines.rest import Api
 
 
 def test_duckdb_and_pyiceberg_read_through_the_catalog(lake):

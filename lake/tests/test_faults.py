@@ -8,10 +8,10 @@ import signal
 import time
 from collections import Counter
 
-from checks import check, say, wait_until
-from cluster import free_ports
-from harness import metric
-from load import Load
+from lake.tests.harness import metric
+from testbed import free_ports
+from tests.engines.checks import check, say, wait_until
+from tests.engines.load import Load
 
 FAULTS = int(os.environ.get("CAUDAL_LAKE_FAULTS", "5"))
 COPIES, PARTITIONS = 3, 3

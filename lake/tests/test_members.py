@@ -6,11 +6,11 @@ import signal
 from contextlib import closing
 
 import pytest
-from checks import wait_until
-from clients import PATIENCE, Broker
-from cluster import free_ports
 from confluent_kafka import Producer
-from harness import Lake, metric
+
+from lake.tests.harness import Lake, metric
+from testbed import PATIENCE, Broker, free_ports
+from tests.engines.checks import wait_until
 
 KAFKA = f"127.0.0.1:{free_ports(1)[0]}"
 

@@ -7,8 +7,9 @@ from decimal import Decimal
 
 import fastavro
 import pytest
-from checks import wait_until
-from mock_server import serving
+
+from lake.tests.mock_server import serving
+from tests.engines.checks import wait_until
 
 
 class Registry:

@@ -1,8 +1,8 @@
 """If continuing would lose or duplicate rows, caudal-lake stops and names the cause."""
 
-import s3
-from harness import Lake
-from mock_server import serving
+from lake.tests import s3
+from lake.tests.harness import Lake
+from lake.tests.mock_server import serving
 
 
 def test_retention_that_overtakes_the_table_stops_it_until_the_gap_is_accepted(lake):

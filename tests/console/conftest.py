@@ -6,10 +6,11 @@ import shutil
 from pathlib import Path
 
 import pytest
-from clients import PATIENCE
 from playwright.sync_api import expect, sync_playwright
-from sites import Site
-from tabs import SERVED, Tab
+
+from testbed import PATIENCE
+from tests.console.sites import Site
+from tests.console.tabs import SERVED, Tab
 
 ROUTES = Path(__file__).parents[2] / "broker/console/src/routes.rs"
 

@@ -8,5 +8,4 @@ source "$here/../../examples/brokers.sh"
 
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check playwright==1.66.1 pytest==9.2.0 confluent-kafka==2.16.2
-export CAUDAL_BIN PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../faults
-"$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" "$here" "${@:---every-route}"
+"$scratch/venv/bin/pytest" --basetemp "$scratch/pytest" "$here" "${@:---every-route}"

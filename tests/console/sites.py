@@ -2,31 +2,21 @@
 
 import os
 import subprocess
-import time
 from unittest import mock
 
-import clients
-import cluster
 from confluent_kafka import Producer
+
+from testbed import Cluster, in_folder, wait_until
 
 ADMIN, PASSWORD = "admin", "pässword & more+1"
 
 
-def eventually(what, condition):
-    """The first true result of `condition`."""
-    deadline = time.monotonic() + clients.PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.1)
-    return result
-
-
-class Site(cluster.Cluster):
+class Site(Cluster):
     """A cluster whose commands run as the operator. The console is that of the first broker."""
 
     def __init__(self, directory, count, settings=()):
         binary = os.environ["CAUDAL_BIN"]
-        super().__init__(cluster.in_folder(binary, directory, count, ["kafka.listen=127.0.0.1:0", *settings]).brokers)
+        super().__init__(in_folder(binary, directory, count, ["kafka.listen=127.0.0.1:0", *settings]).brokers)
         self.directory, self.key, self.kafka = directory, None, {}
 
     def __enter__(self):
@@ -71,11 +61,11 @@ class Site(cluster.Cluster):
             code, out, _ = self.run("cluster", "health")
             return code != 0 and b"node-down" in out and b"no-leader" not in out
 
-        eventually("the other brokers have taken over", has_failed_over)
+        wait_until("the other brokers have taken over", has_failed_over)
         return victim
 
     def kafka_settings(self):
-        return {"bootstrap.servers": ",".join(broker.ready["kafka"] for broker in self.brokers), **self.kafka}
+        return {"bootstrap.servers": self.addresses("kafka"), **self.kafka}
 
     def producer(self, settings=()):
         return Producer({**self.kafka_settings(), "enable.idempotence": True, "log_level": 0, **dict(settings)})

@@ -3,7 +3,9 @@
 from urllib.parse import urlsplit
 
 from playwright.sync_api import expect
-from sites import ADMIN, PASSWORD, eventually
+
+from testbed import wait_until
+from tests.console.sites import ADMIN, PASSWORD
 
 # The method and path of every request that the console has served successfully.
 SERVED = set()
@@ -54,7 +56,7 @@ class Tab:
         """Reloads a page during an election, and until the broker has learned of a new topic."""
         temporary = (404, 503) if response.request.method == "GET" else (503,)
         if response.status in temporary:
-            eventually(f"{response.url} is available", lambda: self.page.reload().status not in temporary)
+            wait_until(f"{response.url} is available", lambda: self.page.reload().status not in temporary)
 
     def field(self, label):
         return self.page.get_by_label(label, exact=True).filter(visible=True)
@@ -89,7 +91,7 @@ class Tab:
             self.page.reload()
             return False
 
-        eventually(f"{self.page.url} shows {texts}", is_shown)
+        wait_until(f"{self.page.url} shows {texts}", is_shown)
 
     def rows(self, table):
         return self.page.get_by_role("table", name=table, exact=True).locator("> tbody > tr")

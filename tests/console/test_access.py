@@ -5,7 +5,9 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from playwright.sync_api import expect
-from sites import PASSWORD, Site, eventually
+
+from testbed import wait_until
+from tests.console.sites import PASSWORD, Site
 
 
 @contextmanager
@@ -99,6 +101,6 @@ def test_the_policy_blocks_injected_markup_and_the_tests_notice_errors(tab):
         tab.page.wait_for_timeout(10)
         return all(any(text in error for error in tab.errors) for text in ("script-src", "img-src", "planted"))
 
-    eventually("the errors are noticed", are_noticed)
+    wait_until("the errors are noticed", are_noticed)
     assert tab.page.evaluate("window.ran") is None
     tab.errors.clear()

@@ -2,10 +2,10 @@
 
 from urllib.parse import quote
 
-from clients import PATIENCE
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
-from sites import eventually
+
+from testbed import PATIENCE, wait_until
 
 # Characters that mean something in HTML, in a URL and in a shell.
 AWKWARD = "<img src=x onerror=alert(1)> a/b?c=d&e#f 'g\" $h ü"
@@ -16,7 +16,7 @@ def test_a_group_shows_its_members_and_lag(tab, site, topic):
     settings = {"group.id": AWKWARD, "client.id": "<b>client</b>", "auto.offset.reset": "earliest", "enable.auto.commit": False}
     consumer = Consumer({**site.kafka_settings(), **settings, "log_level": 0})
     consumer.subscribe([topic])
-    first = eventually("a record arrives", lambda: (message := consumer.poll(1)) is not None and not message.error() and message)
+    first = wait_until("a record arrives", lambda: (message := consumer.poll(1)) is not None and not message.error() and message)
     consumer.commit(first, asynchronous=False)
 
     tab.open("groups")
@@ -71,4 +71,4 @@ def test_an_open_transaction_is_found_and_aborted(tab, site, topic):
     tab.confirm(AWKWARD, "Abort transaction")
     tab.follow("Back to transactions")
     tab.reload_until("No open transactions")
-    eventually("consumers pass the transaction", lambda: site.values(topic) == ["behind it"])
+    wait_until("consumers pass the transaction", lambda: site.values(topic) == ["behind it"])

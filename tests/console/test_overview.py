@@ -1,7 +1,8 @@
 """The overview, the security pages, and what all pages have in common."""
 
 from playwright.sync_api import expect
-from sites import ADMIN
+
+from tests.console.sites import ADMIN
 
 
 def test_the_overview_shows_problems_brokers_and_charts(tab, site):

@@ -4,7 +4,8 @@ import shlex
 from urllib.parse import quote
 
 from playwright.sync_api import expect
-from test_groups import AWKWARD
+
+from tests.console.test_groups import AWKWARD
 
 
 def figure(tab, label):

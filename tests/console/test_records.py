@@ -2,8 +2,9 @@
 
 import json
 
-from clients import PATIENCE
 from playwright.sync_api import expect
+
+from testbed import PATIENCE
 
 MARKUP = "</pre></td><script>alert(1)</script><img src=x onerror=alert(2)>"
 

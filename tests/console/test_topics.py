@@ -3,7 +3,8 @@
 import shlex
 
 from playwright.sync_api import expect
-from sites import eventually
+
+from testbed import wait_until
 
 
 def test_a_topic_is_created_listed_and_described(tab, site):
@@ -47,7 +48,7 @@ def test_a_setting_is_changed_and_partitions_are_added(tab, site, topic):
     tab.press("Preview")
     tab.press("Add partitions")
     tab.shows("for a total of 3")
-    eventually("there are three", lambda: len(site.json("cluster", "partitions", topic)["partitions"]) == 3)
+    wait_until("there are three", lambda: len(site.json("cluster", "partitions", topic)["partitions"]) == 3)
 
 
 def test_a_trim_needs_the_name_and_equals_its_command(tab, site, topic):
@@ -80,4 +81,4 @@ def test_a_deletion_spares_a_topic_that_was_created_again(tab, site, topic):
     tab.open(f"topics/{topic}/delete")
     tab.confirm(topic, "Delete topic")
     tab.shows(f"Deleted topic {topic}")
-    eventually("the topic is gone", lambda: site.run("topic", "describe", topic)[0] != 0)
+    wait_until("the topic is gone", lambda: site.run("topic", "describe", topic)[0] != 0)

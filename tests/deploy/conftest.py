@@ -1,8 +1,9 @@
 """The fixtures of the deployment checks."""
 
-import network
 import pytest
-from containers import Engine
+
+from tests.deploy.containers import Engine
+from tests.faults import network
 
 # Each start of a container takes a new address, as in Kubernetes.
 ADDRESSES = 14

@@ -4,12 +4,11 @@ import os
 import re
 import shutil
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
 
-import lifeline
+from testbed import lifeline, wait_until
 
 PACKAGES = Path(__file__).resolve().parents[2] / "packages"
 BINARY = Path(os.environ["CAUDAL_BIN"])
@@ -28,10 +27,7 @@ def run(*command, **options):
 
 
 def until(what, holds):
-    deadline = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < deadline, f"gave up waiting until {what}"
-        time.sleep(0.05)
+    wait_until(what, holds, seconds=PATIENCE)
 
 
 def get(url, headers=(), context=None):

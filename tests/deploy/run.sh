@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Checks the Helm chart, the Compose file and the release archive. No container engine is used: the rendered commands run in
 # namespaces. Needs root, kcat, and helm and docker-compose in PATH or micromamba to install them.
-# usage: CAUDAL_BIN=BINARY run.sh [PYTEST_ARGUMENT…]
+# usage: run.sh [PYTEST_ARGUMENT…]
+# CAUDAL_BIN names a binary; without it, one is built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-CAUDAL_BIN=$(realpath "${CAUDAL_BIN:?set it to a caudal binary}")
-export CAUDAL_BIN PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../faults
+# shellcheck source=testbed/env.sh
+source "$here/../../testbed/env.sh"
+use_caudal
 
-why=$(python3 -c 'import network; print(network.unusable() or "")')
+why=$(python3 -c 'from tests.faults import network; print(network.unusable() or "")')
 if [ -n "$why" ]; then
     echo "!!! SKIPPED: the deployment checks: $why"
     exit
@@ -24,4 +26,4 @@ python3 -m venv "$scratch/venv"
 
 # All mounts and processes end with these namespaces.
 unshare --mount --net --pid --fork --kill-child --mount-proc \
-    "$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" "$here" "$@"
+    "$scratch/venv/bin/pytest" --basetemp "$scratch/pytest" "$here" "$@"

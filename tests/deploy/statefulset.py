@@ -5,7 +5,8 @@ import os
 import re
 
 import yaml
-from containers import PACKAGES, WORKDIR, Container, get, run, until
+
+from tests.deploy.containers import PACKAGES, WORKDIR, Container, get, run, until
 
 CHART = PACKAGES / "helm"
 REQUIRED = {"image": {"repository": "caudal"}, "clusterKeySecret": "caudal-key"}

@@ -5,8 +5,9 @@ import re
 
 import kubernetes_validate
 import pytest
-from containers import BINARY, PACKAGES, run
-from statefulset import CHART, REQUIRED, arguments, render
+
+from tests.deploy.containers import BINARY, PACKAGES, run
+from tests.deploy.statefulset import CHART, REQUIRED, arguments, render
 
 EVERY_VALUE = {
     "image": {"repository": "images.example.org/caudal", "tag": "1", "pullPolicy": "Always", "pullSecrets": [{"name": "login"}]},

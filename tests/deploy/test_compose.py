@@ -7,7 +7,8 @@ import socket
 import threading
 
 import pytest
-from containers import BINARY, PACKAGES, USER, WORKDIR, Container, get, run, until
+
+from tests.deploy.containers import BINARY, PACKAGES, USER, WORKDIR, Container, get, run, until
 
 RECORDS = [str(number) for number in range(100)]
 

@@ -9,8 +9,9 @@ import subprocess
 import threading
 
 import pytest
-from containers import PATIENCE, Container, get, run, until
-from statefulset import StatefulSet
+
+from tests.deploy.containers import PATIENCE, Container, get, run, until
+from tests.deploy.statefulset import StatefulSet
 
 PASSWORD = "only-for-this-test"
 

@@ -4,7 +4,8 @@ import os
 import shutil
 
 import pytest
-from containers import BINARY, PACKAGES, run
+
+from tests.deploy.containers import BINARY, PACKAGES, run
 
 SCRIPT = PACKAGES / "release.sh"
 

@@ -3,9 +3,9 @@
 import signal
 import socket
 
-from checks import say, wait_until
-from cluster import free_ports
-from programs import output
+from testbed import free_ports
+from tests.engines.checks import say, wait_until
+from tests.engines.programs import output
 
 USER, PASSWORD = "migration", "a-test-password"
 SINGLE_BROKER = {

@@ -3,10 +3,9 @@
 import signal
 import time
 
-import clients
-from checks import check, say, wait_until
-from cluster import Cluster, free_ports, loopback_settings
-from topics import Topics, newest
+from testbed import Cluster, free_ports, in_folder
+from tests.engines.checks import check, say, wait_until
+from tests.engines.topics import Topics, newest
 
 # A topic with these settings is cleaned up to its end within seconds.
 EAGER = {"segment.ms": 1000, "max.compaction.lag.ms": 2000, "min.compaction.lag.ms": 0, "min.cleanable.dirty.ratio": 0.01}
@@ -18,12 +17,10 @@ def flags(flag, settings):
 
 class Brokers(Cluster):
     def __init__(self, binary, directory):
+        super().__init__(in_folder(binary, directory, 3).brokers)
         listeners = [f"127.0.0.1:{port}" for port in free_ports(3)]
-        brokers = []
-        for number, (settings, listener) in enumerate(zip(loopback_settings(3), listeners), 1):
-            data = f"{directory}/broker{number}"
-            brokers.append(clients.Broker(binary, data, f"{data}.log", (), [*settings, f"kafka.listen={listener}"]))
-        super().__init__(brokers)
+        for broker, listener in zip(self.brokers, listeners):
+            broker.settings.append(f"kafka.listen={listener}")
         self.bootstrap = ",".join(listeners)
         self.topics = Topics(self.bootstrap)
 
@@ -54,15 +51,13 @@ class Brokers(Cluster):
         """Kills the leader of partition 0, and restarts it. The partition must grow by `count` records before, between and after."""
         self.wait_for_records(topic, count)
         self.wait_until_well()
-        partitions = self.json("cluster", "partitions", topic)["partitions"]
-        node = next(one["leader_node"] for one in partitions if one["partition"] == 0)
-        leader = next(broker for broker in self.brokers if broker.node == node)
+        leader = self.leader(topic, 0)
         leader.kill()
-        say(f"killed broker {node}, the leader of {topic}[0]")
+        say(f"killed broker {leader.node}, the leader of {topic}[0]")
         self.wait_for_records(topic, count)
         leader.start()
         self.wait_until_well()
-        say(f"broker {node} is in sync again")
+        say(f"broker {leader.node} is in sync again")
         self.wait_for_records(topic, count)
 
     def kill_in_transaction(self, program, topic):

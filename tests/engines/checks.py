@@ -2,7 +2,7 @@
 
 import time
 
-from clients import PATIENCE, Broken
+from testbed import Broken, waiting
 
 _STARTED = time.monotonic()
 
@@ -31,11 +31,15 @@ def check(what, actual, expected=True):
 
 def wait_until(what, probe, expected=True):
     """Calls `probe` until it returns `expected`."""
-    deadline = time.monotonic() + PATIENCE
-    while (actual := probe()) != expected:
+    actual = None
+
+    def is_expected():
+        nonlocal actual
+        if (actual := probe()) == expected:
+            return True
         for program in watched:
             program.must_be_running()
-        if time.monotonic() > deadline:
-            raise Broken(f"not true within {PATIENCE} s that {what}: {difference(actual, expected)}")
-        time.sleep(0.5)
+        return False
+
+    waiting.wait_until(what, is_expected, interval=0.5, details=lambda: difference(actual, expected))
     say(what)

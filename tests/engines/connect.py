@@ -4,11 +4,11 @@ import itertools
 import json
 import random
 
-import postgres
-from brokers import EAGER
-from checks import check, wait_until
-from load import Load
-from rest import Api
+from tests.engines import postgres
+from tests.engines.brokers import EAGER
+from tests.engines.checks import check, wait_until
+from tests.engines.load import Load
+from tests.engines.rest import Api
 
 TOPIC = "shop.public.stock"
 INTERNAL = {"config": "connect-configs", "offset": "connect-offsets", "status": "connect-status"}

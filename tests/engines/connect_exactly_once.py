@@ -3,11 +3,11 @@
 import json
 from collections import Counter
 
-import postgres
-from checks import check
-from connect import ROWS, TOPIC, changes, connector_settings, start_worker, wait_for_copy, worker_settings
-from load import Load
-from rest import Api
+from tests.engines import postgres
+from tests.engines.checks import check
+from tests.engines.connect import ROWS, TOPIC, changes, connector_settings, start_worker, wait_for_copy, worker_settings
+from tests.engines.load import Load
+from tests.engines.rest import Api
 
 # Without the delay, the next worker takes over the tasks of the killed one at once.
 WORKER = {"exactly.once.source.support": "enabled", "scheduled.rebalance.max.delay.ms": 0}

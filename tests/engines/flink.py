@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from checks import check
-from load import Load
-from sales import Sales
+from tests.engines.checks import check
+from tests.engines.load import Load
+from tests.engines.sales import Sales
 
 JOB = Path(__file__).with_name("FlinkTotals.java")
 OPENS = [f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "util")]

@@ -1,6 +1,6 @@
 """Runs one scenario on a new cluster, and prints the end of every log if it fails. run.sh passes the arguments.
 
-usage: main.py SCENARIO CAUDAL JARS DIRECTORY [ARGUMENT…]
+usage: python3 -m tests.engines.main SCENARIO CAUDAL JARS DIRECTORY [ARGUMENT…]
 """
 
 import importlib
@@ -8,16 +8,15 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-import lifeline
-from brokers import Brokers
-from checks import say
-from clients import Broken
-from programs import Programs, print_logs
+from testbed import Broken, lifeline
+from tests.engines.brokers import Brokers
+from tests.engines.checks import say
+from tests.engines.programs import Programs, print_logs
 
 
 def main():
     name, binary, jars, path, *arguments = sys.argv[1:]
-    scenario, directory = importlib.import_module(name), Path(path)
+    scenario, directory = importlib.import_module(f"tests.engines.{name}"), Path(path)
     directory.mkdir()
     try:
         with closing(Brokers(binary, directory)) as brokers, closing(Programs(Path(jars), directory)) as programs:

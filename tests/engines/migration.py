@@ -11,12 +11,12 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from apache import Apache
-from checks import check, say, wait_until
-from load import Load
-from mirror import updates
-from programs import output
-from topics import Topics
+from tests.engines.apache import Apache
+from tests.engines.checks import check, say, wait_until
+from tests.engines.load import Load
+from tests.engines.mirror import updates
+from tests.engines.programs import output
+from tests.engines.topics import Topics
 
 RETENTION_MS = 30 * 86_400_000
 COMPACTED = ["cleanup.policy=compact", "segment.bytes=1048576", "delete.retention.ms=3600000"]
@@ -48,7 +48,7 @@ class Clients:
     def consumers(self, protocol):
         """Starts the groups, and returns for each the topic that it reads."""
         # Like the Java program, it commits only what it has printed.
-        librdkafka = [sys.executable, "-m", "librdkafka_client", "consume", self.bootstrap]
+        librdkafka = [sys.executable, "-m", "tests.faults.librdkafka_client", "consume", self.bootstrap]
         commands = {
             ("java-classic", "orders"): [*self.java, "consume", "java-classic", "classic", "orders"],
             ("java-current", "invoices"): [*self.java, "consume", "java-current", protocol, "invoices"],

@@ -2,11 +2,11 @@
 
 import random
 
-from brokers import EAGER
-from checks import check, wait_until
-from load import Load
-from programs import output
-from topics import Topics
+from tests.engines.brokers import EAGER
+from tests.engines.checks import check, wait_until
+from tests.engines.load import Load
+from tests.engines.programs import output
+from tests.engines.topics import Topics
 
 SOURCE, COPY = "accounts", "old.accounts"
 INTERNAL = [f"mm2-{kind}.old.internal" for kind in ("configs", "offsets", "status")]

@@ -8,10 +8,9 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from checks import wait_until
-from clients import Broken
-from cluster import free_ports
-from programs import output
+from testbed import Broken, free_ports
+from tests.engines.checks import wait_until
+from tests.engines.programs import output
 
 
 class Database:

@@ -4,9 +4,8 @@ import signal
 import subprocess
 import sys
 
-import checks
-import lifeline
-from clients import PATIENCE, Broken
+from testbed import PATIENCE, Broken, lifeline
+from tests.engines import checks
 
 
 def output(*command, **options):

@@ -11,10 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 
-from checks import check, wait_until
-from clients import Broken
-from programs import output
-from rest import Api
+from testbed import Broken
+from tests.engines.checks import check, wait_until
+from tests.engines.programs import output
+from tests.engines.rest import Api
 
 JOURNAL = "kafkasql-journal"
 # The part of its API that is compatible with Confluent Schema Registry.

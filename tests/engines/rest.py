@@ -4,8 +4,7 @@ import json
 import urllib.error
 import urllib.request
 
-from clients import PATIENCE, Broken
-from cluster import free_ports
+from testbed import PATIENCE, Broken, free_ports
 
 # Ignores the proxies of the environment.
 _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -12,10 +12,8 @@ source "$engines/../kafka/both.sh"
 # shellcheck source=tests/engines/jars.sh
 source "$engines/jars.sh"
 
-export PYTHONPATH=$root/tests/faults
-
 # scenario MODULE [ARGUMENT…]
-scenario() { python3 "$engines/main.py" "$1" "$CAUDAL_BIN" "$kept" "$scratch/$name" "${@:2}"; }
+scenario() { python3 -m tests.engines.main "$1" "$CAUDAL_BIN" "$kept" "$scratch/$name" "${@:2}"; }
 
 # `with_both` also passes the address of a single Caudal broker; the scenario starts its own three.
 mirror_from() { scenario mirror "$1"; }

@@ -4,7 +4,7 @@ import random
 import time
 from collections import Counter
 
-from checks import wait_until
+from tests.engines.checks import wait_until
 
 WINDOW_MS = 600_000
 

@@ -5,10 +5,10 @@ import shutil
 import signal
 from pathlib import Path
 
-from brokers import EAGER
-from checks import check, wait_until
-from load import Load
-from sales import Sales
+from tests.engines.brokers import EAGER
+from tests.engines.checks import check, wait_until
+from tests.engines.load import Load
+from tests.engines.sales import Sales
 
 JOB = Path(__file__).with_name("SamzaTotals.java")
 CHANGELOG, CHECKPOINTS = "totals-changelog", "__samza_checkpoint_ver_1_for_totals_1"

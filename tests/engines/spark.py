@@ -8,9 +8,9 @@ import random
 import signal
 from pathlib import Path
 
-from checks import check, say, wait_until
-from load import Load
-from programs import output
+from tests.engines.checks import check, say, wait_until
+from tests.engines.load import Load
+from tests.engines.programs import output
 
 JOB = Path(__file__).with_name("SparkSessions.java")
 PACKAGES = "java.lang java.lang.invoke java.io java.net java.nio java.util java.util.concurrent sun.nio.ch sun.util.calendar"

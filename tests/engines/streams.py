@@ -6,10 +6,10 @@ The job is shut down gracefully, and its producer is idempotent, so its totals a
 import shutil
 from pathlib import Path
 
-from brokers import EAGER
-from checks import check, wait_until
-from load import Load
-from sales import Sales
+from tests.engines.brokers import EAGER
+from tests.engines.checks import check, wait_until
+from tests.engines.load import Load
+from tests.engines.sales import Sales
 
 JOB = Path(__file__).with_name("StreamsTotals.java")
 PRODUCTS, WINDOWS = "totals-products-changelog", "totals-windows-changelog"

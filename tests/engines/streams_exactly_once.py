@@ -1,9 +1,9 @@
 """Kafka Streams with `exactly_once_v2` keeps exact totals although a broker and the job are killed."""
 
-from checks import check
-from load import Load
-from sales import Sales
-from streams import JOB, WINDOWS, job_settings, wait_for_totals
+from tests.engines.checks import check
+from tests.engines.load import Load
+from tests.engines.sales import Sales
+from tests.engines.streams import JOB, WINDOWS, job_settings, wait_for_totals
 
 OUTPUTS = ("by-product", "by-window")
 # As a static member, the next instance need not wait for the session of the killed one to expire.

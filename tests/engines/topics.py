@@ -3,8 +3,8 @@
 import json
 from typing import NamedTuple
 
-from clients import Broken
-from programs import output
+from testbed import Broken
+from tests.engines.programs import output
 
 
 class Record(NamedTuple):

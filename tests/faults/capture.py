@@ -5,7 +5,7 @@ import socket
 import struct
 import threading
 
-import clients
+from testbed import Broken
 
 _ALL_PROTOCOLS, _SO_RCVBUFFORCE, _SOL_PACKET, _PACKET_STATISTICS = 3, 33, 263, 6
 _IPV4, _TCP = 0x0800, 6
@@ -35,7 +35,7 @@ class Capture:
         _, dropped = struct.unpack("II", self.socket.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))
         self.socket.close()
         if dropped and not failure:
-            raise clients.Broken(f"REJECTED: the capture missed {dropped} packets")
+            raise Broken(f"REJECTED: the capture missed {dropped} packets")
 
     def _read(self):
         while True:

@@ -1,11 +1,8 @@
-"""A broker as a process, producers that load it, a reader, and the history of what they saw.
+"""Producers that load a broker, a reader, and the history of what they saw.
 
 The history is the format of `tests/harness/history_text.rs`; the binary `check-history` checks it.
 """
 
-import functools
-import json
-import os
 import random
 import signal
 import subprocess
@@ -13,10 +10,9 @@ import threading
 import time
 import zlib
 
-import lifeline
+from testbed import PATIENCE, Broken
 
 TOPIC = "faults"
-PATIENCE = 120  # seconds, for anything that is waited for: it only ends a run that hangs
 RECORD = r"%p\t%o\t%v\n"
 SILENCE = 0.05  # seconds without an acknowledgement that are written down
 
@@ -25,10 +21,6 @@ SILENCE = 0.05  # seconds without an acknowledgement that are written down
 _SYNCS = "fsync,fdatasync,syncfs,sync_file_range,msync"
 WITHOUT_SYNC = ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null"]
 WITHOUT_SYNC += ["-e", f"trace={_SYNCS}", "-e", f"inject={_SYNCS}:retval=0"]
-
-
-class Broken(Exception):
-    """Something is not as it must be, apart from what the history's check finds."""
 
 
 class History:
@@ -55,109 +47,6 @@ class History:
         """Whether an acknowledged record was lost, and what check-history says."""
         code, said = self.check(binary)
         return code == 1 and "Lost {" in said, said
-
-
-class Door:
-    """Where clients come in: `address` is what they are told, `binary` what they run."""
-
-    def caudal(self, *arguments, **more):
-        environment = {**os.environ, "CAUDAL_BROKERS": self.address, "NO_COLOR": "1"}
-        return subprocess.Popen([self.binary, *arguments], env=environment, preexec_fn=lifeline.tie, **more)
-
-    def run(self, *arguments, stdin=b""):
-        """The exit code, stdout and stderr of a command."""
-        child = self.caudal(*arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-        try:
-            out, error = child.communicate(stdin, timeout=PATIENCE)
-        except subprocess.TimeoutExpired:
-            child.kill()
-            child.communicate()
-            raise Broken(f"caudal {' '.join(arguments)} did not end in {PATIENCE} s:\n{self.tail()}") from None
-        return child.returncode, out, error.decode(errors="replace")
-
-    def must(self, *arguments, stdin=b""):
-        code, out, error = self.run(*arguments, stdin=stdin)
-        if code != 0:
-            raise Broken(f"caudal {' '.join(arguments)} ended with {code}: {error}\n{self.tail()}")
-        return out
-
-    def json(self, *arguments):
-        return json.loads(self.must(*arguments, "--output", "json"))
-
-
-@functools.cache
-def without_kafka(binary):
-    """The flags that leave out the listener for Kafka's clients, whose port one broker of a machine can have. Brokers of
-    releases have none, and do not know the key."""
-    flags = ["--set", "kafka.listen="]
-    asked = [binary, "serve", *flags, "--check"]
-    return flags if subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True).returncode == 0 else []
-
-
-class Broker(Door):
-    """`caudal serve` over one folder. Unless its settings say otherwise every start takes a free port; `address` is
-    the latest."""
-
-    LISTENERS = ("grpc", "peer", "http")
-
-    def __init__(self, binary, data, log, wrap=(), settings=None):
-        self.binary, self.data, self.log, self.wrap = binary, data, log, list(wrap)
-        self.settings = settings or [f"{listener}.listen=127.0.0.1:0" for listener in self.LISTENERS]
-        self.process, self.address, self.node, self.window = None, None, None, None
-
-    def command(self):
-        command = [*self.wrap, self.binary, "serve", "--data-dir", self.data]
-        if not any(setting.startswith("kafka.listen=") for setting in self.settings):
-            command += without_kafka(self.binary)
-        for setting in self.settings:
-            command += ["--set", setting]
-        return command
-
-    def spawn(self):
-        with open(self.log, "a") as log:
-            self.process = subprocess.Popen(
-                self.command(),
-                **dict(stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True, preexec_fn=lifeline.tie),
-            )
-
-    def wait_until_ready(self):
-        bound = threading.Timer(PATIENCE, self.process.kill)
-        bound.start()
-        line = self.process.stdout.readline()
-        bound.cancel()
-        if not line.startswith("ready "):
-            raise Broken(f"the broker said {line!r} and ended with {self.process.wait(PATIENCE)}:\n{self.tail()}")
-        fields = dict(field.split("=", 1) for field in line.split()[1:])
-        self.address, self.node, self.window = fields["grpc"], int(fields["node"]), fields["http"]
-        self.ready = fields
-
-    def start(self):
-        self.spawn()
-        self.wait_until_ready()
-
-    def kill(self):
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
-
-    def stop(self):
-        self.process.terminate()
-        self.wait_for_the_end()
-
-    def wait_for_the_end(self):
-        code = self.process.wait(PATIENCE)
-        if code != 0:
-            raise Broken(f"an orderly stop ended with exit code {code}:\n{self.tail()}")
-
-    def ended(self):
-        return self.process.poll() is not None
-
-    def close(self):
-        if self.process and not self.ended():
-            self.kill()
-
-    def tail(self):
-        with open(self.log, errors="replace") as log:
-            return "".join(log.readlines()[-15:])
 
 
 class Producer:
@@ -238,6 +127,10 @@ class Producer:
         return code
 
 
+def create_topic(cluster, partitions, *options):
+    cluster.must("topic", "create", TOPIC, "-p", str(partitions), "-r", "3", *options)
+
+
 def load(broker, history, partitions, per_second=2000, timeout="10s", options=()):
     """A producer for each partition."""
     return [Producer(broker, history, [partition], per_second, timeout, options) for partition in range(partitions)]
@@ -285,6 +178,18 @@ def read_all(broker):
 
 def as_scan(lines):
     return b"scan\n" + b"".join(b"read\t" + line + b"\n" for line in lines) + b"end\n"
+
+
+def finish(cluster, producers, readers, history):
+    """Ends a run: everything is acknowledged, read once more, and the brokers stop in order."""
+    codes = [producer.finish() for producer in producers]
+    if any(codes):
+        raise Broken(f"producers ended with {codes}: {''.join(p.errors for p in producers)}")
+    lines = read_all(cluster)
+    for reader in readers:
+        reader.finish(history, len(lines))
+    history.add(as_scan(lines))
+    cluster.stop()
 
 
 class Reader:

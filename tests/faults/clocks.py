@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Three brokers of which one has a wrong clock, by minutes to years: nothing is deleted, forgotten or refused for it.
 
-usage: clocks.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.clocks CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 In each round the clock of one broker is set, while it runs or before it starts. The cluster must name it, let others lead,
 and go on; then the clock is right again. Producers and a reader live through all rounds, and a group at rest keeps its
@@ -17,10 +16,10 @@ import sys
 import tempfile
 import time
 
-import clients
-import lifeline
-import seeded
-from cluster import Cluster, finish, loopback_settings
+import testbed
+from testbed import Broken, Cluster, lifeline, loopback_settings
+from tests.faults import clients, seeded
+from tests.faults.clients import finish
 
 PARTITIONS = 3
 GROUP = "at-rest"
@@ -34,7 +33,7 @@ def unusable():
     return None if shutil.which("cc") else "needs cc"
 
 
-class Broker(clients.Broker):
+class Broker(testbed.Broker):
     """A broker whose clock can be set."""
 
     def __init__(self, binary, data, settings, library):
@@ -61,14 +60,6 @@ def start(binary, folder):
     return Cluster([Broker(binary, os.path.join(folder, f"broker{n}"), each, library) for n, each in settings])
 
 
-def wait_until(what, cluster, is_so):
-    until = time.monotonic() + clients.PATIENCE
-    while not is_so():
-        if time.monotonic() > until:
-            raise clients.Broken(f"{what}: not in {clients.PATIENCE} s\n{cluster.tail()}")
-        time.sleep(0.2)
-
-
 def is_named(cluster, broker):
     _, out, _ = cluster.run("cluster", "health", "--output", "json")
     return "clock-apart" in out.decode() and f"node {broker.node}" in out.decode()
@@ -87,12 +78,12 @@ def clock_round(cluster, producers):
     broker.set_clock(wrong)
     if restarts:
         cluster.start([broker])
-    wait_until(f"broker {broker.node} is named, {wrong} s off", cluster, lambda: is_named(others, broker))
-    wait_until(f"broker {broker.node} leads nothing", cluster, lambda: not leads(others, broker))
+    cluster.wait_until(f"broker {broker.node} is named, {wrong} s off", lambda: is_named(others, broker))
+    cluster.wait_until(f"broker {broker.node} leads nothing", lambda: not leads(others, broker))
     time.sleep(RETENTION_LOOKS)
     clients.wait_for_more_acks(cluster, producers, 50)
     if leads(others, broker):
-        raise clients.Broken(f"broker {broker.node} leads again with a clock {wrong} s off\n{cluster.tail()}")
+        raise Broken(f"broker {broker.node} leads again with a clock {wrong} s off\n{cluster.tail()}")
     broker.set_clock(0)
     cluster.wait_until_well()
     return f"broker {broker.node} {'started' if restarts else 'was'} {wrong} s off"
@@ -106,7 +97,7 @@ def committed(cluster):
 
 def run(cluster, history, count):
     cluster.start()
-    cluster.create_topic(PARTITIONS)
+    clients.create_topic(cluster, PARTITIONS)
     cluster.must("group", "seek", GROUP, "--to", "start", "--topic", clients.TOPIC, "--execute")
     before = committed(cluster)
     reader, producers = clients.Reader(cluster), clients.load(cluster, history, PARTITIONS, per_second=200)
@@ -115,7 +106,7 @@ def run(cluster, history, count):
         for number in range(count):
             print(f"round {number + 1}/{count}: {clock_round(cluster, producers)}", flush=True)
         if committed(cluster) != before:
-            raise clients.Broken(f"the group had committed {before}, and now {committed(cluster)}")
+            raise Broken(f"the group had committed {before}, and now {committed(cluster)}")
         finish(cluster, producers, [reader], history)
     finally:
         reader.close()

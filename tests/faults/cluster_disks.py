@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """One disk of three fills up, then one fails: the other two brokers go on, and nothing acknowledged is lost.
 
-usage: cluster_disks.py CAUDAL CHECK_HISTORY
+usage: python3 -m tests.faults.cluster_disks CAUDAL CHECK_HISTORY
 
 full    the disk of one broker is filled to the last bytes under load; every producer goes on; there is room again,
         and the broker catches up by itself
@@ -15,12 +14,9 @@ import sys
 import tempfile
 import time
 
-import clients
-import disk_full
-import image
-import lifeline
-from cluster import Cluster, loopback_settings
-from fsyncgate import BACKED, EXIT_DISK_FAILED, IMAGE
+from testbed import PATIENCE, Broken, Broker, Cluster, lifeline, loopback_settings
+from tests.faults import clients, disk_full, image
+from tests.faults.fsyncgate import BACKED, EXIT_DISK_FAILED, IMAGE
 
 PARTITIONS = 3
 LEFT = 8  # MiB
@@ -34,11 +30,11 @@ def one_bad_disk(binary, folder, backed=None):
         for number, settings in enumerate(loopback_settings(3)):
             data = os.path.join(folder if number else disk.mount, f"data{number}")
             log = os.path.join(folder, f"broker{number}.log")
-            brokers.append(clients.Broker(binary, data, log, (), settings))
+            brokers.append(Broker(binary, data, log, (), settings))
         cluster = Cluster(brokers)
         try:
             cluster.start()
-            cluster.create_topic(PARTITIONS)
+            clients.create_topic(cluster, PARTITIONS)
             yield cluster, brokers[0], disk
             cluster.stop()
         finally:
@@ -55,7 +51,7 @@ def go_on(cluster, producers, what):
 def finish(cluster, producers, history):
     codes = [producer.finish() for producer in producers]
     if any(codes):
-        raise clients.Broken(f"producers ended with {codes}: {''.join(p.errors for p in producers)}")
+        raise Broken(f"producers ended with {codes}: {''.join(p.errors for p in producers)}")
     cluster.wait_until_well()
     print(f"every replica is in step; {clients.scan(cluster, history)} read", flush=True)
 
@@ -72,17 +68,17 @@ def behind(cluster, broker):
 
 def wait_until_full(cluster, broker, disk, producers):
     """Until the broker lacks room: it has fallen behind, or said so."""
-    until = time.monotonic() + 2 * clients.PATIENCE
+    until = time.monotonic() + 2 * PATIENCE
     while time.monotonic() < until:
         disk_full.fill(disk, 0)
         if broker.ended():
-            raise clients.Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
+            raise Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
         late = behind(cluster, broker)
         if late:
             return late
         time.sleep(0.2)
     acked = sum(producer.acked for producer in producers)
-    raise clients.Broken(f"REJECTED: {acked} acknowledged, and the full disk had no effect")
+    raise Broken(f"REJECTED: {acked} acknowledged, and the full disk had no effect")
 
 
 def full(binary, folder, history):
@@ -94,7 +90,7 @@ def full(binary, folder, history):
             print(f"full: node {broker.node} has no room; its replicas of {late} fall behind", flush=True)
             go_on(cluster, producers, "the others go on")
             if broker.ended():
-                raise clients.Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
+                raise Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
             os.remove(filler)
             go_on(cluster, producers, "room again")
             finish(cluster, producers, history)
@@ -107,13 +103,13 @@ def failed(binary, folder, history):
     with one_bad_disk(binary, folder, BACKED) as (cluster, broker, disk):
         producers = clients.load(cluster, history, PARTITIONS, per_second=10_000)
         try:
-            until = time.monotonic() + 2 * clients.PATIENCE
+            until = time.monotonic() + 2 * PATIENCE
             while not broker.ended() and time.monotonic() < until:
                 time.sleep(0.05)
             if not broker.ended():
-                raise clients.Broken("REJECTED: the disk did not fail, or the broker did not notice")
+                raise Broken("REJECTED: the disk did not fail, or the broker did not notice")
             if broker.process.returncode != EXIT_DISK_FAILED:
-                raise clients.Broken(f"exit code {broker.process.returncode}, not {EXIT_DISK_FAILED}:\n{broker.tail()}")
+                raise Broken(f"exit code {broker.process.returncode}, not {EXIT_DISK_FAILED}:\n{broker.tail()}")
             print(f"failed: node {broker.node} ended with exit code {EXIT_DISK_FAILED}", flush=True)
             go_on(cluster, producers, "the others go on")
             disk.back_everything()

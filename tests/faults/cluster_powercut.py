@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Cuts the power of one, two and all three brokers of a cluster under load: nothing acknowledged or read may be lost.
 
-usage: cluster_powercut.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.cluster_powercut CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Each broker's folder lies on an ext4 of its own, which is shut down under it as in powercut.py. Producers and a reader
 live through all rounds and are not told. Kinds of rounds, in turn:
@@ -21,11 +20,9 @@ import sys
 import tempfile
 import time
 
-import clients
-import image
-import lifeline
-import seeded
-from cluster import Cluster, finish, loopback_settings
+from testbed import Broken, Broker, Cluster, lifeline, loopback_settings
+from tests.faults import clients, image, seeded
+from tests.faults.clients import finish
 
 PARTITIONS = 3
 KINDS = ("one", "two", "three", "reborn", "starting")
@@ -41,7 +38,7 @@ def three(binary, folder, wrap=()):
         brokers = []
         for number, (disk, settings) in enumerate(zip(images, loopback_settings(3)), 1):
             data, log = os.path.join(disk.mount, "data"), os.path.join(folder, f"broker{number}.log")
-            brokers.append(clients.Broker(binary, data, log, wrap, settings))
+            brokers.append(Broker(binary, data, log, wrap, settings))
         cluster = Cluster(brokers)
         try:
             yield cluster, images
@@ -87,7 +84,7 @@ def blow(kind, cluster, disks, producers, history):
 
 def rounds(cluster, disks, history, count):
     cluster.start()
-    cluster.create_topic(PARTITIONS, *SMALL_SEGMENTS)
+    clients.create_topic(cluster, PARTITIONS, *SMALL_SEGMENTS)
     reader, producers = clients.Reader(cluster), clients.load(cluster, history, PARTITIONS)
     try:
         for number in range(count):
@@ -110,7 +107,7 @@ def rounds(cluster, disks, history, count):
 
 def without_syncs(cluster, disks, history, checker):
     cluster.start()
-    cluster.create_topic(PARTITIONS, *SMALL_SEGMENTS)
+    clients.create_topic(cluster, PARTITIONS, *SMALL_SEGMENTS)
     for disk in disks:
         disk.sync()  # so that there is something to lose from
     for _ in range(CONTROL_ROUNDS):
@@ -133,7 +130,7 @@ def control(binary, checker, folder):
     with three(binary, folder, clients.WITHOUT_SYNC) as (cluster, disks):
         try:
             without_syncs(cluster, disks, history, checker)
-        except clients.Broken as broken:
+        except Broken as broken:
             # They cannot even start, or agree on nothing any more.
             if history.has_acks():
                 return True, f"they do not come back: {str(broken).splitlines()[0]}"

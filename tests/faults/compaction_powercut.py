@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Cuts the power of a broker while it cleans a compacted topic: no key loses its newest value, and no deleted key returns.
 
-usage: compaction_powercut.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.compaction_powercut CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 The power fails as in powercut.py, while a producer writes. The rounds take turns in what they wait for:
   writing  an unfinished clean file exists
@@ -18,22 +17,19 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-import clients
-import image
-import keyed
-import lifeline
-import seeded
+from testbed import Broken, Broker, lifeline
+from tests.faults import clients, image, keyed, seeded
 
 KINDS = ("writing", "renamed", "removed", "expired")
 CONTROL_ATTEMPTS = 5
 FIRST_RECORDS = 4000
 # The cleaner pauses after each mebibyte, so that its unfinished files can be seen.
-SETTINGS = [*(f"{listener}.listen=127.0.0.1:0" for listener in clients.Broker.LISTENERS), "compaction.bytes_per_second=16MiB"]
+SETTINGS = [*(f"{listener}.listen=127.0.0.1:0" for listener in Broker.LISTENERS), "compaction.bytes_per_second=16MiB"]
 
 
 def wait_for(broker, kind, table):
     if kind == "expired":
-        return keyed.wait_until(broker, "a tombstone expires", lambda: table.tombstones() - {key for _, _, key, _ in keyed.read(broker)})
+        return broker.wait_until("a tombstone expires", lambda: table.tombstones() - {key for _, _, key, _ in keyed.read(broker)})
     pattern = {"removed": "*/*.log", "writing": "*.clean.tmp", "renamed": "*.clean"}[kind]
     before = keyed.files(broker, pattern)
 
@@ -41,7 +37,7 @@ def wait_for(broker, kind, table):
         now = keyed.files(broker, pattern)
         return before - now if kind == "removed" else now - before
 
-    return keyed.wait_until(broker, f'the cleaner reaches the step "{kind}"', has_happened, interval=0.001)
+    return broker.wait_until(f'the cleaner reaches the step "{kind}"', has_happened, interval=0.001)
 
 
 def commit_journal(disk):
@@ -87,20 +83,20 @@ def control(broker, disk):
     disk.sync()
     written = min(keyed.files(broker, "*/*.log"))
     broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
-    keyed.wait_until(broker, "the first segment is removed", lambda: not os.path.exists(written), interval=0.01)
+    broker.wait_until("the first segment is removed", lambda: not os.path.exists(written), interval=0.01)
     cut(broker, disk, True)
     disk.power_on()
     try:
         broker.start()
         table.check(keyed.read(broker))
-    except clients.Broken as loss:
+    except Broken as loss:
         return str(loss).splitlines()[0]
     return None
 
 
 def on_new_disk(binary, wrap, scene, *arguments):
     with tempfile.TemporaryDirectory(prefix="caudal-powercut-") as directory, image.Image(1024) as disk:
-        broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(directory, "broker.log"), wrap, SETTINGS)
+        broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(directory, "broker.log"), wrap, SETTINGS)
         try:
             return scene(broker, disk, *arguments)
         finally:

@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Ruins files on one disk of three under load: every reader still gets every record, once and right, and the disk is made
 whole again.
 
-usage: damage.py CAUDAL CHECK_HISTORY [TRIALS] [SEED] [FIRST]
+usage: python3 -m tests.faults.damage CAUDAL CHECK_HISTORY [TRIALS] [SEED] [FIRST]
 
 With the SEED of an earlier run and the number at which it ended as FIRST it goes on there. What was found is summed up after every
 60 trials, and when it is ended.
@@ -28,11 +27,9 @@ import tempfile
 import time
 import zlib
 
-import clients
-import keyed
-import lifeline
-import seeded
-from cluster import finish, in_folder
+from testbed import PATIENCE, Broken, in_folder, lifeline
+from tests.faults import clients, keyed, seeded
+from tests.faults.clients import finish
 
 PARTITIONS = 4
 SEGMENT = 1 << 20
@@ -141,17 +138,17 @@ def fill(cluster, history):
     producers = clients.load(cluster, history, PARTITIONS, per_second=20_000)
     clients.wait_for_acks(cluster, producers, 9000)
     if any(producer.finish() for producer in producers):
-        raise clients.Broken("the first records were not taken")
+        raise Broken("the first records were not taken")
     cluster.wait_until_well()
     return [producer.acked for producer in producers]
 
 
 def lead(cluster, broker, partition, topic=clients.TOPIC):
-    until = time.monotonic() + clients.PATIENCE
-    while cluster.leader(partition, topic=topic) is not broker:
+    until = time.monotonic() + PATIENCE
+    while cluster.leader(topic, partition) is not broker:
         cluster.run("cluster", "transfer-leader", f"{topic}:{partition}", "--to", str(broker.node))
         if time.monotonic() > until:
-            raise clients.Broken(f"node {broker.node} does not come to lead {partition}:\n{cluster.tail()}")
+            raise Broken(f"node {broker.node} does not come to lead {partition}:\n{cluster.tail()}")
         time.sleep(0.05)
 
 
@@ -189,14 +186,14 @@ class Found:
 
 def wait_until_whole(broker):
     """Until the broker knows of no damage."""
-    until = time.monotonic() + clients.PATIENCE
+    until = time.monotonic() + PATIENCE
     while True:
         partitions = broker.json("topic", "describe", clients.TOPIC)["topics"][0]["partitions"]
         damaged = {one["partition"]: one["damaged"] for one in partitions if one["damaged"]}
         if not damaged:
             return
         if time.monotonic() > until:
-            raise clients.Broken(f"node {broker.node} stays damaged: {damaged}\n{broker.tail()}")
+            raise Broken(f"node {broker.node} stays damaged: {damaged}\n{broker.tail()}")
         time.sleep(0.05)
 
 
@@ -224,7 +221,7 @@ def trials(cluster, producers, filled, number, found):
     group = f"readers-{number}" if random.random() < 0.3 else None
     found.read(cluster, {partition: filled[partition] + producers[partition].acked for partition in partitions}, group)
     if not found.ok():
-        raise clients.Broken(f"after {', '.join(done)} on node {broker.node}: {found}\n{cluster.tail()}")
+        raise Broken(f"after {', '.join(done)} on node {broker.node}: {found}\n{cluster.tail()}")
     wait_until_whole(broker)
     took = time.monotonic() - begun
     found.seconds.append(took)
@@ -238,7 +235,7 @@ def trials(cluster, producers, filled, number, found):
 def run(cluster, history, numbers, seed, found):
     """Makes the trials of these numbers, and perhaps a few more; the number of the next one."""
     cluster.start()
-    cluster.create_topic(PARTITIONS, *SETTINGS)
+    clients.create_topic(cluster, PARTITIONS, *SETTINGS)
     filled = fill(cluster, history)
     reader, producers = clients.Reader(cluster), clients.load(cluster, history, PARTITIONS, per_second=100)
     try:
@@ -285,11 +282,11 @@ def fill_compacted(cluster):
     def has_dirty_segments(broker):
         return any(keyed.PADDING.encode() in (contents(path) or b"") for path in keyed.files(broker, "*/*.log"))
 
-    keyed.wait_until(cluster, "all segments are cleaned and removed", lambda: not any(map(has_dirty_segments, cluster.brokers)), 0.3)
+    cluster.wait_until("all segments are cleaned and removed", lambda: not any(map(has_dirty_segments, cluster.brokers)), 0.3)
     records = keyed.read(cluster)
     table.check(records)
     if table.superseded:
-        raise clients.Broken(f"{table.superseded} superseded records remain after cleaning")
+        raise Broken(f"{table.superseded} superseded records remain after cleaning")
     # This also waits for the removal of replaced clean files.
     cluster.must("cluster", "scrub")
     return sorted(records)
@@ -299,7 +296,7 @@ def read_from(cluster, broker, records, what):
     for partition in range(PARTITIONS):
         lead(cluster, broker, partition, keyed.TOPIC)
     if sorted(keyed.read(cluster)) != records:
-        raise clients.Broken(f"a consumer received other records after {what}\n{cluster.tail()}")
+        raise Broken(f"a consumer received other records after {what}\n{cluster.tail()}")
 
 
 def clean_trials(cluster, broker, records, number):
@@ -320,10 +317,10 @@ def clean_trials(cluster, broker, records, number):
     if state != "runs":
         cluster.start([broker])
     read_from(cluster, broker, records, what)
-    keyed.wait_until(cluster, "a scrub leaves no damage", lambda: cluster.run("cluster", "scrub")[0] == 0)
+    cluster.wait_until("a scrub leaves no damage", lambda: cluster.run("cluster", "scrub")[0] == 0)
     # The names of a partition's files mean nothing to a broker that starts.
     damaged = [partition for partition, kind in done.items() if kind is not swap_clean]
-    keyed.wait_until(broker, "each damage has led to a new file", lambda: all(keyed.files(broker, "*.clean", at) - before for at in damaged))
+    broker.wait_until("each damage has led to a new file", lambda: all(keyed.files(broker, "*.clean", at) - before for at in damaged))
     # A leader that finds damage may hand over, so the first read need not have come from this broker.
     read_from(cluster, broker, records, f"the repair of {what}")
 

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Fills a broker's disk: writes are refused with DISK_FULL, reads go on, and it recovers when there is room.
 
-usage: disk_full.py CAUDAL CHECK_HISTORY [ext4|xfs|btrfs]...
+usage: python3 -m tests.faults.disk_full CAUDAL CHECK_HISTORY [ext4|xfs|btrfs]...
 
 Without names of file systems it uses ext4 and XFS.
 A producer tries for its delivery timeout before it gives up: here for some seconds.
@@ -21,10 +20,8 @@ import time
 import urllib.error
 import urllib.request
 
-import clients
-import image
-import keyed
-import lifeline
+from testbed import PATIENCE, Broken, Broker, lifeline, wait_until
+from tests.faults import clients, image, keyed
 
 PARTITIONS = 3
 IMAGE, LEFT, COMPACTED_LEFT = 512, 24, 12  # MiB
@@ -57,7 +54,7 @@ def fill_last_blocks(filler):
 
 def alive(broker):
     if broker.process.poll() is not None:
-        raise clients.Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
+        raise Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
 
 
 def write_until_full(broker, history, meanwhile=lambda: None):
@@ -68,10 +65,10 @@ def write_until_full(broker, history, meanwhile=lambda: None):
     codes = [producer.wait() for producer in producers]
     alive(broker)
     if not all(codes) or not all(producer.acked for producer in producers):
-        raise clients.Broken(f"producers on a full disk ended with {codes}")
+        raise Broken(f"producers on a full disk ended with {codes}")
     for producer in producers:
         if "space on the disk" not in producer.errors:
-            raise clients.Broken(f"a producer was not told why: {producer.errors}")
+            raise Broken(f"a producer was not told why: {producer.errors}")
     print(f"full after {sum(p.acked for p in producers)} records: {producers[0].errors.strip().splitlines()[-1]}")
     print(f"reads go on: {clients.scan(broker, history)} read")
     broker.must("topic", "list")
@@ -80,18 +77,10 @@ def write_until_full(broker, history, meanwhile=lambda: None):
 def why_not_ready(broker):
     """Empty where it is ready."""
     try:
-        with urllib.request.urlopen(f"http://{broker.window}/readyz", timeout=clients.PATIENCE):
+        with urllib.request.urlopen(f"http://{broker.window}/readyz", timeout=PATIENCE):
             return ""
     except urllib.error.HTTPError as error:
         return error.read().decode()
-
-
-def wait_until(what, happened):
-    deadline = time.monotonic() + clients.PATIENCE
-    while not happened():
-        if time.monotonic() > deadline:
-            raise clients.Broken(f"it does not happen: {what}")
-        time.sleep(0.2)
 
 
 def says_that_it_is_full(broker):
@@ -99,7 +88,7 @@ def says_that_it_is_full(broker):
     said = why_not_ready(broker)
     _, health, _ = broker.run("cluster", "health")
     if "the disk is full" not in said or "largest topics" not in said or b"writes are rejected" not in health:
-        raise clients.Broken(f"nobody hears of the full disk: {said} {health.decode()}")
+        raise Broken(f"nobody hears of the full disk: {said} {health.decode()}")
     print(f"it says so: {said.strip()}")
 
 
@@ -131,7 +120,7 @@ def run(broker, disk, history):
     # More logs than fit into what a start may free of the room that is taken ahead.
     code, _, error = broker.run("topic", "create", "late", "-p", "64")
     if code != 1 or "space on the disk" not in error or "late" not in error:
-        raise clients.Broken(f"a topic without room ended with {code}: {error}")
+        raise Broken(f"a topic without room ended with {code}: {error}")
     print(f"a topic created on a full disk: {error.strip()}")
     alive(broker)
     os.remove(filler)
@@ -199,7 +188,7 @@ def run_compacted(broker, disk, history):
         wait_until("a compacted topic fills the disk", lambda: "the disk is full" in why_not_ready(broker))
         fill_last_blocks(filler)
         if producer.child.poll() is not None:
-            raise clients.Broken("the full disk did not hold the producer back, so cleaning has nothing to prove")
+            raise Broken("the full disk did not hold the producer back, so cleaning has nothing to prove")
         print(f"full after {table.acknowledged} keyed records; reads of another topic go on: {clients.scan(broker, history)} read")
         broker.must("topic", "alter", keyed.TOPIC, "--set", "min.compaction.lag.ms=0")
         producer.finish()
@@ -213,13 +202,13 @@ def run_compacted(broker, disk, history):
 
 
 def wait_until_made(broker, topic):
-    deadline = time.monotonic() + clients.PATIENCE
+    deadline = time.monotonic() + PATIENCE
     while True:
         code, _, error = broker.run("topic", "create", topic, "--if-not-exists")
         if code == 0:
             break
         if time.monotonic() > deadline:
-            raise clients.Broken(f"there is room and {topic} is not made: {error}")
+            raise Broken(f"there is room and {topic} is not made: {error}")
     broker.must("produce", topic, stdin=b"x\n")
 
 
@@ -228,7 +217,7 @@ def after(broker, history, what):
     clients.wait_for_acks(broker, producers, 100)
     codes = [producer.finish() for producer in producers]
     if any(codes):
-        raise clients.Broken(f"{what}, and producers ended with {codes}: {producers[0].errors}")
+        raise Broken(f"{what}, and producers ended with {codes}: {producers[0].errors}")
     print(f"{what}: {sum(producer.acked for producer in producers)} written, {clients.scan(broker, history)} read")
 
 
@@ -248,7 +237,7 @@ def main():
         with tempfile.TemporaryDirectory(prefix="caudal-disk-full-") as folder:
             history = clients.History(os.path.join(folder, "history"))
             with image.Image(IMAGE, kind=kind) as disk:
-                broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
+                broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
                 try:
                     scene(broker, disk, history)
                 finally:

@@ -14,8 +14,7 @@ The programs are in tests/kafka/transactions/ and tests/kafka/go/transactions/.
 import select
 import subprocess
 
-import lifeline
-from clients import PATIENCE, Broken
+from testbed import PATIENCE, Broken, lifeline
 
 
 class Driver:

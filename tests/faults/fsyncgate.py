@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Lets the write-back of a broker's disk fail for real, then restarts it: nothing that was acknowledged may be lost.
 
-usage: fsyncgate.py CAUDAL CHECK_HISTORY
+usage: python3 -m tests.faults.fsyncgate CAUDAL CHECK_HISTORY
 
 Most free blocks of the broker's ext4 have no memory behind them (a loop device over a file with holes, on a tmpfs that
 is full): at some point the kernel cannot write pages back, and a sync fails. From then on those pages are clean in the cache, are not on the disk,
@@ -15,9 +14,8 @@ import sys
 import tempfile
 import time
 
-import clients
-import image
-import lifeline
+from testbed import PATIENCE, Broken, Broker, lifeline
+from tests.faults import clients, image
 
 PARTITIONS = 3
 IMAGE, BACKED = 512, 16  # MiB
@@ -26,18 +24,18 @@ EXIT_DISK_FAILED = 5
 
 def fill_until_it_stops(broker, history):
     producers = clients.load(broker, history, PARTITIONS, per_second=20_000)
-    until = time.monotonic() + 2 * clients.PATIENCE
+    until = time.monotonic() + 2 * PATIENCE
     while broker.process.poll() is None and time.monotonic() < until:
         time.sleep(0.05)
     for producer in producers:
         producer.kill()
     if broker.process.poll() is None:
-        raise clients.Broken("the disk failed and the broker goes on")
+        raise Broken("the disk failed and the broker goes on")
     if broker.process.returncode != EXIT_DISK_FAILED:
-        raise clients.Broken(f"exit code {broker.process.returncode}, not {EXIT_DISK_FAILED}:\n{broker.tail()}")
+        raise Broken(f"exit code {broker.process.returncode}, not {EXIT_DISK_FAILED}:\n{broker.tail()}")
     acked = sum(producer.acked for producer in producers)
     if acked == 0:
-        raise clients.Broken("nothing was acknowledged before the disk failed")
+        raise Broken("nothing was acknowledged before the disk failed")
     return acked
 
 
@@ -49,7 +47,7 @@ def main():
     with tempfile.TemporaryDirectory(prefix="caudal-fsyncgate-") as folder:
         history = clients.History(os.path.join(folder, "history"))
         with image.Image(IMAGE, backed_mebibytes=BACKED) as disk:
-            broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
+            broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"))
             try:
                 broker.start()
                 broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))

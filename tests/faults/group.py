@@ -11,7 +11,8 @@ import subprocess
 import tempfile
 import time
 
-import clients
+from testbed import PATIENCE, Broken
+from tests.faults import clients
 
 GROUP = "sharers"
 MEMBERS, PARTITIONS = 8, 24
@@ -33,12 +34,12 @@ class Sheet:
 
     def wait_for_a_record_of(self, member):
         """Until the member handles one more record, so that it has a partition which another one can take over."""
-        until, written = time.monotonic() + clients.PATIENCE, b""
+        until, written = time.monotonic() + PATIENCE, b""
         with open(self.path, "rb") as sheet:
             sheet.seek(0, os.SEEK_END)
             while b"\nhandle\t%d\t" % member.number not in written:
                 if time.monotonic() > until:
-                    raise clients.Broken(f"member {member.number} handles no record:\n{member.tail()}")
+                    raise Broken(f"member {member.number} handles no record:\n{member.tail()}")
                 time.sleep(0.01)
                 written += sheet.read()
 
@@ -82,9 +83,9 @@ class Member:
 
     def wait_for_the_end(self):
         """After it was told to go it commits what it has handled, and says goodbye."""
-        code = self.child.wait(clients.PATIENCE)
+        code = self.child.wait(PATIENCE)
         if code != self.ends_with:
-            raise clients.Broken(f"member {self.number} was told to go and ended with {code}:\n{self.tail()}")
+            raise Broken(f"member {self.number} was told to go and ended with {code}:\n{self.tail()}")
 
     def close(self):
         self.child.kill()
@@ -129,14 +130,14 @@ class Group:
         return group
 
     def wait_until(self, what, holds):
-        until = time.monotonic() + clients.PATIENCE
+        until = time.monotonic() + PATIENCE
         while True:
             group = self.describe()
             if group and holds(group):
                 return
             if time.monotonic() > until:
                 said = "".join(f"member {member.number}:\n{member.tail()}" for member in self.members)
-                raise clients.Broken(f"{what}: not within {clients.PATIENCE} s:\n{group}\n{said}{self.cluster.tail()}")
+                raise Broken(f"{what}: not within {PATIENCE} s:\n{group}\n{said}{self.cluster.tail()}")
             time.sleep(0.2)
 
     def wait_until_gone(self, count):
@@ -162,7 +163,7 @@ class Group:
         stop(self.members)
         group = self.describe()
         if group is None or group["members"] or group["lag_records"] != 0:
-            raise clients.Broken(f"all members stopped in order, and this is left: {group}")
+            raise Broken(f"all members stopped in order, and this is left: {group}")
         self.sheet.add_to(history)
 
     def close(self):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Cuts one broker of three off from the other brokers, but not from its clients, which must move to the majority.
 
-usage: isolated.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.isolated CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Every client knows only the address of that broker at its start. Each partition has its own librdkafka producer, so some
 producers have no other connection. A Java producer and one of Caudal's own write too, and the group of kafka_clients.py
@@ -16,15 +15,11 @@ import time
 import urllib.error
 import urllib.request
 
-import clients
-import kafka_clients
-import lifeline
-import netcuts
-import network
-import seeded
-from cluster import Cluster, finish
-from group import Sheet
-from kafka_clients import PARTITIONS, KafkaProducer
+from testbed import PATIENCE, Broken, Cluster, lifeline
+from tests.faults import clients, kafka_clients, netcuts, network, seeded
+from tests.faults.clients import finish
+from tests.faults.group import Sheet
+from tests.faults.kafka_clients import PARTITIONS, KafkaProducer
 
 KAFKA_PORT, HTTP_PORT = 9092, 7173
 RECORDS_PER_SECOND = 100
@@ -38,17 +33,17 @@ def unusable():
 def status(broker, path):
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with direct.open(f"http://{broker.window}{path}", timeout=clients.PATIENCE) as response:
+        with direct.open(f"http://{broker.window}{path}", timeout=PATIENCE) as response:
             return response.status
     except urllib.error.HTTPError as error:
         return error.code
 
 
 def wait_for_readiness(broker, expected):
-    until = time.monotonic() + clients.PATIENCE
+    until = time.monotonic() + PATIENCE
     while status(broker, "/readyz") != expected:
         if time.monotonic() > until:
-            raise clients.Broken(f"/readyz of node {broker.node} does not return {expected}:\n{broker.tail()}")
+            raise Broken(f"/readyz of node {broker.node} does not return {expected}:\n{broker.tail()}")
         time.sleep(0.1)
 
 
@@ -56,7 +51,7 @@ def isolate(cluster, hosts, at, producers, group):
     """One round. Returns the partitions that the isolated broker led."""
     victim, host = cluster.brokers[at], hosts[at]
     majority = Cluster([broker for broker in cluster.brokers if broker is not victim])
-    led = [partition for partition in range(PARTITIONS) if cluster.leader(partition) is victim]
+    led = [partition for partition in range(PARTITIONS) if cluster.leader(clients.TOPIC, partition) is victim]
     begin = time.monotonic()
     host.cut(**netcuts.rules("peers", host, hosts))
     time.sleep(2)  # acknowledgements that were on their way have arrived by then
@@ -72,9 +67,9 @@ def isolate(cluster, hosts, at, producers, group):
     wait_for_readiness(victim, 503)
     statuses = [status(victim, "/healthz"), *(status(broker, "/readyz") for broker in majority.brokers)]
     if statuses != [200] * 3:
-        raise clients.Broken(f"/healthz of the isolated broker and /readyz of the others returned {statuses}")
+        raise Broken(f"/healthz of the isolated broker and /readyz of the others returned {statuses}")
     if host.heal()["dropped"] == 0:
-        raise clients.Broken("REJECTED: the cut dropped nothing")
+        raise Broken("REJECTED: the cut dropped nothing")
     wait_for_readiness(victim, 200)
     cluster.wait_until_well()
     silences = " ".join(f"{producer.longest_silence(begin, end):.1f}" for producer in producers)
@@ -87,9 +82,9 @@ def run(cluster, hosts, history, sheet, count, start):
         broker.settings.remove("http.listen=127.0.0.1:0")
         broker.settings += [f"kafka.listen={host.address}:{KAFKA_PORT}", f"http.listen={host.address}:{HTTP_PORT}"]
     cluster.start()
-    cluster.create_topic(PARTITIONS)
+    clients.create_topic(cluster, PARTITIONS)
     cluster.wait_until_well()
-    first = cluster.brokers.index(cluster.leader(0))
+    first = cluster.brokers.index(cluster.leader(clients.TOPIC, 0))
     bootstrap = f"{hosts[first].address}:{KAFKA_PORT}"
 
     def kafka_producer(client, partition):
@@ -107,7 +102,7 @@ def run(cluster, hosts, history, sheet, count, start):
         clients.wait_for_acks(cluster, producers, 50)
         led = [isolate(cluster, hosts, (first + number) % len(hosts), producers, group) for number in range(count)]
         if not any(led):
-            raise clients.Broken("REJECTED: no isolated broker led a partition")
+            raise Broken("REJECTED: no isolated broker led a partition")
         finish(cluster, producers, [group], history)
     finally:
         group.close()

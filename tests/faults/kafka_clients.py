@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Three brokers are killed, one after the other, under unmodified Kafka clients that are told nothing.
 
-usage: kafka_clients.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.kafka_clients CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Idempotent producers of Java and librdkafka write; a group reads whose members are of both of Kafka's protocols, and one is
 Caudal's own. In each round a broker is killed that leads partitions, and a member of the group; every third round has killed
@@ -18,11 +17,10 @@ import sys
 import tempfile
 import time
 
-import clients
-import lifeline
-import seeded
-from cluster import finish, free_ports, in_folder
-from group import GROUP, Group, Member, Sheet, stop
+from testbed import free_ports, in_folder, lifeline
+from tests.faults import clients, seeded
+from tests.faults.clients import finish
+from tests.faults.group import GROUP, Group, Member, Sheet, stop
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -159,7 +157,7 @@ def run(cluster, history, sheet, count, start):
         broker.settings.append(f"kafka.listen=127.0.0.1:{port}")
     brokers = ",".join(f"127.0.0.1:{port}" for port in ports)
     cluster.start()
-    cluster.create_topic(PARTITIONS)
+    clients.create_topic(cluster, PARTITIONS)
     producers = [
         KafkaProducer(start[client], brokers, cluster, history, range(n, PARTITIONS, 2), 300, "")
         for n, client in enumerate(("java", "librdkafka"))

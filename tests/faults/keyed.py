@@ -10,7 +10,7 @@ import threading
 import time
 import zlib
 
-import clients
+from testbed import PATIENCE, Broken
 
 TOPIC = "compacted"
 RECORD = r"%p\t%o\t%k\t%v\n"
@@ -20,7 +20,7 @@ HOT_KEYS = 20
 SETTINGS = {"cleanup.policy": "compact", "segment.bytes": "1MiB", "segment.ms": "500", "min.cleanable.dirty.ratio": "0"}
 
 
-class Violation(clients.Broken):
+class Violation(Broken):
     """A consumer has received something that compaction must not cause."""
 
 
@@ -34,14 +34,6 @@ def files(broker, pattern, partition="*"):
     """Files below the directories of partitions. The ids of internal topics begin with zeros."""
     found = glob.glob(os.path.join(broker.data, "topics", "*", str(partition), pattern))
     return {path for path in found if "/topics/00000000-" not in path}
-
-
-def wait_until(door, what, condition, interval=0.1):
-    deadline = time.monotonic() + clients.PATIENCE
-    while not condition():
-        if time.monotonic() > deadline:
-            raise clients.Broken(f"timed out waiting until {what}:\n{door.tail()}")
-        time.sleep(interval)
 
 
 def read(door):
@@ -143,14 +135,14 @@ class Producer:
 
     def finish(self):
         if code := self._wait():
-            raise clients.Broken(f"the producer of {TOPIC} exited with {code}: {self.errors.decode(errors='replace')}")
+            raise Broken(f"the producer of {TOPIC} exited with {code}: {self.errors.decode(errors='replace')}")
 
     def kill(self):
         self.child.kill()
         self._wait()
 
     def _wait(self):
-        code = self.child.wait(2 * clients.PATIENCE)
+        code = self.child.wait(2 * PATIENCE)
         for thread in self.threads:
             thread.join()
         return code

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Eight members of a group share 24 partitions while members and brokers are killed, stand still and are restarted.
 
-usage: members.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.members CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Three brokers, three replicas of each partition, a producer that never stops. In each round something happens to members
 and, meanwhile, to brokers. Every record must be handled, and each partition by one member at a time: a record is handled
@@ -16,11 +15,10 @@ import sys
 import tempfile
 import time
 
-import clients
-import lifeline
-import seeded
-from cluster import finish, in_folder
-from group import PARTITIONS, Group, Sheet, stop
+from testbed import in_folder, lifeline
+from tests.faults import clients, seeded
+from tests.faults.clients import finish
+from tests.faults.group import PARTITIONS, Group, Sheet, stop
 
 
 def unusable():
@@ -92,7 +90,7 @@ def in_turn(kinds):
 
 def run(cluster, history, sheet, count):
     cluster.start()
-    cluster.create_topic(PARTITIONS)
+    clients.create_topic(cluster, PARTITIONS)
     of_members = in_turn([members_killed, members_standing_still, members_restarted])
     of_brokers = in_turn([broker_killed, broker_standing_still, brokers_restarted])
     producer = clients.Producer(cluster, history, range(PARTITIONS), per_second=500, timeout="10s")

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Moves replicas from broker to broker under load while brokers are killed: every move ends, and nothing is lost.
 
-usage: moves.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.moves CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Four brokers, three replicas of each partition. In each round every partition is sent to three brokers at random, the
 leader included; in the middle of that one, two or all brokers are killed with SIGKILL and started again. Some moves are
@@ -14,10 +13,9 @@ import sys
 import tempfile
 import time
 
-import clients
-import lifeline
-import seeded
-from cluster import finish, in_folder
+from testbed import PATIENCE, Broken, in_folder, lifeline
+from tests.faults import clients, seeded
+from tests.faults.clients import finish
 
 BROKERS, PARTITIONS = 4, 3
 KILLED = (1, 1, 1, 2, 4)
@@ -33,7 +31,7 @@ def move(cluster, partition, to):
     place, nodes = f"{clients.TOPIC}:{partition}", ",".join(str(node) for node in to)
     code, _, error = cluster.run("cluster", "move", place, "--to", nodes, "--yes")
     if code != 0 and "on these brokers, in this order" not in error:
-        raise clients.Broken(f"{place} does not move to {nodes}: {error}\n{cluster.tail()}")
+        raise Broken(f"{place} does not move to {nodes}: {error}\n{cluster.tail()}")
 
 
 def lies_at(cluster, partition):
@@ -62,18 +60,18 @@ def move_round(cluster, producers):
     clients.wait_for_more_acks(cluster, producers, 50)
     cluster.wait_until_well()
     # A broker that has just started may call the cluster well before it has heard of the moves.
-    until = time.monotonic() + clients.PATIENCE
+    until = time.monotonic() + PATIENCE
     for partition, to in targets.items():
         while (lies := lies_at(cluster, partition)) != to:
             if time.monotonic() > until:
-                raise clients.Broken(f"partition {partition} was sent to {to} and lies at {lies}")
+                raise Broken(f"partition {partition} was sent to {to} and lies at {lies}")
             time.sleep(0.2)
     return [broker.node for broker in victims], targets
 
 
 def run(cluster, history, count):
     cluster.start()
-    cluster.create_topic(PARTITIONS, *SMALL_SEGMENTS)
+    clients.create_topic(cluster, PARTITIONS, *SMALL_SEGMENTS)
     reader, producers = clients.Reader(cluster), clients.load(cluster, history, PARTITIONS, per_second=1000)
     try:
         for number in range(count):

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Cuts a broker of three off, again and again, under load: nothing may be lost, and the others must go on.
 
-usage: netcuts.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.netcuts CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Each broker has a network namespace of its own at the end of a cable; producers and readers are where the switch is.
 Whose cable is cut leads a partition, or the control partition. Nobody gets a reset. Kinds of rounds, in turn:
@@ -19,11 +18,9 @@ import sys
 import tempfile
 import time
 
-import clients
-import lifeline
-import network
-import seeded
-from cluster import Cluster, finish
+from testbed import Broken, Broker, Cluster, lifeline
+from tests.faults import clients, network, seeded
+from tests.faults.clients import finish
 
 PARTITIONS, READERS = 3, 2
 KINDS = ("cut", "unheard", "deaf", "control", "peers", "bridge", "flap", "lossy")
@@ -39,7 +36,7 @@ def brokers(binary, folder, hosts):
         settings = [f"{name}.listen={host.address}:{port}" for name, port in (("grpc", 7171), ("peer", 7172))]
         settings += ["http.listen=127.0.0.1:0", f"cluster.seeds={seeds}", "security.allow_insecure=true"]
         data, log = os.path.join(folder, f"broker{number}"), os.path.join(folder, f"broker{number}.log")
-        yield clients.Broker(binary, data, log, host.enter, settings)
+        yield Broker(binary, data, log, host.enter, settings)
 
 
 def rules(kind, host, hosts):
@@ -60,10 +57,10 @@ def rules(kind, host, hosts):
 def cut_round(kind, cluster, hosts, producers):
     """The longest time without acknowledgements of any producer, in seconds."""
     partition = random.randrange(PARTITIONS)
-    victim = cluster.control_leader() if kind == "control" else cluster.leader(partition)
+    victim = cluster.control_leader() if kind == "control" else cluster.leader(clients.TOPIC, partition)
     at = cluster.brokers.index(victim)
     host, witness = hosts[at], cluster.brokers[(at + 1) % len(hosts)]
-    led = [p for p in range(PARTITIONS) if cluster.leader(p, witness) is victim]
+    led = [p for p in range(PARTITIONS) if cluster.leader(clients.TOPIC, p, witness) is victim]
     begin, dropped = time.monotonic(), 0
     if kind == "flap":
         for _ in range(6):
@@ -76,13 +73,13 @@ def cut_round(kind, cluster, hosts, producers):
         time.sleep(random.uniform(1.5, 3))  # what was on its way has come by then
     clients.wait_for_more_acks(cluster, producers, 50)
     if kind in ISOLATED:
-        still = [p for p in led if cluster.leader(p, witness) is victim]
+        still = [p for p in led if cluster.leader(clients.TOPIC, p, witness) is victim]
         if still:
-            raise clients.Broken(f"REJECTED: node {victim.node} is cut off and still leads {still}")
+            raise Broken(f"REJECTED: node {victim.node} is cut off and still leads {still}")
     end = time.monotonic()
     dropped += host.heal()["dropped"]
     if dropped == 0:
-        raise clients.Broken("REJECTED: the cut dropped nothing")
+        raise Broken("REJECTED: the cut dropped nothing")
     silence = max(producer.longest_silence(begin, end) for producer in producers)
     clients.wait_for_more_acks(cluster, producers, 50)
     cluster.wait_until_well()
@@ -93,7 +90,7 @@ def cut_round(kind, cluster, hosts, producers):
 
 def run(cluster, hosts, history, count):
     cluster.start()
-    cluster.create_topic(PARTITIONS, *SMALL_SEGMENTS)
+    clients.create_topic(cluster, PARTITIONS, *SMALL_SEGMENTS)
     readers = [clients.Reader(cluster) for _ in range(READERS)]
     producers, silences = clients.load(cluster, history, PARTITIONS, per_second=1000), []
     try:

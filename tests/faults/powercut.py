@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Cuts the power of a broker under load, again and again: nothing that was acknowledged or read may be lost.
 
-usage: powercut.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.powercut CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 The broker's folder lies on an ext4 of its own, which is shut down under it (EXT4_IOC_SHUTDOWN without a flush of the
 journal): what was not synced is gone, as after a power cut. Then the broker is killed, the image is mounted again and
@@ -19,10 +18,8 @@ import sys
 import tempfile
 import time
 
-import clients
-import image
-import lifeline
-import seeded
+from testbed import Broken, Broker, lifeline
+from tests.faults import clients, image, seeded
 
 PARTITIONS = 3
 KINDS = ("load", "reborn", "starting", "load")
@@ -32,7 +29,7 @@ SMALL_SEGMENTS = ("-c", "segment.bytes=1048576", "-c", "max.message.bytes=65536"
 
 
 def rounds(binary, disk, history, folder, count, wrap=(), is_enough=lambda: False):
-    broker = clients.Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"), wrap)
+    broker = Broker(binary, os.path.join(disk.mount, "data"), os.path.join(folder, "broker.log"), wrap)
     acked = 0
     try:
         broker.start()
@@ -79,7 +76,7 @@ def control(binary, checker, folder):
     with image.Image(512) as disk:
         try:
             rounds(binary, disk, history, folder, CONTROL_ROUNDS, clients.WITHOUT_SYNC, lambda: history.losses(checker)[0])
-        except clients.Broken as broken:
+        except Broken as broken:
             # It cannot even start, or has no topic any more.
             if history.has_acks():
                 return True, f"it does not come back: {str(broken).splitlines()[0]}"

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-import lifeline
+from testbed import lifeline
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 

@@ -5,13 +5,10 @@
 # CAUDAL_BIN and CHECK_HISTORY name binaries; without them, they are built.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$(cd "$here/../.." && pwd)
-if [ -z "${CAUDAL_BIN:-}" ] || [ -z "${CHECK_HISTORY:-}" ]; then
-    (cd "$root" && cargo build --locked --release -p caudal -p caudal-tests --bins)
-    CAUDAL_BIN=${CARGO_TARGET_DIR:-$root/target}/release/caudal
-    CHECK_HISTORY=${CARGO_TARGET_DIR:-$root/target}/release/check-history
-fi
-export CAUDAL_BIN CHECK_HISTORY PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here
+# shellcheck source=testbed/env.sh
+source "$here/../../testbed/env.sh"
+use_binary CAUDAL_BIN release/caudal --release -p caudal
+use_binary CHECK_HISTORY debug/check-history --workspace --bin check-history
 
 rounds=
 if [[ ${1:-} =~ ^[0-9]+$ ]]; then
@@ -25,13 +22,13 @@ fault() {
     local name=$1 needs=$2 began=$SECONDS why
     shift 2
     if [ ${#wanted[@]} -gt 0 ] && [[ " ${wanted[*]} " != *" $name "* ]]; then return; fi
-    why=$(python3 -c "import $needs; print($needs.unusable() or '')")
+    why=$(python3 -c "from tests.faults import $needs; print($needs.unusable() or '')")
     if [ -n "$why" ]; then
         echo "!!! SKIPPED: $name: $why"
         return
     fi
     echo "=== $name"
-    python3 "$here/$name.py" "$CAUDAL_BIN" "$CHECK_HISTORY" "$@"
+    python3 -m "tests.faults.$name" "$CAUDAL_BIN" "$CHECK_HISTORY" "$@"
     echo "--- $name: $((SECONDS - began)) s"
 }
 

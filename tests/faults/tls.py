@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Clusters with a key, on hosts of their own and under load: nothing is lost, and nothing can be read on the cables.
 
-usage: tls.py CAUDAL CHECK_HISTORY
+usage: python3 -m tests.faults.tls CAUDAL CHECK_HISTORY
 
 The first cluster is set up from nothing, as the manual says. Its key is changed; a broker joins whose clock is wrong by a year;
 another is removed and tries to return. The second runs in plaintext, with $CAUDAL_RELEASED if that is set, and moves over.
@@ -20,12 +19,10 @@ import tempfile
 import time
 from pathlib import Path
 
-import clients
-import clocks
-import lifeline
-import network
-from capture import Capture
-from cluster import Cluster, finish
+from testbed import PATIENCE, Broken, Cluster, lifeline
+from tests.faults import clients, clocks, network
+from tests.faults.capture import Capture
+from tests.faults.clients import finish
 
 PARTITIONS, YEAR = 3, 365 * clocks.DAY
 GRPC, PEER, HTTP, KAFKA = 7171, 7172, 7173, 9092
@@ -42,7 +39,7 @@ def unusable():
 
 def demand(holds, otherwise):
     if not holds:
-        raise clients.Broken(otherwise)
+        raise Broken(otherwise)
 
 
 class Broker(clocks.Broker):
@@ -123,7 +120,7 @@ def wait_for_status(cluster, **fields):
         brokers = json.loads(cluster.run("security", "status", "--output", "json")[1])["brokers"]
         return all(fields.items() <= broker.items() for broker in brokers)
 
-    clocks.wait_until(f"all brokers have {fields}", cluster, all_say_so)
+    cluster.wait_until(f"all brokers have {fields}", all_say_so)
 
 
 def change_key(cluster):
@@ -152,7 +149,7 @@ def verify_strictly(cluster):
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context.maximum_version = version
         for address in ((broker.host.address, port) for broker in cluster.brokers for port in (GRPC, HTTP, KAFKA)):
-            context.wrap_socket(socket.create_connection(address, clients.PATIENCE), server_hostname=address[0]).close()
+            context.wrap_socket(socket.create_connection(address, PATIENCE), server_hostname=address[0]).close()
 
 
 def remove(cluster, broker):
@@ -162,7 +159,7 @@ def remove(cluster, broker):
     cluster.brokers.remove(broker)
     others = {other.node for other in cluster.brokers}
     cluster.must("cluster", "remove", str(broker.node), "--yes")
-    clocks.wait_until("the broker is removed", cluster, lambda: members() == others)
+    cluster.wait_until("the broker is removed", lambda: members() == others)
     broker.close()
     # Without its meta log it asks to be taken in anew.
     for lost in ([], ["meta.a", "meta.b"]):
@@ -170,7 +167,7 @@ def remove(cluster, broker):
             (broker.home / "caudal-data" / name).unlink()
         Path(broker.log).unlink()
         broker.spawn()
-        code = broker.process.wait(clients.PATIENCE)
+        code = broker.process.wait(PATIENCE)
         demand(code == 1 and "was removed" in broker.tail(), f"a removed broker ends with {code}:\n{broker.tail()}")
     demand(members() == others, "a removed broker has returned")
 
@@ -181,7 +178,7 @@ def from_nothing(cluster, fourth, history, cleanup):
             broker.copy_key()
         cluster.start()
         alice = first_user(cluster)
-        alice.create_topic(PARTITIONS)
+        clients.create_topic(alice, PARTITIONS)
         load = Load(alice, history, cleanup)
         with load.through("the key is changed"):
             change_key(cluster)
@@ -193,7 +190,7 @@ def from_nothing(cluster, fourth, history, cleanup):
                 fourth.close()
                 fourth.set_clock(ahead)
                 fourth.start()
-                clocks.wait_until("its clock is named", cluster, lambda: clocks.is_named(cluster, fourth))
+                cluster.wait_until("its clock is named", lambda: clocks.is_named(cluster, fourth))
                 verify_strictly(cluster)
             plant(alice, "secured")
             fourth.set_clock(0)
@@ -224,7 +221,7 @@ def move_over(cluster, _, history, cleanup):
     with Capture(PLANTED.encode()) as control:
         plant(anonymous, "control")
     demand(control.found[GRPC] and control.found[PEER], f"REJECTED: in plaintext the capture finds only {control.found}")
-    anonymous.create_topic(PARTITIONS)
+    clients.create_topic(anonymous, PARTITIONS)
     before = Load(anonymous, history, cleanup)
     with before.through("a plaintext cluster gets the key"):
         for broker in cluster.brokers:

@@ -7,9 +7,10 @@ import threading
 import time
 from collections import Counter
 
-from clients import PATIENCE, TOPIC, Broken
-from drivers import Driver
-from transaction_check import COMMITTED, UNKNOWN, Transaction
+from testbed import PATIENCE, Broken
+from tests.faults.clients import TOPIC
+from tests.faults.drivers import Driver
+from tests.faults.transaction_check import COMMITTED, UNKNOWN, Transaction
 
 PARTITIONS = 4
 TIMEOUT_MS = 10_000

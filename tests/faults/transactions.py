@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Transactions across partitions while brokers and producers are killed or paused, and while the power is cut.
 
-usage: transactions.py CAUDAL [TRANSACTIONS] [SEED]
+usage: python3 -m tests.faults.transactions CAUDAL [TRANSACTIONS] [SEED]
 
 librdkafka uses the protocol from before KIP-890, and Java the newer one. Faults follow each other until each has happened and there
 were enough transactions. No transaction may be torn or lost, no aborted record may be read, and offsets must agree with the records.
@@ -21,15 +20,12 @@ from collections import Counter
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-import cluster_powercut
-import image
-import kafka_clients
-import lifeline
-from clients import PATIENCE, TOPIC, Broken
-from cluster import free_ports
-from drivers import Driver
-from transaction_check import offset_violations, record_violations, self_test
-from transaction_load import PARTITIONS, TIMEOUT_MS, Load
+from testbed import PATIENCE, Broken, free_ports, lifeline
+from tests.faults import cluster_powercut, image, kafka_clients
+from tests.faults.clients import TOPIC, create_topic
+from tests.faults.drivers import Driver
+from tests.faults.transaction_check import offset_violations, record_violations, self_test
+from tests.faults.transaction_load import PARTITIONS, TIMEOUT_MS, Load
 
 DRIVERS = Path(__file__).resolve().parents[1] / "kafka/transactions"
 PRODUCERS_PER_CLIENT, COMMITS_BETWEEN_FAULTS = 3, 20
@@ -47,13 +43,13 @@ class Faults:
         return [(fault,) for fault in of_brokers] + list(itertools.product(of_producers, self.load.commands))
 
     def kill_broker(self):
-        broker = self.cluster.leader(random.randrange(PARTITIONS))
+        broker = self.cluster.leader(TOPIC, random.randrange(PARTITIONS))
         broker.kill()
         self.load.wait_for_commits(3)
         broker.start()
 
     def pause_broker(self):
-        process = self.cluster.leader(random.randrange(PARTITIONS)).process
+        process = self.cluster.leader(TOPIC, random.randrange(PARTITIONS)).process
         process.send_signal(signal.SIGSTOP)
         time.sleep(random.uniform(2, 8))
         process.send_signal(signal.SIGCONT)
@@ -180,7 +176,7 @@ def run(stack, binary, folder, count):
     bootstrap = ",".join(listeners)
     commands = client_commands(bootstrap, folder)
     cluster.start()
-    cluster.create_topic(PARTITIONS, *cluster_powercut.SMALL_SEGMENTS)
+    create_topic(cluster, PARTITIONS, *cluster_powercut.SMALL_SEGMENTS)
 
     def reader(name, *command):
         return stack.enter_context(closing(Reader(folder / name, *command)))

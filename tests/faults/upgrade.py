@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Upgrades a cluster from each release to today's brokers under load, one broker at a time, and back again.
 
-usage: upgrade.py CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
+usage: python3 -m tests.faults.upgrade CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
 Three brokers, three replicas of each partition. Producers, a reader that follows and the members of a group are clients of
 both releases, and live through all rounds. In a round each broker is stopped, or killed, and started again with the other
@@ -24,13 +23,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-import clients
-import keyed
-import lifeline
-import released
-import seeded
-from cluster import Cluster, finish, in_folder
-from group import Group, Sheet
+from testbed import PATIENCE, Broken, Cluster, in_folder, lifeline
+from testbed.broker import without_kafka
+from tests.faults import clients, keyed, released, seeded
+from tests.faults.clients import finish
+from tests.faults.group import Group, Sheet
 
 PARTITIONS, MEMBERS = 6, 3
 
@@ -66,7 +63,7 @@ def manage(cluster, number):
 
     def must(*words, stdin=b""):
         # The machine may be busy: only what never comes is an error.
-        return cluster.must("--timeout", f"{clients.PATIENCE}s", *words, stdin=stdin)
+        return cluster.must("--timeout", f"{PATIENCE}s", *words, stdin=stdin)
 
     must("topic", "create", topic, "-p", "3", "-r", "3", "-c", f"durability={next(cluster.durabilities)}")
     must("topic", "alter", topic, "--set", "retention.ms=1d")
@@ -74,7 +71,7 @@ def manage(cluster, number):
     must("produce", topic, stdin=b"one\ntwo\n")
     read = must("consume", topic, "-e")
     if sorted(read.split()) != [b"one", b"two"]:
-        raise clients.Broken(f"{topic} holds {read!r}")
+        raise Broken(f"{topic} holds {read!r}")
     must("topic", "delete", topic, "--yes")
 
 
@@ -102,7 +99,7 @@ def errors(cluster):
 
 def run(cluster, history, sheet, count, old, new):
     cluster.start()
-    cluster.create_topic(PARTITIONS)
+    clients.create_topic(cluster, PARTITIONS)
     reader, numbers = clients.Reader(cluster), itertools.count(1)
     producers = [clients.Producer(cluster, history, range(n, PARTITIONS, 2), 300, "10s") for n in (0, 1)]
     group = Group(cluster, sheet, MEMBERS, PARTITIONS)
@@ -149,7 +146,7 @@ def compaction_is_rejected(cluster, old):
         are_named.append(any(f"node {one.node} runs an older release" in error for one in cluster.brokers if one.binary == old))
         # An old controller responds with its own message. A new one may still name a broker that was just upgraded.
         if code == 0 or not ("runs an older release" in error or "not supported yet" in error):
-            raise clients.Broken(f"compaction with an old broker: `topic {command[0]}` exited with {code}: {error}")
+            raise Broken(f"compaction with an old broker: `topic {command[0]}` exited with {code}: {error}")
     return all(are_named)
 
 
@@ -158,18 +155,18 @@ def rejects_directory(broker, old):
         return {path: path.read_bytes() for path in Path(broker.data).rglob("*") if path.is_file()}
 
     before = contents()
-    command = [old, "serve", "--data-dir", broker.data, *clients.without_kafka(old), *(f"--set={setting}" for setting in broker.settings)]
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=clients.PATIENCE, preexec_fn=lifeline.tie)
+    command = [old, "serve", "--data-dir", broker.data, *without_kafka(old), *(f"--set={setting}" for setting in broker.settings)]
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, preexec_fn=lifeline.tie)
     print(f"after compaction, the release exits with {done.returncode}: {done.stderr.strip()}")
     after = contents()
     changed = [path for path in before.keys() | after.keys() if before.get(path) != after.get(path)]
     if done.returncode <= 0 or "format" not in done.stderr or changed:
-        raise clients.Broken(f"the release must reject the format and change nothing; it changed {changed}")
+        raise Broken(f"the release must reject the format and change nothing; it changed {changed}")
 
 
 def compact(cluster, old, new):
     cluster.start()
-    cluster.create_topic(1)
+    clients.create_topic(cluster, 1)
     first, *others = cluster.brokers
 
     def restart(broker, binary):
@@ -180,21 +177,21 @@ def compact(cluster, old, new):
         restart(first, old)
         # The controller learns of the older version a moment later.
         validate = ("topic", "create", keyed.TOPIC, "-c", "cleanup.policy=compact", "--dry-run")
-        keyed.wait_until(cluster, "the downgrade is noticed", lambda: cluster.run(*validate)[0] != 0)
+        cluster.wait_until("the downgrade is noticed", lambda: cluster.run(*validate)[0] != 0)
         return compaction_is_rejected(cluster, old)
 
     for broker in others:
         restart(broker, new)
         compaction_is_rejected(cluster, old)
     restart(first, new)
-    keyed.wait_until(cluster, "a new controller names the old broker", is_named_after_downgrade)
+    cluster.wait_until("a new controller names the old broker", is_named_after_downgrade)
     restart(first, new)
     # The controller learns of the new version a moment later.
     create = ("topic", "create", keyed.TOPIC, "-r", "3", *(f"--config={name}={value}" for name, value in keyed.SETTINGS.items()))
-    keyed.wait_until(cluster, "a compacted topic is accepted", lambda: cluster.run(*create)[0] == 0)
+    cluster.wait_until("a compacted topic is accepted", lambda: cluster.run(*create)[0] == 0)
     table = keyed.Table()
     keyed.Producer(cluster, table, 1000).finish()
-    keyed.wait_until(cluster, "the topic is cleaned", lambda: keyed.files(first, "*.clean"))
+    cluster.wait_until("the topic is cleaned", lambda: keyed.files(first, "*.clean"))
     first.stop()
     rejects_directory(first, old)
     cluster.start([first])

@@ -3,7 +3,6 @@
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=examples/brokers.sh
 source "$here/../../examples/brokers.sh"
-export CAUDAL_BIN PYTHONDONTWRITEBYTECODE=1
 
 fetch_kafka() {
     mvn --quiet --batch-mode -f "$here/pom.xml" dependency:copy-dependencies \

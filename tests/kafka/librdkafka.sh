@@ -20,4 +20,4 @@ if [ ! -x "$built/tests/test-runner" ]; then
 fi
 fetch_kafka
 # The tests expect four partitions of a topic that is made on demand.
-with_both_isolated 4 python3 "$here/librdkafka.py" "$built/tests/test-runner" "$@"
+with_both_isolated 4 python3 -m tests.kafka.librdkafka "$built/tests/test-runner" "$@"

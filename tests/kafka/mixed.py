@@ -1,6 +1,6 @@
 """Topic requests that release 0.2.0 rejected succeed in a mixed cluster, and all brokers store the same result.
 
-usage: mixed.py KAFKA_JARS CAUDAL
+usage: python3 -m tests.kafka.mixed KAFKA_JARS CAUDAL
 
 In one cluster the controller runs 0.2.0, in the other a follower does. In the end every broker restarts with 0.2.0.
 """
@@ -10,13 +10,11 @@ import os
 import sys
 import tempfile
 
-import lifeline
-import released
-from brokers import wait_for
-from calls import DELETE, SET, TOPIC, first
-from clients import Broken
-from cluster import free_ports, in_folder
-from wire import Codec, Connection
+from testbed import Broken, TimedOut, free_ports, in_folder, lifeline
+from tests.faults import released
+from tests.kafka.differential.brokers import wait_for
+from tests.kafka.differential.calls import DELETE, SET, TOPIC, first
+from tests.kafka.differential.wire import Codec, Connection
 
 RELEASE = "aeaf50a"
 SMALL = {"segment.bytes": "1048576", "max.message.bytes": "132096"}
@@ -65,7 +63,7 @@ def all_agree(connections):
         connection.close()
         try:
             wait_for("the expected topics", lambda connection=connection: stored(connection) == EXPECTED)
-        except TimeoutError:
+        except TimedOut:
             raise Broken(f"the broker on port {connection.port} has {stored(connection)}") from None
 
 

@@ -6,5 +6,5 @@ set -Eeuo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/both.sh"
 
 fetch_kafka
-PYTHONPATH=$here/../faults:$here/differential python3 "$here/mixed.py" "$scratch/jars" "$CAUDAL_BIN"
-PYTHONPATH=$here/../faults:$here/differential python3 "$here/mixed_groups.py" "$scratch/jars" "$CAUDAL_BIN"
+python3 -m tests.kafka.mixed "$scratch/jars" "$CAUDAL_BIN"
+python3 -m tests.kafka.mixed_groups "$scratch/jars" "$CAUDAL_BIN"

@@ -1,6 +1,6 @@
 """Group requests that release 0.2.0 rejected or handled differently leave a state that a broker of that release takes over.
 
-usage: mixed_groups.py KAFKA_JARS CAUDAL
+usage: python3 -m tests.kafka.mixed_groups KAFKA_JARS CAUDAL
 
 The coordinator runs the current release, and its two followers run 0.2.0. One of them takes over. In the end all three restart
 with 0.2.0, from their snapshots.
@@ -12,13 +12,11 @@ import os
 import sys
 import tempfile
 
-import lifeline
-import released
-from brokers import wait_for
-from calls import first
-from clients import Broken
-from cluster import free_ports, in_folder
-from wire import Codec, Connection
+from testbed import Broken, free_ports, in_folder, lifeline
+from tests.faults import released
+from tests.kafka.differential.brokers import wait_for
+from tests.kafka.differential.calls import first
+from tests.kafka.differential.wire import Codec, Connection
 
 RELEASE = "aeaf50a"
 OFFSETS = [-1, -2, -(2**63), 0]

@@ -14,6 +14,6 @@ run() {
     echo "--- clients of Go: Caudal"
     "$scratch/go-clients" "$2"
     echo "--- command line tools: Apache Kafka, Caudal"
-    python3 "$here/tools.py" "$@"
+    python3 -m tests.kafka.tools "$@"
 }
 with_both 1 run

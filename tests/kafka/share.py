@@ -1,7 +1,7 @@
 """Kafka's tools for share groups, with the same steps against Apache Kafka and against Caudal. Usage: see tools.py."""
 
-import tools
-from tools import Step
+from tests.kafka import tools
+from tests.kafka.tools import Step
 
 
 def steps(_directory):

@@ -10,7 +10,7 @@ fetch_kafka
 
 compare() {
     echo "--- Apache Kafka, Caudal"
-    python3 "$here/share.py" "$@"
+    python3 -m tests.kafka.share "$@"
     for server in "$@"; do "$scratch/go-share" "$server" franz; done
 }
 with_both 1 compare

@@ -4,11 +4,11 @@ import contextlib
 import os
 import subprocess
 
-import lifeline
-import offline
 import pytest
-from sdks import Account
-from servers import running
+
+from testbed import lifeline, offline
+from tests.kinesis.sdks import Account
+from tests.pubsub.servers import running
 
 offline.isolate()
 

@@ -41,7 +41,5 @@ python3 -m venv "$scratch/venv"
 unset PYTHONDONTWRITEBYTECODE
 export PYTHONPYCACHEPREFIX=$scratch/pycache
 
-CAUDAL_BIN=$(realpath "$(command -v "$CAUDAL_BIN")")
-export CAUDAL_BIN KINESIS_SDKS="${sdks[*]}" KINESIS_JARS=$kept KINESIS_CLASSES=$scratch/classes NODE_PATH=$scratch/node_modules
-export PYTHONPATH=$here:$here/../pubsub:$here/../faults:$here/../engines
-"$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" --tb short "${tests[@]}"
+export KINESIS_SDKS="${sdks[*]}" KINESIS_JARS=$kept KINESIS_CLASSES=$scratch/classes NODE_PATH=$scratch/node_modules
+"$scratch/venv/bin/pytest" --basetemp "$scratch/pytest" "${tests[@]}"

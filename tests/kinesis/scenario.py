@@ -5,9 +5,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 
-from ledger import KEYS, Ledger, round_of
-from sdks import Failed
-from servers import eventually
+from testbed import wait_until
+from tests.kinesis.ledger import KEYS, Ledger, round_of
+from tests.kinesis.sdks import Failed
 
 STREAM = "orders"
 # KCL creates tables and waits for a random time before it reads.
@@ -26,7 +26,7 @@ def retried(call, operation, **request):
             print(operation, str(failure)[:200])
             return None
 
-    return eventually(f"{operation} succeeds", attempt)
+    return wait_until(f"{operation} succeeds", attempt)
 
 
 def create(call, stream=STREAM, shards=2):
@@ -40,7 +40,7 @@ def wait_until_active(call, stream, shards):
         summary = retried(call, "DescribeStreamSummary", StreamName=stream)["StreamDescriptionSummary"]
         return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", shards) and summary["StreamARN"]
 
-    return eventually(f"{stream} has {shards} shards", arn)
+    return wait_until(f"{stream} has {shards} shards", arn)
 
 
 class Writer:
@@ -66,7 +66,7 @@ class Writer:
                     pending.remove(record)
             return not pending
 
-        eventually("a round is written", put)
+        wait_until("a round is written", put)
         self.rounds += 1
 
 
@@ -124,7 +124,7 @@ def survive_faults(brokers, call, consumer, drain_before_growth=False):
 
     def progress(when):
         target = writer.rounds + 2
-        eventually(f"records flow {when}", lambda: load.done() or consumer.poll().rounds() >= target)
+        wait_until(f"records flow {when}", lambda: load.done() or consumer.poll().rounds() >= target)
         if load.done():
             load.result()
         print(f"{time.monotonic() - began:5.1f} s: records flow {when}")
@@ -132,19 +132,19 @@ def survive_faults(brokers, call, consumer, drain_before_growth=False):
     @contextmanager
     def drained():
         with writer.pause:
-            eventually("the consumer has caught up", lambda: consumer.poll().rounds() == writer.rounds)
+            wait_until("the consumer has caught up", lambda: consumer.poll().rounds() == writer.rounds)
             yield
 
     def other_leaders():
-        return {brokers.leader(partition, topic=STREAM) for partition in (0, 1)} - {endpoint}
+        return {brokers.leader(STREAM, partition) for partition in (0, 1)} - {endpoint}
 
     # The load waits for the consumer, so that it does not slow down the start of a JVM.
     writer.write_round()
-    eventually("the consumer has started", lambda: consumer.poll().rounds(), START_SECONDS)
+    wait_until("the consumer has started", lambda: consumer.poll().rounds(), seconds=START_SECONDS)
     with ThreadPoolExecutor(1) as pool:
         load = pool.submit(writer.run)
         try:
-            leader = eventually("another broker leads a shard", other_leaders).pop()
+            leader = wait_until("another broker leads a shard", other_leaders).pop()
             leader.kill()
             progress("without a leader")
             leader.start()
@@ -159,7 +159,7 @@ def survive_faults(brokers, call, consumer, drain_before_growth=False):
         finally:
             writer.stop.set()
     load.result()
-    eventually("all records are received", lambda: consumer.poll().rounds() == writer.rounds)
+    wait_until("all records are received", lambda: consumer.poll().rounds() == writer.rounds)
     assert all(partition["high_watermark"] > 0 for partition in brokers.json("cluster", "partitions", STREAM)["partitions"])
     print(f"{writer.rounds * len(KEYS)} records written, {consumer.ledger.count} received")
     return writer

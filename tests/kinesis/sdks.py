@@ -21,8 +21,9 @@ from pathlib import Path
 import boto3
 from botocore import exceptions, xform_name
 from botocore.config import Config
-from clients import PATIENCE
-from servers import java_trust
+
+from testbed import PATIENCE
+from tests.pubsub.servers import java_trust
 
 
 class Failed(Exception):

@@ -1,10 +1,11 @@
 """The source and the sink of Flink's Kinesis connector."""
 
 import pytest
-from flink import LOOPBACK, OPENS
-from scenario import Application, Reader, create, survive_faults
-from sdks import Account, Boto3, java
-from servers import eventually
+
+from testbed import wait_until
+from tests.engines.flink import LOOPBACK, OPENS
+from tests.kinesis.scenario import Application, Reader, create, survive_faults
+from tests.kinesis.sdks import Account, Boto3, java
 
 
 @pytest.mark.parametrize("mode", ["POLLING", "EFO"])
@@ -34,4 +35,4 @@ def test_a_job_copies_every_record_despite_kills_and_more_shards(mode, start, sp
     assert len(call("ListStreamConsumers", StreamARN=arn)["Consumers"]) == (mode == "EFO")
     # The sink has several requests in flight and retries single records, so it promises no order.
     copies = Reader(call, "copies")
-    eventually("all records are copied", lambda: copies.poll() and set(copies.received.values()) == set(writer.acknowledged.values()))
+    wait_until("all records are copied", lambda: copies.poll() and set(copies.received.values()) == set(writer.acknowledged.values()))

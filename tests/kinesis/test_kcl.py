@@ -4,10 +4,10 @@ import socket
 import sys
 
 import pytest
-from cluster import free_ports
-from scenario import Application, create, survive_faults
-from sdks import Account, Boto3, java
-from servers import eventually
+
+from testbed import free_ports, wait_until
+from tests.kinesis.scenario import Application, create, survive_faults
+from tests.kinesis.sdks import Account, Boto3, java
 
 
 def listens(port):
@@ -23,7 +23,7 @@ def test_a_worker_follows_kills_and_more_shards(mode, start, spawn):
     account = Account.anonymous(brokers)
     call = Boto3(account)
     arn = create(call)
-    eventually("moto listens", lambda: listens(port))
+    wait_until("moto listens", lambda: listens(port))
     worker = spawn(java("kcl", "KclWorker", account.endpoint, f"http://127.0.0.1:{port}", mode), account.environment)
     survive_faults(brokers, call, Application(worker))
     assert len(call("ListStreamConsumers", StreamARN=arn)["Consumers"]) == (mode == "fan-out")

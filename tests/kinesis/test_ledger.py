@@ -1,7 +1,8 @@
 """The checker finds lost, reordered and altered records."""
 
 import pytest
-from ledger import Ledger, round_of
+
+from tests.kinesis.ledger import Ledger, round_of
 
 
 def rounds(records):

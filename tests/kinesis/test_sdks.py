@@ -3,8 +3,9 @@
 import os
 
 import pytest
-from scenario import STREAM, Reader, create, survive_faults
-from sdks import Account, Failed, connect
+
+from tests.kinesis.scenario import STREAM, Reader, create, survive_faults
+from tests.kinesis.sdks import Account, Failed, connect
 
 pytestmark = pytest.mark.parametrize("sdk", os.environ["KINESIS_SDKS"].split())
 # More than the initial flow control window of HTTP/2, and less than the limit of a command-line argument.

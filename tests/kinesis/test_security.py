@@ -10,9 +10,10 @@ from pathlib import Path
 import botocore.auth
 import pytest
 from botocore.exceptions import EventStreamError
-from scenario import STREAM, create
-from sdks import Account, Boto3, Failed
-from servers import eventually
+
+from testbed import wait_until
+from tests.kinesis.scenario import STREAM, create
+from tests.kinesis.sdks import Account, Boto3, Failed
 
 
 def put(call):
@@ -41,7 +42,7 @@ def wait_for_audit_event(brokers, kind, user, text):
         events = map(json.loads, brokers.run("consume", "__audit", "-e")[1].splitlines())
         return any((event["event"], event["user"], event["listener"]) == (kind, user, "kinesis") and text in event["what"] for event in events)
 
-    eventually(f"the audit log has {kind} with {text!r}", found)
+    wait_until(f"the audit log has {kind} with {text!r}", found)
 
 
 def test_only_a_current_signature_by_a_known_key_over_tls_is_accepted(start_secured, monkeypatch):
@@ -77,7 +78,7 @@ def test_only_a_current_signature_by_a_known_key_over_tls_is_accepted(start_secu
 def test_failed_logins_and_connections_are_limited(start_secured):
     brokers, account = start_secured(1)
     wrong = Boto3(replace(Account.create(brokers, "other"), secret="wrong"))
-    eventually("failed logins are throttled", lambda: "rate of logins" in put(wrong))
+    wait_until("failed logins are throttled", lambda: "rate of logins" in put(wrong))
     brokers.must("user", "alter", "billing", "--connection-quota", "1")
     call = Boto3(account)
     create(call)
@@ -104,13 +105,13 @@ def test_an_access_key_lasts_until_its_cluster_key_is_dropped(start_secured):
     assert account.secret == hmac.digest(Path("cluster.key").read_bytes(), f"caudal access key {account.key}".encode(), "sha256")[:20].hex()
     first, second = (digest.removeprefix("sha256:")[:8] for digest in brokers.json("security", "add-key")["authorities"])
     brokers.must("security", "promote-key", second)
-    eventually("the new key signs", lambda: f"{second},{first}".encode() in brokers.run("security", "status")[1])
+    wait_until("the new key signs", lambda: f"{second},{first}".encode() in brokers.run("security", "status")[1])
     new, old = Boto3(Account.create(brokers, "new")), Boto3(account)
     events = subscribe(old, create(old, shards=1), "reader")
     assert [line.split()[-1] for line in brokers.must("user", "keys").decode().splitlines()[-2:]] == [first, second]
 
     brokers.must("security", "drop-key", first, "--yes")
-    eventually("the old key is dropped", lambda: first.encode() not in brokers.must("security", "status"))
+    wait_until("the old key is dropped", lambda: first.encode() not in brokers.must("security", "status"))
     assert put(new) is None
     assert "UnrecognizedClient" in put(old)
     check_ended(events, "dropped")

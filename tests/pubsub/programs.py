@@ -19,9 +19,8 @@ import sys
 import time
 from pathlib import Path
 
-import lifeline
-from history import History, data_of
-from servers import eventually
+from testbed import lifeline, wait_until
+from tests.pubsub.history import History, data_of
 
 HERE = Path(__file__).parent
 COMMANDS = {
@@ -96,5 +95,5 @@ class Drivers:
             return condition()
 
         began = time.monotonic()
-        eventually(what, probe)
+        wait_until(what, probe)
         print(f"{time.monotonic() - began:5.1f} s until {what}")

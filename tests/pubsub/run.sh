@@ -34,7 +34,5 @@ export PYTHONPYCACHEPREFIX=$scratch/pycache
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${packages[@]}"
 
-CAUDAL_BIN=$(realpath "$(command -v "$CAUDAL_BIN")")
-export CAUDAL_BIN PUBSUB_CLIENTS="$*" PATH=$scratch:$PATH NODE_PATH=$scratch/node_modules
-export PYTHONPATH=$here:$here/../faults
-"$scratch/venv/bin/pytest" -p no:cacheprovider --basetemp "$scratch/pytest" --tb short "${tests[@]}"
+export PUBSUB_CLIENTS="$*" PATH=$scratch:$PATH NODE_PATH=$scratch/node_modules
+"$scratch/venv/bin/pytest" --basetemp "$scratch/pytest" "${tests[@]}"

@@ -1,30 +1,17 @@
-"""The brokers of a test, and a bounded wait."""
+"""The brokers of a test."""
 
 import contextlib
 import json
 import os
 import subprocess
-import time
 
-import cluster
-from clients import PATIENCE
-
-
-def eventually(what, condition, seconds=PATIENCE):
-    """The first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.05)
-    return result
+from testbed import in_folder
 
 
 @contextlib.contextmanager
 def running(directory, count, listeners=(), settings=()):
     """A cluster whose brokers keep their ports when they restart. `listeners` names those to enable in addition."""
-    with contextlib.closing(cluster.in_folder(os.environ["CAUDAL_BIN"], directory, count, settings)) as brokers:
-        for broker in brokers.brokers:
-            broker.settings += [f"{name}.listen=127.0.0.1:{cluster.free_ports(1)[0]}" for name in listeners]
+    with contextlib.closing(in_folder(os.environ["CAUDAL_BIN"], directory, count, settings, listeners)) as brokers:
         brokers.start()
         brokers.wait_until_well()
         try:

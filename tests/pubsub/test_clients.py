@@ -7,8 +7,10 @@ import subprocess
 from functools import partial
 
 import pytest
-from programs import Drivers
-from servers import eventually, java_trust, lag, running
+
+from testbed import wait_until
+from tests.pubsub.programs import Drivers
+from tests.pubsub.servers import java_trust, lag, running
 
 TOPIC = "projects/shop/topics/orders"
 PLAIN, ORDERED, ONCE, BOTH = (f"projects/shop/subscriptions/{name}" for name in ("plain", "ordered", "once", "ordered-once"))
@@ -113,5 +115,5 @@ def test_a_credentials_file_authenticates_its_user(client, tmp_path, monkeypatch
         round_trip(brokers, drivers, [ORDERED, ONCE])
 
         driver.send("topic", "projects/bank/topics/orders")
-        [failure] = eventually("a topic in another project is denied", lambda: drivers.read().failures)
+        [failure] = wait_until("a topic in another project is denied", lambda: drivers.read().failures)
         assert re.search("PermissionDenied|PERMISSION_DENIED", failure)

@@ -1,7 +1,8 @@
 """The checker finds each kind of violation, and allows what Pub/Sub allows."""
 
 import pytest
-from history import History
+
+from tests.pubsub.history import History
 
 
 def history_of(*events):

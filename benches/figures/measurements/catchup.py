@@ -69,10 +69,10 @@ def moved_at(cluster: Cluster, voters: set[int]) -> float:
 
 def measure(cluster: Cluster, pool: ThreadPoolExecutor, gib: float, windows: int) -> Report:
     nodes = {broker.node: broker for broker in cluster.brokers}
-    cluster.run("topic", "create", "cold", "-p", "1", "-r", "3", "-c", "segment.bytes=134217728")
-    cluster.run("topic", "create", "tail", "-p", "4", "-r", "3")
+    cluster.must("topic", "create", "cold", "-p", "1", "-r", "3", "-c", "segment.bytes=134217728")
+    cluster.must("topic", "create", "tail", "-p", "4", "-r", "3")
     cluster.fill("cold", int(gib * MIB))
-    cluster.wait_until_healthy()
+    cluster.wait_until_well()
     partition = cold_partition(cluster)
     leader, holders = partition["leader_node"], {replica["node_id"] for replica in partition["replicas"]}
     new = next(node for node in nodes if node not in holders)
@@ -81,7 +81,7 @@ def measure(cluster: Cluster, pool: ThreadPoolExecutor, gib: float, windows: int
         evict(broker.data)
     before = [window(cluster) for _ in range(windows)]
     cpu, since = {role: broker.cpu_seconds() for role, broker in pair.items()}, time.monotonic()
-    cluster.run("cluster", "move", "cold:0", "--to", ",".join(map(str, to)), "--yes")
+    cluster.must("cluster", "move", "cold:0", "--to", ",".join(map(str, to)), "--yes")
     moved = pool.submit(moved_at, cluster, set(to))
     during: list[Any] = []
     memory = 0
@@ -90,7 +90,7 @@ def measure(cluster: Cluster, pool: ThreadPoolExecutor, gib: float, windows: int
         memory = max(memory, *(broker.memory_mib() for broker in pair.values()))
     took = moved.result() - since
     cpu = {role: round((broker.cpu_seconds() - cpu[role]) / gib, 2) for role, broker in pair.items()}
-    cluster.wait_until_healthy()
+    cluster.wait_until_well()
     after = [window(cluster) for _ in range(windows)]
     return {
         "seconds": round(took, 1),

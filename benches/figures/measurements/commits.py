@@ -7,10 +7,11 @@ import argparse
 import subprocess
 import time
 
+from testbed import Broken, lifeline
+
 from .arguments import add_caudal, add_count, program
-from .brokers import Failed, running
+from .brokers import running
 from .results import report
-from .system import die_with_parent
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -23,15 +24,15 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> None:
     with running(options, options.caudal, options.brokers) as cluster:
-        cluster.run("topic", "create", "t", "-p", "1", "-r", str(options.brokers))
+        cluster.must("topic", "create", "t", "-p", "1", "-r", str(options.brokers))
         cluster.fill("t", 1000)
         command = [options.sessions, cluster.brokers[0].address, "commits", str(options.groups), str(options.seconds)]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, preexec_fn=die_with_parent) as members:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, preexec_fn=lifeline.tie) as members:
             # The members join, and count from a quarter of the time on. This watches the middle of what they count.
             time.sleep(options.seconds / 2)
             cores = cluster.busy_cores(options.seconds / 2)
             printed = members.communicate()[0]
         if members.returncode:
-            raise Failed(f"{options.sessions} exited with {members.returncode}")
+            raise Broken(f"{options.sessions} exited with {members.returncode}")
         commits = int(dict(word.split("=") for word in printed.split())["commits"])
         report({"brokers": options.brokers, "commits_per_second": commits, "processor_us_each": round(1e6 * cores / commits, 1)})

@@ -31,7 +31,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def measure(cluster: Cluster, load: tuple[str, ...], options: argparse.Namespace) -> dict[str, float]:
     fixed = ("-c", "durability=memory", "--size", "100", "--duration", f"{options.seconds}s", "--output", "json")
-    command = cluster.command("bench", *load, *fixed)
+    command = [cluster.binary, "--brokers", cluster.address, "bench", *load, *fixed]
     if not options.count:
         latency = json.loads(output(command)[0])["latency_us"]
         return {f"{name}_us": latency[name] for name in ("p50", "p99", "p999")}

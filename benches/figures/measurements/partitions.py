@@ -23,21 +23,21 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_count(parser, "--write-seconds", 8, "duration of the writes before and during the deletion")
 
 
-def disk_kib(directory: Path) -> int:
+def disk_kib(directory: str | Path) -> int:
     return int(output(["du", "-sk", str(directory)])[0].split()[0])
 
 
 def create(cluster: Cluster, partitions: int) -> Report:
     brokers = cluster.brokers
     cpu, since = [broker.cpu_seconds() for broker in brokers], time.monotonic()
-    cluster.run("--timeout", "120s", "topic", "create", "many", "-p", str(partitions), "-r", str(len(brokers)))
-    cluster.wait_until_healthy()
+    cluster.must("--timeout", "120s", "topic", "create", "many", "-p", str(partitions), "-r", str(len(brokers)))
+    cluster.wait_until_well()
     return {
         "create_seconds": round(time.monotonic() - since, 1),
         "create_processor_seconds": round(max(broker.cpu_seconds() - before for broker, before in zip(brokers, cpu)), 1),
-        "brokers_called_silent": sum(broker.log().count("it has stopped responding") for broker in brokers),
+        "brokers_called_silent": sum(Path(broker.log).read_text(errors="replace").count("it has stopped responding") for broker in brokers),
         # The first election of a partition is not logged like this.
-        "elections_logged": sum(broker.log().count("starting an election") for broker in brokers),
+        "elections_logged": sum(Path(broker.log).read_text(errors="replace").count("starting an election") for broker in brokers),
     }
 
 
@@ -45,26 +45,25 @@ def restart_seconds(cluster: Cluster) -> float:
     broker = cluster.brokers[0]
     broker.kill()
     since = time.monotonic()
-    broker.spawn()
-    broker.wait_until_ready()
+    broker.start()
     return round(time.monotonic() - since, 2)
 
 
 def write_seconds(cluster: Cluster, partitions: int) -> float:
-    cluster.wait_until_healthy()
+    cluster.wait_until_well()
     lines, since = "".join(f"{key}:value\n" for key in range(2 * partitions)), time.monotonic()
-    cluster.run("produce", "many", "-f", "%k:%v\\n", stdin=lines.encode())
+    cluster.must("produce", "many", "-f", "%k:%v\\n", stdin=lines.encode())
     return round(time.monotonic() - since, 1)
 
 
 def delete(cluster: Cluster, seconds: int) -> Report:
-    cluster.run("topic", "create", "other", "-p", "1")
+    cluster.must("topic", "create", "other", "-p", "1")
     before = cluster.light_writes("other", seconds)
     with ThreadPoolExecutor(1) as pool:
         during = pool.submit(cluster.light_writes, "other", seconds)
         time.sleep(1)
         since = time.monotonic()
-        cluster.run("topic", "delete", "many", "--yes")
+        cluster.must("topic", "delete", "many", "--yes")
         took = time.monotonic() - since
     return {"delete_seconds": round(took, 2), "writes_before_us": before, "writes_during_delete_us": during.result()}
 

@@ -26,7 +26,7 @@ def run(options: argparse.Namespace) -> None:
         broker = cluster.brokers[0]
         peak = broker.memory_mib()
         load = ("--producers", str(options.producers), "--duration", f"{options.seconds}s", "--no-verify")
-        writing = pool.submit(cluster.run, "bench", "produce", "-p", "12", *load)
+        writing = pool.submit(cluster.must, "bench", "produce", "-p", "12", *load)
         while not writing.done():
             peak = max(peak, broker.memory_mib())
             time.sleep(0.1)

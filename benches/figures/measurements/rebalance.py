@@ -43,14 +43,14 @@ def rebalance(cluster: Cluster, rate: str | None) -> Report:
 
 def measure(cluster: Cluster, pool: ThreadPoolExecutor, options: argparse.Namespace) -> Report:
     retention = ("-c", f"retention.bytes={options.mib * MIB}", "-c", f"segment.bytes={8 * MIB}")
-    cluster.run("cluster", "drain", "4")
-    cluster.run("topic", "create", "load", "-p", str(PARTITIONS), "-r", "3", *retention)
-    cluster.run("cluster", "undrain", "4")
-    cluster.wait_until_healthy()
+    cluster.must("cluster", "drain", "4")
+    cluster.must("topic", "create", "load", "-p", str(PARTITIONS), "-r", "3", *retention)
+    cluster.must("cluster", "undrain", "4")
+    cluster.wait_until_well()
     cluster.fill("load", PARTITIONS * options.mib * 1024)
     peak = round(window(cluster, "max")["records_per_second"])
     half = f"{peak // 2}/s"
-    cluster.wait_until_healthy()
+    cluster.wait_until_well()
     before = [window(cluster, half) for _ in range(options.windows)]
     rebalancing = pool.submit(rebalance, cluster, options.rate)
     during: list[Any] = []

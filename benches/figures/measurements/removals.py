@@ -10,8 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
+from testbed import Broken
+
 from .arguments import add_caudal, add_count
-from .brokers import Cluster, Failed, running
+from .brokers import Cluster, running
 from .results import Report, report
 from .system import MIB, files
 
@@ -30,7 +32,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_count(parser, "--settle-seconds", 20, "time between filling the topic and the removal")
 
 
-def used_bytes(directory: Path) -> int:
+def used_bytes(directory: str | Path) -> int:
     used = 0
     for path in files(directory):
         with suppress(FileNotFoundError):
@@ -45,7 +47,7 @@ def measure(cluster: Cluster, method: str, options: argparse.Namespace) -> Repor
         "trim": ("trim", method, "--before-offset", str(records), "--yes"),
         "delete": ("delete", method, "--yes"),
     }[method]
-    cluster.run("topic", "create", method, "-p", "1")
+    cluster.must("topic", "create", method, "-p", "1")
     before = cluster.light_writes("other", options.seconds)
     limit = used_bytes(data) + LEFT_BYTES_MAX
     cluster.fill(method, records)
@@ -54,11 +56,11 @@ def measure(cluster: Cluster, method: str, options: argparse.Namespace) -> Repor
         during = pool.submit(cluster.light_writes, "other", options.seconds)
         time.sleep(1)
         since = time.monotonic()
-        cluster.run("topic", *removal)
+        cluster.must("topic", *removal)
         # Twice: a walk misses a directory that is renamed meanwhile.
         while used_bytes(data) > limit or used_bytes(data) > limit:
             if during.done():
-                raise Failed(f"the removal takes longer than the {options.seconds} s of writes: raise --seconds")
+                raise Broken(f"the removal takes longer than the {options.seconds} s of writes: raise --seconds")
             time.sleep(0.1)
         took = round(time.monotonic() - since, 1)
     return {"by": method, "gb": options.gb, "removal_seconds": took, "before_us": before, "during_us": during.result()}
@@ -66,6 +68,6 @@ def measure(cluster: Cluster, method: str, options: argparse.Namespace) -> Repor
 
 def run(options: argparse.Namespace) -> None:
     with running(options, options.caudal, 1) as cluster:
-        cluster.run("topic", "create", "other", "-p", "1")
+        cluster.must("topic", "create", "other", "-p", "1")
         for method in options.by or METHODS:
             report(measure(cluster, method, options))

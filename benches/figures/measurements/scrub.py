@@ -17,6 +17,7 @@ from .system import MIB, evict
 
 # What is written is removed soon, so that the scrub reads the same amount whatever is written.
 HOT = ("-c", "segment.bytes=67108864", "-c", "retention.bytes=134217728")
+SCRUB_SECONDS_MAX = 7 * 24 * 3600
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -32,15 +33,16 @@ def throughput(cluster: Cluster) -> float:
 
 def scrub_bytes_per_second(cluster: Cluster) -> float:
     since = time.monotonic()
-    read: int = cluster.json("cluster", "scrub", timeout=None)["nodes"][0]["bytes_read"]
+    read: int = cluster.json("cluster", "scrub")["nodes"][0]["bytes_read"]
     return read / (time.monotonic() - since)
 
 
 def run(options: argparse.Namespace) -> None:
     # The pool outlives the broker, so that its task fails instead of waiting for an interrupted scrub.
     with ThreadPoolExecutor(1) as pool, running(options, options.caudal, 1, options.set) as cluster:
-        cluster.run("topic", "create", "cold", "-p", "4")
-        cluster.run("topic", "create", "hot", "-p", "4", *HOT)
+        cluster.patience = SCRUB_SECONDS_MAX
+        cluster.must("topic", "create", "cold", "-p", "4")
+        cluster.must("topic", "create", "hot", "-p", "4", *HOT)
         cluster.fill("cold", int(options.gib * MIB))
         evict(cluster.brokers[0].data)
         throughput(cluster)  # the first window creates segments

@@ -5,8 +5,9 @@ import os
 import subprocess
 from pathlib import Path
 
+from testbed import Broken
+
 from .arguments import add_count, program
-from .brokers import Failed
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -22,7 +23,7 @@ def measure(table: str, options: argparse.Namespace) -> None:
     if not (options.caudal and options.figures):
         build = ["cargo", "build", "--release", "-p", "caudal", "-p", "caudal-benches", "--bin", "caudal", "--bin", "figures"]
         if subprocess.run(build, cwd=ROOT).returncode:
-            raise Failed("the release build failed")
+            raise Broken("the release build failed")
     built = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "release"
     command = [options.figures or str(built / "figures"), table, options.caudal or str(built / "caudal")]
     for name in ("repeats", "dir", "only", "kafka"):

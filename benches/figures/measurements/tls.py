@@ -14,8 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from testbed import Broken
+
 from .arguments import add_caudal, add_count, program
-from .brokers import Cluster, Failed, output, running
+from .brokers import Cluster, output, running
 from .results import Report, report, spread
 from .system import MIB, scratch
 
@@ -62,7 +64,7 @@ class Side:
             with self.tls.wrap_socket(tcp, server_hostname=host) if self.tls else tcp as connection:
                 connection.sendall(HTTP2_GREETING)
                 if not connection.recv(100):
-                    raise Failed(f"the broker closed a connection:\n{broker.log()[-4000:]}")
+                    raise Broken(f"the broker closed a connection:\n{broker.tail()}")
         return (self.cpu_us() - before) / CONNECTIONS
 
 

@@ -5,9 +5,10 @@ from datetime import datetime, timezone
 from decimal import Decimal
 
 import pytest
-from checks import wait_until
 from pyspark.sql import SparkSession
-from rest import Api
+
+from tests.engines.checks import wait_until
+from tests.engines.rest import Api
 
 
 @pytest.fixture(scope="module")

@@ -8,12 +8,9 @@ import socket
 import ssl
 import subprocess
 import threading
-import time
 
-import clients
-import lifeline
-from cluster import free_ports
-from wire import JAVA, PATIENCE, Connection
+from testbed import Broken, Broker, TimedOut, free_ports, lifeline, wait_until
+from tests.kafka.differential.wire import JAVA, PATIENCE, Connection
 
 ADMIN = "admin"
 CLUSTER_ID = "Y2F1ZGFsLWNvbXBhcmUtMQ"  # any 16 bytes in Base64
@@ -41,13 +38,7 @@ sasl.enabled.mechanisms=PLAIN
 
 
 def wait_for(what, probe):
-    """Polls until `probe` returns something true."""
-    deadline = time.monotonic() + PATIENCE
-    while not (result := probe()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"timed out waiting for {what}")
-        time.sleep(0.02)
-    return result
+    return wait_until(what, probe, seconds=PATIENCE, interval=0.02)
 
 
 class Kafka:
@@ -67,7 +58,7 @@ class Kafka:
         with open(self.log, "w") as log:
             quiet = dict(stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=lifeline.tie)
             if subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", settings], **quiet).returncode:
-                raise clients.Broken(f"cannot format Kafka's directory:\n{self.log.read_text()[-2000:]}")
+                raise Broken(f"cannot format Kafka's directory:\n{self.log.read_text()[-2000:]}")
             self.process = subprocess.Popen([*java, "kafka.Kafka", settings], **quiet)
         self.marks, self.lock = itertools.count(1), threading.Lock()
         self.admin = self.connect()
@@ -75,12 +66,12 @@ class Kafka:
     def wait_until_ready(self):
         def listens():
             if self.process.poll() is not None:
-                raise clients.Broken(f"Kafka did not start:\n{self.log.read_text()[-2000:]}")
+                raise Broken(f"Kafka did not start:\n{self.log.read_text()[-2000:]}")
             with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port)):
                 return True
 
         # A JVM on a busy machine needs longer to start than any response may take.
-        with contextlib.suppress(TimeoutError):
+        with contextlib.suppress(TimedOut):
             wait_for("Kafka's port", listens)
         wait_for("Kafka's port", listens)
         self.admin.call("CreateTopics", 7, topics=[dict(name="__marks", numPartitions=1, replicationFactor=1)], timeoutMs=30_000)
@@ -125,13 +116,13 @@ class Caudal:
         self.key = directory / "secured" / "cluster.key"
         self.key.parent.mkdir()
         subprocess.run([binary, "security", "init"], cwd=self.key.parent, check=True, capture_output=True)
-        listeners = [f"{listener}.listen=127.0.0.1:0" for listener in clients.Broker.LISTENERS]
+        listeners = [f"{listener}.listen=127.0.0.1:0" for listener in Broker.LISTENERS]
         settings = {
             "open": [f"kafka.listen=127.0.0.1:{self.port}"],
             "secured": [f"kafka.listen=127.0.0.1:{self.secured_port}", f"security.key={self.key}"],
         }
         self.brokers = [
-            clients.Broker(binary, os.fspath(directory / name / "data"), directory / f"{name}.log", (), listeners + more)
+            Broker(binary, os.fspath(directory / name / "data"), directory / f"{name}.log", (), listeners + more)
             for name, more in settings.items()
         ]
         for broker in self.brokers:
@@ -145,7 +136,7 @@ class Caudal:
             child = self.brokers[1].caudal(*arguments, cwd=self.key.parent, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
             output, error = child.communicate(stdin, PATIENCE)
             if child.returncode:
-                raise clients.Broken(f"caudal {' '.join(arguments)}: {error.decode()}")
+                raise Broken(f"caudal {' '.join(arguments)}: {error.decode()}")
             return output.decode()
 
         self.tls = ssl.create_default_context(cadata=operator("security", "authority", "--pem"))

@@ -3,7 +3,7 @@
 import base64
 import re
 
-import batches
+from tests.kafka.differential import batches
 
 ABSENT = "absent"
 NO_ID = "AAAAAAAAAAAAAAAAAAAAAA"

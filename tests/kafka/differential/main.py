@@ -13,13 +13,13 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import allowed
-import lifeline
-from brokers import Caudal, Kafka
-from cases.permissions import USERS
-from compare import differences, normalise
-from session import CASES, Response, Session
-from wire import Codec
+from testbed import lifeline
+from tests.kafka.differential import allowed
+from tests.kafka.differential.brokers import Caudal, Kafka
+from tests.kafka.differential.cases.permissions import USERS
+from tests.kafka.differential.compare import differences, normalise
+from tests.kafka.differential.session import CASES, Response, Session
+from tests.kafka.differential.wire import Codec
 
 AREAS = ("records", "groups", "admin")
 RUNS_AT_ONCE = 8
@@ -119,7 +119,7 @@ def main():
     arguments.seed = arguments.seed or [random.randrange(1_000_000)]
     print("seed", *arguments.seed, flush=True)
     for module in sorted(Path(__file__).with_name("cases").glob("*.py")):
-        importlib.import_module(f"cases.{module.stem}")
+        importlib.import_module(f"tests.kafka.differential.cases.{module.stem}")
     with contextlib.ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="caudal-differential-")))
         codec = stack.enter_context(contextlib.closing(Codec(arguments.jars)))

@@ -6,4 +6,4 @@ set -Eeuo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../both.sh"
 
 fetch_kafka
-PYTHONPATH=$here/../faults python3 "$here/differential/main.py" "$scratch/jars" "$CAUDAL_BIN" "$@"
+python3 -m tests.kafka.differential.main "$scratch/jars" "$CAUDAL_BIN" "$@"

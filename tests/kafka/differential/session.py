@@ -4,7 +4,7 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from brokers import wait_for
+from tests.kafka.differential.brokers import wait_for
 
 # After these, Kafka's broker lags behind its controller for a moment.
 CONTROLLER_APIS = {

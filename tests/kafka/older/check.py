@@ -1,6 +1,6 @@
 """Older clients produce, consume in a group, and read across a gap in the offsets.
 
-usage: check.py CAUDAL DIRECTORY [CLIENT...]
+usage: python3 -m tests.kafka.older.check CAUDAL DIRECTORY [CLIENT...]
 
 run.sh builds the clients in DIRECTORY. Each is a program with two commands:
 
@@ -19,9 +19,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-import lifeline
-from clients import PATIENCE, Broken, Broker
-from cluster import free_ports
+from testbed import PATIENCE, Broken, Broker, free_ports, lifeline
 
 
 def programs(directory):

@@ -9,7 +9,8 @@ older=$here/older
 (cd "$older/go" && go build -o "$scratch/go-client" .)
 mvn --quiet --batch-mode -f "$older/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$scratch/java"
 javac -proc:none -cp "$scratch/java/*" -d "$scratch/java" "$older/Client.java"
+python3 -m venv "$scratch/venv"
 # Its copy of the module six does not load in Python 3.12 and later: client.py substitutes the original.
-python3 -m pip install --quiet --disable-pip-version-check --target "$scratch/python" kafka-python==2.0.2 six==1.17.0
+"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check kafka-python==2.0.2 six==1.17.0
 
-PYTHONPATH=$here/../faults:$scratch/python python3 "$older/check.py" "$CAUDAL_BIN" "$scratch" "$@"
+"$scratch/venv/bin/python" -m tests.kafka.older.check "$CAUDAL_BIN" "$scratch" "$@"

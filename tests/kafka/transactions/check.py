@@ -1,6 +1,6 @@
 """The same transactions from each client library, on each cluster. run.sh passes the arguments.
 
-usage: check.py SCRATCH CLIENTS LABEL=BOOTSTRAP_SERVERS…
+usage: python3 -m tests.kafka.transactions.check SCRATCH CLIENTS LABEL=BOOTSTRAP_SERVERS…
 """
 
 import re
@@ -10,9 +10,8 @@ import uuid
 from contextlib import closing
 from pathlib import Path
 
-import lifeline
-from clients import PATIENCE, Broken
-from drivers import Driver
+from testbed import PATIENCE, Broken, lifeline
+from tests.faults.drivers import Driver
 
 HERE = Path(__file__).resolve().parent
 LONG_MS = 300_000

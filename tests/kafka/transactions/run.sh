@@ -12,9 +12,9 @@ javac -proc:none -d "$scratch/classes" "$here/transactions/Driver.java"
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check confluent-kafka==2.16.2 kafka-python==3.0.13 aiokafka==0.15.0
 npm install --silent --no-audit --no-fund --prefix "$scratch" kafkajs@2.2.4
-export PYTHONPATH=$here/../faults NODE_PATH=$scratch/node_modules KAFKAJS_NO_PARTITIONER_WARNING=1
+export NODE_PATH=$scratch/node_modules KAFKAJS_NO_PARTITIONER_WARNING=1
 
-check() { python3 "$here/transactions/check.py" "$scratch" "$wanted" "$@"; }
+check() { python3 -m tests.kafka.transactions.check "$scratch" "$wanted" "$@"; }
 compare() { check "Apache Kafka=$1" "one broker=$2"; }
 
 with_both 2 compare

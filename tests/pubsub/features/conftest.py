@@ -3,9 +3,10 @@
 import itertools
 
 import pytest
-from clients import PATIENCE
 from google.cloud import pubsub_v1 as pubsub
-from servers import eventually, lag, running
+
+from testbed import PATIENCE, wait_until
+from tests.pubsub.servers import lag, running
 
 PROJECT_NUMBERS = itertools.count(1)
 
@@ -49,7 +50,7 @@ class Project:
             received.extend(new)
             return len(received) >= count
 
-        eventually(f"{subscription} has delivered {count} messages", is_complete)
+        wait_until(f"{subscription} has delivered {count} messages", is_complete)
         assert len(received) == count
         return received
 
@@ -63,7 +64,7 @@ class Project:
             values.extend(one.message.data for one in new)
             return lag(self.brokers, subscription) == 0
 
-        eventually(f"{subscription} has no lag", is_empty)
+        wait_until(f"{subscription} has no lag", is_empty)
         return values
 
     def ack(self, subscription, *received):

@@ -2,8 +2,9 @@
 
 import grpc
 import pytest
-from clients import PATIENCE
 from google.api_core.exceptions import AlreadyExists, InvalidArgument, MethodNotImplemented, NotFound
+
+from testbed import PATIENCE
 
 
 def test_lists_have_pages_and_show_only_their_project(project):

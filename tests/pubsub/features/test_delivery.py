@@ -6,9 +6,10 @@ import time
 
 import grpc
 import pytest
-from clients import PATIENCE
 from google.api_core import exceptions
 from google.cloud.pubsub_v1 import types
+
+from testbed import PATIENCE
 
 pytestmark = pytest.mark.filterwarnings("ignore:The return_immediately flag")
 

@@ -2,9 +2,9 @@
 
 import hashlib
 
-from brokers import ADMIN, PASSWORD
-from calls import CLUSTER, GROUP, TOPIC
-from session import case
+from tests.kafka.differential.brokers import ADMIN, PASSWORD
+from tests.kafka.differential.calls import CLUSTER, GROUP, TOPIC
+from tests.kafka.differential.session import case
 
 ANY, MATCH, LITERAL, PREFIXED = 1, 2, 3, 4
 DENY, ALLOW = 2, 3

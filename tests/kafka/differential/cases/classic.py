@@ -1,7 +1,7 @@
 """Groups of the classic protocol."""
 
-from calls import commit, committed, create, delete_group, delete_offsets, describe_group, subscription
-from session import case
+from tests.kafka.differential.calls import commit, committed, create, delete_group, delete_offsets, describe_group, subscription
+from tests.kafka.differential.session import case
 
 MEMBER_ID_REQUIRED = 79
 

@@ -1,7 +1,7 @@
 """Requests about the cluster and its replicas."""
 
-from calls import create
-from session import case
+from tests.kafka.differential.calls import create
+from tests.kafka.differential.session import case
 
 
 @case("admin", "DescribeCluster")

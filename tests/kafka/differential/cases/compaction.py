@@ -1,8 +1,8 @@
 """Compacted topics, apart from the cleaning itself, whose time the brokers choose."""
 
-from batches import GZIP, batch
-from calls import APPEND, SET, SUBTRACT, alter_configs, create, delete_records, describe_configs, fetch, produce
-from session import case
+from tests.kafka.differential.batches import GZIP, batch
+from tests.kafka.differential.calls import APPEND, SET, SUBTRACT, alter_configs, create, delete_records, describe_configs, fetch, produce
+from tests.kafka.differential.session import case
 
 
 @case("records", "Produce")

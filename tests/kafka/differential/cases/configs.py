@@ -1,7 +1,7 @@
 """The configuration of topics and brokers."""
 
-from calls import APPEND, DELETE, SET, SUBTRACT, TOPIC, alter_configs, create, describe_configs, replace_configs
-from session import case
+from tests.kafka.differential.calls import APPEND, DELETE, SET, SUBTRACT, TOPIC, alter_configs, create, describe_configs, replace_configs
+from tests.kafka.differential.session import case
 
 BROKER, BROKER_LOGGER, GROUP_CONFIG = 4, 8, 32
 

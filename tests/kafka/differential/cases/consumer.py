@@ -1,7 +1,17 @@
 """Groups of the consumer protocol (KIP-848)."""
 
-from calls import commit, committed, consumer_beat, consumer_join, create, delete_group, delete_offsets, describe_group, topic_id
-from session import case
+from tests.kafka.differential.calls import (
+    commit,
+    committed,
+    consumer_beat,
+    consumer_join,
+    create,
+    delete_group,
+    delete_offsets,
+    describe_group,
+    topic_id,
+)
+from tests.kafka.differential.session import case
 
 
 class Member:

@@ -1,8 +1,23 @@
 """Fetch, ListOffsets and OffsetForLeaderEpoch."""
 
-from batches import GZIP, batch
-from calls import EARLIEST, LATEST, MAX_TIMESTAMP, create, delete_records, delete_topics, epoch_end, fetch, fetch_request, first, list_offsets, metadata, produce, topic_id
-from session import case
+from tests.kafka.differential.batches import GZIP, batch
+from tests.kafka.differential.calls import (
+    EARLIEST,
+    LATEST,
+    MAX_TIMESTAMP,
+    create,
+    delete_records,
+    delete_topics,
+    epoch_end,
+    fetch,
+    fetch_request,
+    first,
+    list_offsets,
+    metadata,
+    produce,
+    topic_id,
+)
+from tests.kafka.differential.session import case
 
 
 def fill(s):

@@ -1,7 +1,7 @@
 """Committed offsets of groups without members, and the administration of such groups."""
 
-from calls import commit, committed, create, delete_group, delete_offsets, delete_topics, describe_group, first
-from session import case
+from tests.kafka.differential.calls import commit, committed, create, delete_group, delete_offsets, delete_topics, describe_group, first
+from tests.kafka.differential.session import case
 
 
 @case("groups", "OffsetCommit")

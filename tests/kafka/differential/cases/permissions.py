@@ -1,14 +1,14 @@
 """Which permission each request needs: users with one or two ACLs send every request."""
 
-import calls
-from batches import batch
-from brokers import ADMIN
-from calls import CLUSTER, GROUP, LATEST, SET, TOPIC
-from cases.access import PREFIXED, acl, acl_filter, password
-from cases.classic import Member
-from cases.configs import BROKER, GROUP_CONFIG
-from cases.topics import without_configs
-from session import case
+from tests.kafka.differential import calls
+from tests.kafka.differential.batches import batch
+from tests.kafka.differential.brokers import ADMIN
+from tests.kafka.differential.calls import CLUSTER, GROUP, LATEST, SET, TOPIC
+from tests.kafka.differential.cases.access import PREFIXED, acl, acl_filter, password
+from tests.kafka.differential.cases.classic import Member
+from tests.kafka.differential.cases.configs import BROKER, GROUP_CONFIG
+from tests.kafka.differential.cases.topics import without_configs
+from tests.kafka.differential.session import case
 
 KINDS = dict(topic=TOPIC, group=GROUP, cluster=CLUSTER)
 

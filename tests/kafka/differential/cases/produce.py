@@ -1,8 +1,20 @@
 """Produce and InitProducerId."""
 
-from batches import CONTROL, GZIP, LOG_APPEND_TIME, TRANSACTIONAL, batch, legacy_message
-from calls import EARLIEST, LATEST, create, delete_records, delete_topics, fetch, first, init_producer, list_offsets, produce, topic_id
-from session import case
+from tests.kafka.differential.batches import CONTROL, GZIP, LOG_APPEND_TIME, TRANSACTIONAL, batch, legacy_message
+from tests.kafka.differential.calls import (
+    EARLIEST,
+    LATEST,
+    create,
+    delete_records,
+    delete_topics,
+    fetch,
+    first,
+    init_producer,
+    list_offsets,
+    produce,
+    topic_id,
+)
+from tests.kafka.differential.session import case
 
 HOUR = 3_600_000
 LAST_SEQUENCE = 2**31 - 1

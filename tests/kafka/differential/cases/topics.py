@@ -1,8 +1,21 @@
 """Metadata, and the creation, growth and deletion of topics."""
 
-from batches import batch
-from calls import EARLIEST, UNKNOWN_ID, add_partitions, create, create_topics, delete_records, delete_topics, list_offsets, metadata, new_topic, produce, topic_id
-from session import case
+from tests.kafka.differential.batches import batch
+from tests.kafka.differential.calls import (
+    EARLIEST,
+    UNKNOWN_ID,
+    add_partitions,
+    create,
+    create_topics,
+    delete_records,
+    delete_topics,
+    list_offsets,
+    metadata,
+    new_topic,
+    produce,
+    topic_id,
+)
+from tests.kafka.differential.session import case
 
 
 def without_configs(response):

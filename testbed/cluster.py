@@ -1,16 +1,18 @@
-"""Three brokers of one cluster, side by side."""
+"""The brokers of one cluster, on free ports of the loopback interface."""
 
 import os
 import socket
-import time
+from collections.abc import Sequence
+from pathlib import Path
 
-import clients
+from testbed.broker import Broker, Door
+from testbed.waiting import Broken, wait_until
 
 # The sockets that reserve ports, until the script exits.
-_RESERVED = []
+_RESERVED: list[socket.socket] = []
 
 
-def loopback_settings(count):
+def loopback_settings(count: int) -> list[list[str]]:
     """Settings of so many brokers of a cluster, on ports of the loopback interface that are free."""
     free = [f"127.0.0.1:{port}" for port in free_ports(2 * count)]
     grpc, peers = free[:count], free[count:]
@@ -18,7 +20,7 @@ def loopback_settings(count):
     return [[f"grpc.listen={g}", f"peer.listen={p}", *common] for g, p in zip(grpc, peers)]
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     """Reserves ports with sockets that are bound but do not listen. Linux gives such a port only to a listener that names it and
     sets SO_REUSEADDR, as a broker does."""
     sockets = [socket.socket() for _ in range(count)]
@@ -29,38 +31,32 @@ def free_ports(count):
     return [one.getsockname()[1] for one in sockets]
 
 
-def finish(cluster, producers, readers, history):
-    """Ends a run: everything is acknowledged, read once more, and the brokers stop in order."""
-    codes = [producer.finish() for producer in producers]
-    if any(codes):
-        raise clients.Broken(f"producers ended with {codes}: {''.join(p.errors for p in producers)}")
-    lines = clients.read_all(cluster)
-    for reader in readers:
-        reader.finish(history, len(lines))
-    history.add(clients.as_scan(lines))
-    cluster.stop()
-
-
-def in_folder(binary, folder, count, more=()):
-    """So many brokers of a cluster, with their data and logs in a folder, and `more` settings."""
+def in_folder(binary: str, folder: str | Path, count: int, more: Sequence[str] = (), listeners: Sequence[str] = ()) -> "Cluster":
+    """So many brokers of a cluster, with their data and logs in a folder, and `more` settings. `listeners` names those to enable
+    in addition, such as `kafka`. Clients find a restarted broker on the same ports."""
     brokers = []
     for number, settings in enumerate(loopback_settings(count), 1):
         data = os.path.join(folder, f"broker{number}")
-        brokers.append(clients.Broker(binary, data, f"{data}.log", (), [*settings, *more]))
+        settings += [f"{name}.listen=127.0.0.1:{port}" for name, port in zip(listeners, free_ports(len(listeners)))]
+        brokers.append(Broker(binary, data, f"{data}.log", (), [*settings, *more]))
     return Cluster(brokers)
 
 
-class Cluster(clients.Door):
+class Cluster(Door):
     """What clients run, they run against all of its brokers."""
 
-    def __init__(self, brokers):
+    def __init__(self, brokers: list[Broker]) -> None:
         self.brokers, self.binary = brokers, brokers[0].binary
 
     @property
-    def address(self):
+    def address(self) -> str:
         return ",".join(broker.address for broker in self.brokers)
 
-    def start(self, brokers=None):
+    def addresses(self, listener: str) -> str:
+        """Where the started brokers accept the clients of a listener, separated by commas."""
+        return ",".join(broker.ready[listener] for broker in self.brokers)
+
+    def start(self, brokers: Sequence[Broker] | None = None) -> None:
         """Starts all, or some, at once: the founders wait for each other."""
         brokers = self.brokers if brokers is None else brokers
         for broker in brokers:
@@ -68,54 +64,49 @@ class Cluster(clients.Door):
         try:
             for broker in brokers:
                 broker.wait_until_ready()
-        except clients.Broken as broken:
+        except Broken as broken:
             # The one that waited is seldom the one to blame.
-            raise clients.Broken(f"{broken}\n{self.tail()}") from None
+            raise Broken(f"{broken}\n{self.tail()}") from None
 
-    def stop(self):
+    def stop(self) -> None:
         for broker in self.brokers:
             broker.process.terminate()
         for broker in self.brokers:
             broker.wait_for_the_end()
 
-    def close(self):
+    def close(self) -> None:
         for broker in self.brokers:
             broker.close()
 
-    def ended(self):
+    def ended(self) -> bool:
         return all(broker.ended() for broker in self.brokers)
 
-    def tail(self):
+    def tail(self) -> str:
         return "".join(f"broker {broker.node}:\n{broker.tail()}" for broker in self.brokers)
 
-    def create_topic(self, partitions, *options):
-        self.must("topic", "create", clients.TOPIC, "-p", str(partitions), "-r", "3", *options)
-
-    def leader(self, partition, asked=None, topic=clients.TOPIC):
+    def leader(self, topic: str, partition: int, asked: Door | None = None) -> Broker:
         """The broker that leads a partition, as the broker `asked` knows."""
-        until = time.monotonic() + clients.PATIENCE
-        while time.monotonic() < until:
+
+        def find() -> Broker | None:
             partitions = (asked or self).json("cluster", "partitions", topic)["partitions"]
             node = next(one["leader_node"] for one in partitions if one["partition"] == partition)
-            for broker in self.brokers:
-                if broker.node == node:
-                    return broker
-            time.sleep(0.1)
-        raise clients.Broken(f"partition {partition} has no leader:\n{self.tail()}")
+            return next((broker for broker in self.brokers if node and broker.node == node), None)
 
-    def control_leader(self):
+        return self.wait_until(f"{topic}[{partition}] has a leader", find)
+
+    def control_leader(self) -> Broker:
         """The broker that decides for the cluster."""
         nodes = self.json("cluster", "nodes")["nodes"]
         deciding = [node["node_id"] for node in nodes if node["control_leader"]]
         return next((broker for broker in self.brokers if broker.node in deciding), self.brokers[0])
 
-    def wait_until_well(self):
+    def wait_until_well(self) -> None:
         """Until nothing is said to be wrong: every partition led, every replica in step."""
-        until = time.monotonic() + clients.PATIENCE
-        while True:
-            code, out, _ = self.run("cluster", "health")
-            if code == 0:
-                return
-            if time.monotonic() > until:
-                raise clients.Broken(f"the cluster does not get well:\n{out.decode()}\n{self.tail()}")
-            time.sleep(0.2)
+        health = b""
+
+        def is_healthy() -> bool:
+            nonlocal health
+            code, health, _ = self.run("cluster", "health")
+            return code == 0
+
+        wait_until("the cluster is healthy", is_healthy, seconds=self.patience, interval=0.2, details=lambda: f"{health.decode()}\n{self.tail()}")

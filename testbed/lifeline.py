@@ -3,17 +3,18 @@
 import ctypes
 import signal
 import sys
+from collections.abc import Callable
 
 _DEATH_SIGNAL = 1  # PR_SET_PDEATHSIG
 _LIBC = ctypes.CDLL(None)
 
 
-def tie():
+def tie() -> None:
     """Called in a child before it becomes another program: it is killed when the thread that started it is gone."""
     _LIBC.prctl(_DEATH_SIGNAL, signal.SIGKILL)
 
 
-def main(work):
+def main(work: Callable[[], object]) -> None:
     """Runs a script's `main`; on SIGTERM and Ctrl-C, too, everything that is open is closed."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("ended by SIGTERM"))
     try:

@@ -1,0 +1,1 @@
+"""Without this file, an installed package named `benches` would hide this directory."""

@@ -1,0 +1,1 @@
+"""Without this file, an installed package named `examples` would hide this directory."""

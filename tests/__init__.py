@@ -1,0 +1,1 @@
+"""Without this file, an installed package named `tests` would hide this directory."""
