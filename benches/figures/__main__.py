@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, catchup, commits, one_record, partitions, producers, rebalance, removals, scrub, tables, tls
+from benches.figures.measurements import blocks, catchup, commits, idle, partitions, producers, rebalance, removals, scrub, starts, tls, topics
 from testbed import Broken, lifeline
 
 
@@ -17,18 +17,18 @@ class Measurement(Protocol):
 
 
 MEASUREMENTS: dict[str, Measurement] = {
-    "broker": tables.OneBroker(),
-    "cluster": tables.ThreeBrokers(),
     "blocks": blocks,
     "catchup": catchup,
     "commits": commits,
-    "one-record": one_record,
+    "idle": idle,
     "partitions": partitions,
     "producers": producers,
     "rebalance": rebalance,
     "removals": removals,
     "scrub": scrub,
+    "starts": starts,
     "tls": tls,
+    "topics": topics,
 }
 
 

@@ -11,8 +11,6 @@
 //!
 //! Topic `t` must be there with [`member::RECORDS`] records in each partition.
 
-#[path = "../figures/clock.rs"]
-#[expect(dead_code, reason = "nothing here waits by it")]
 mod clock;
 mod member;
 mod sharing;

@@ -24,7 +24,7 @@ const UNSAFE: &[(&str, &str)] = &[
 
 /// The only files that may read a clock, each with its reason.
 pub(crate) const CLOCKS: &[(&str, &str)] = &[
-    ("benches/figures/clock.rs", "what the figures measure is time"),
+    ("benches/sessions/clock.rs", "the benchmark measures time"),
     (
         "broker/runtime/src/clock.rs",
         "the shell's clock: every decision gets its time from here, as an argument",

@@ -1,6 +1,7 @@
 """A cluster in a scratch directory, and the loads that several measurements put on it."""
 
 import argparse
+import os
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -16,8 +17,8 @@ from .system import scratch
 TIMEOUT = 600
 
 
-def output(command: Sequence[str]) -> tuple[str, str]:
-    """The stdout and stderr of a command that must succeed."""
+def output(command: Sequence[str]) -> str:
+    """The stdout of a command that must succeed."""
     try:
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=TIMEOUT, preexec_fn=lifeline.tie)
     except subprocess.TimeoutExpired:
@@ -25,7 +26,7 @@ def output(command: Sequence[str]) -> tuple[str, str]:
     stdout, stderr = (text.decode(errors="replace") for text in (done.stdout, done.stderr))
     if done.returncode:
         raise Broken(f"{' '.join(command)} exited with {done.returncode}: {stderr or stdout}")
-    return stdout, stderr
+    return stdout
 
 
 class Cluster(testbed.Cluster):
@@ -51,6 +52,14 @@ class Cluster(testbed.Cluster):
         before, since = sum(map(Broker.cpu_seconds, self.brokers)), time.monotonic()
         time.sleep(seconds)
         return (sum(map(Broker.cpu_seconds, self.brokers)) - before) / (time.monotonic() - since)
+
+
+def start_seconds(broker: Broker) -> float:
+    """Starts a broker once the disk is idle, and returns how long it took to become ready."""
+    os.sync()
+    since = time.monotonic()
+    broker.start()
+    return time.monotonic() - since
 
 
 @contextmanager

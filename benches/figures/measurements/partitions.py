@@ -24,7 +24,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def disk_kib(directory: str | Path) -> int:
-    return int(output(["du", "-sk", str(directory)])[0].split()[0])
+    return int(output(["du", "-sk", str(directory)]).split()[0])
 
 
 def create(cluster: Cluster, partitions: int) -> Report:

@@ -82,7 +82,7 @@ def secured(stack: ExitStack, options: argparse.Namespace) -> Side:
     key = stack.enter_context(scratch(options)) / "cluster.key"
     flags = ["--cluster-key", str(key)]
     output([options.caudal, "security", "init", *flags])
-    pem = output([options.caudal, "security", "authority", "--pem", *flags])[0]
+    pem = output([options.caudal, "security", "authority", "--pem", *flags])
     cluster = stack.enter_context(running(options, options.caudal, 1, [f"security.key={key}"]))
     cluster.flags = flags
     return Side(cluster, ssl.create_default_context(cadata=pem))
