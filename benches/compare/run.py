@@ -68,7 +68,7 @@ def selected(options: argparse.Namespace) -> list[Row]:
 
 def build() -> Path:
     print("building Caudal with cargo", flush=True)
-    output("cargo", "build", "--release", "--locked", "--bin", "caudal", "--manifest-path", ROOT / "Cargo.toml")
+    output("cargo", "build", "--release", "--locked", "-p", "caudal", "--manifest-path", ROOT / "Cargo.toml")
     return Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "release/caudal"
 
 
