@@ -60,15 +60,16 @@ def measure(options: argparse.Namespace) -> None:
         command = [*JVM, "-XX:+UseParallelGC", "-cp", packages.classpath, "Transactions"]
         java = stack.enter_context(closing(Driver(command, scratch / "load.log")))
         systems: dict[str, Servers] = {}
-        for system, binary in {"caudal": options.caudal, "before": options.before}.items():
+        for system, binary in {"caudal": options.caudal, "before": options.before, "baseline": options.baseline}.items():
             if binary:
                 systems[system] = stack.enter_context(closing(Caudal(Path(tempfile.mkdtemp(dir=scratch)), options.brokers, binary.resolve())))
-        systems["kafka"] = stack.enter_context(closing(Kafka(Path(tempfile.mkdtemp(dir=scratch)), options.brokers, packages)))
+        if not options.baseline:
+            systems["kafka"] = stack.enter_context(closing(Kafka(Path(tempfile.mkdtemp(dir=scratch)), options.brokers, packages)))
         for load in LOADS:
             compare(java, systems, load, options)
         if options.brokers > 1:
             # Once, and last: the broker is not restarted.
-            kills = {system: " ".join(map(str, ["failover", *systems[system].pids])) for system in ("caudal", "kafka")}
+            kills = {system: " ".join(map(str, ["failover", *systems[system].pids])) for system in systems if system != "before"}
             seconds = {system: run(java, systems[system], options.seconds, kill)[0] for system, kill in kills.items()}
             print(json.dumps({"load": "coordinator killed", "seconds_until_readers_resume": seconds}), flush=True)
 
@@ -77,6 +78,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("caudal", type=Path, help="the binary to measure")
     parser.add_argument("--before", type=Path, help="an earlier binary, which also runs the load without transactions")
+    parser.add_argument("--baseline", type=Path, help="a binary of 0.3.0 or later, which runs every load instead of Kafka")
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=3, help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=5, help="of each run; default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
