@@ -12,13 +12,18 @@ from testbed import lifeline
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 
+# The highest format level of each release.
+LEVELS = {"3830496": 1, "aeaf50a": 2, "304e1a6": 3}
 
-def releases():
-    """The commits of the selected release, or of all."""
-    known = sorted(os.listdir(os.path.join(ROOT, "tests", "compat", "releases")))
+
+def releases(since_level=1):
+    """The commits of the selected release, or of all that support a format level."""
+    if missing := set(os.listdir(os.path.join(ROOT, "tests", "compat", "releases"))) - LEVELS.keys():
+        sys.exit(f"add the format level of {', '.join(missing)} to LEVELS in {__file__}")
+    known = [commit for commit, level in LEVELS.items() if level >= since_level]
     selected = os.environ.get("CAUDAL_FROM")
     if selected and selected not in known:
-        sys.exit(f"CAUDAL_FROM={selected} is not a release: use one of {', '.join(known)}")
+        sys.exit(f"CAUDAL_FROM={selected} is not a release that this script covers: use one of {', '.join(known)}")
     if os.environ.get("CAUDAL_RELEASED") and not selected:
         sys.exit(f"set CAUDAL_FROM to the release that CAUDAL_RELEASED was built from: one of {', '.join(known)}")
     return [selected] if selected else known

@@ -7,8 +7,10 @@ both releases, and live through all rounds. In a round each broker is stopped, o
 binary, until all are new, and then until all are old. Between two of them topics are made, changed and removed, and a member
 is killed. Nobody gets an error, and nothing is lost. Needs no root.
 
-On another cluster, compaction is rejected while a broker of the release remains, and that attempt does not prevent a downgrade. After
-compaction was used, the release rejects the data directory and leaves it unchanged.
+The release founds the cluster, because one that only today's brokers found starts at a format level that no release supports.
+
+For releases before 0.3.0, another cluster rejects compaction while a broker of the release remains, and that attempt does not prevent
+a downgrade. After compaction was used, the release rejects the data directory and leaves it unchanged.
 
 Releases are built from the history of this clone. `CAUDAL_FROM=COMMIT` selects one of them, and `CAUDAL_RELEASED` names a
 prebuilt binary of it.
@@ -31,8 +33,9 @@ from tests.faults.group import Group, Sheet
 
 PARTITIONS, MEMBERS = 6, 3
 
-# It knows only level 1: a paced topic would end the way back to it.
-FIRST_RELEASE = "3830496"
+# The settings of new topics at each format level. One above the release's level would prevent the downgrade.
+TOPIC_SETTINGS = {1: "durability=synced", 2: "durability=memory", 3: "cleanup.policy=compact"}
+COMPACTION_LEVEL = 3
 
 unusable = released.unusable
 
@@ -42,7 +45,7 @@ class Mixed(Cluster):
 
     def __init__(self, brokers, binaries, commit):
         super().__init__(brokers)
-        self.durabilities = itertools.cycle(("synced",) if commit == FIRST_RELEASE else ("synced", "memory"))
+        self.topic_settings = itertools.cycle(setting for level, setting in TOPIC_SETTINGS.items() if level <= released.LEVELS[commit])
         self.binaries = itertools.cycle(binaries)
 
     def caudal(self, *arguments, **more):
@@ -65,10 +68,10 @@ def manage(cluster, number):
         # The machine may be busy: only what never comes is an error.
         return cluster.must("--timeout", f"{PATIENCE}s", *words, stdin=stdin)
 
-    must("topic", "create", topic, "-p", "3", "-r", "3", "-c", f"durability={next(cluster.durabilities)}")
+    must("topic", "create", topic, "-p", "3", "-r", "3", "-c", next(cluster.topic_settings))
     must("topic", "alter", topic, "--set", "retention.ms=1d")
     must("topic", "add-partitions", topic, "-n", "1")
-    must("produce", topic, stdin=b"one\ntwo\n")
+    must("produce", topic, "-f", r"%k %v\n", stdin=b"1 one\n2 two\n")
     read = must("consume", topic, "-e")
     if sorted(read.split()) != [b"one", b"two"]:
         raise Broken(f"{topic} holds {read!r}")
@@ -217,7 +220,8 @@ def main():
         # Each alone can be repeated.
         random.seed(seed)
         upgrade(commit, binary, checker, count)
-        compact_after_upgrade(commit, binary)
+        if released.LEVELS[commit] < COMPACTION_LEVEL:
+            compact_after_upgrade(commit, binary)
 
 
 if __name__ == "__main__":

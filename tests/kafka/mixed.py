@@ -2,10 +2,12 @@
 
 usage: python3 -m tests.kafka.mixed KAFKA_JARS CAUDAL
 
-In one cluster the controller runs 0.2.0, in the other a follower does. In the end every broker restarts with 0.2.0.
+For each release since 0.2.0, the controller of one cluster runs that release, and a follower of another. In the end every broker
+restarts with it.
 """
 
 import contextlib
+import itertools
 import os
 import sys
 import tempfile
@@ -16,7 +18,6 @@ from tests.kafka.differential.brokers import wait_for
 from tests.kafka.differential.calls import DELETE, SET, TOPIC, first
 from tests.kafka.differential.wire import Codec, Connection
 
-RELEASE = "aeaf50a"
 SMALL = {"segment.bytes": "1048576", "max.message.bytes": "132096"}
 
 # The settings that each topic has in the end.
@@ -104,12 +105,12 @@ def run(codec, directory, old, new, controller_is_old):
 
 def main():
     jars, new = sys.argv[1], os.path.abspath(sys.argv[2])
-    old = released.binary(RELEASE)
     with contextlib.closing(Codec(jars)) as codec:
-        for role in ("controller", "follower"):
+        for commit, role in itertools.product(released.releases(since_level=2), ("controller", "follower")):
             with tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
-                run(codec, directory, old, new, role == "controller")
-            print(f"0.2.0 as the {role}: ok", flush=True)
+                run(codec, directory, released.binary(commit), new, role == "controller")
+            print(f"{commit} as the {role}: ok", flush=True)
 
 
-lifeline.main(main)
+if __name__ == "__main__":
+    lifeline.main(main)

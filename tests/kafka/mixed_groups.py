@@ -1,9 +1,10 @@
-"""Group requests that release 0.2.0 rejected or handled differently leave a state that a broker of that release takes over.
+"""Group requests that release 0.2.0 rejected or handled differently leave a state that an older broker takes over.
 
 usage: python3 -m tests.kafka.mixed_groups KAFKA_JARS CAUDAL
 
-The coordinator runs the current release, and its two followers run 0.2.0. One of them takes over. In the end all three restart
-with 0.2.0, from their snapshots.
+For each release since 0.2.0, the coordinator runs the current code, and its two followers run that release. They found the cluster
+together, so it starts at a format level that all support. One follower takes over. In the end all three restart with the release,
+from their snapshots.
 """
 
 import contextlib
@@ -18,7 +19,6 @@ from tests.kafka.differential.brokers import wait_for
 from tests.kafka.differential.calls import first
 from tests.kafka.differential.wire import Codec, Connection
 
-RELEASE = "aeaf50a"
 OFFSETS = [-1, -2, -(2**63), 0]
 FENCED_INSTANCE_ID, UNRELEASED_INSTANCE_ID = 82, 111
 
@@ -76,7 +76,7 @@ def all_agree(cluster, connections, expected):
     for group, before in expected.items():
         after = wait_for(f"a coordinator of {group}", lambda group=group: next(filter(None, (state(one, group) for one in connections)), None))
         if after != before:
-            raise Broken(f"0.2.0 has {after} for {group}, instead of {before}")
+            raise Broken(f"the release has {after} for {group}, instead of {before}")
         wait_for(f"the lag of {group}", lambda group=group: cluster.run("group", "describe", group)[0] == 0)
 
 
@@ -125,9 +125,11 @@ def run(codec, directory, old, new):
 
 def main():
     jars, new = sys.argv[1], os.path.abspath(sys.argv[2])
-    with contextlib.closing(Codec(jars)) as codec, tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
-        run(codec, directory, released.binary(RELEASE), new)
-    print("0.2.0 takes over groups: ok", flush=True)
+    for commit_id in released.releases(since_level=2):
+        with contextlib.closing(Codec(jars)) as codec, tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
+            run(codec, directory, released.binary(commit_id), new)
+        print(f"{commit_id} takes over groups: ok", flush=True)
 
 
-lifeline.main(main)
+if __name__ == "__main__":
+    lifeline.main(main)
