@@ -19,6 +19,6 @@ export CAUDAL_LAKE_BIN
 use_python() {
     local environment=$lake_target/python
     [ -x "$environment/bin/pip" ] || python3 -m venv "$environment"
-    "$environment/bin/pip" install --quiet --disable-pip-version-check --requirement "$1"
+    "$environment/bin/pip" install --quiet --disable-pip-version-check --no-compile --requirement "$1"
     PATH=$environment/bin:$PATH
 }

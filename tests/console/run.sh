@@ -7,5 +7,5 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/../../examples/brokers.sh"
 
 python3 -m venv "$scratch/venv"
-"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check playwright==1.66.1 pytest==9.2.0 confluent-kafka==2.16.2
+"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile playwright==1.66.1 pytest==9.2.0 confluent-kafka==2.16.2
 "$scratch/venv/bin/pytest" --basetemp "$scratch/pytest" "$here" "${@:---every-route}"
