@@ -1,6 +1,8 @@
-//! Compiles the `.proto` files without `protoc`.
+//! Compiles the `.proto` files without `protoc`, and generates a constant for each method.
 
 use std::path::PathBuf;
+
+use prost_types::FileDescriptorSet;
 
 const FILES: [&str; 13] = [
     "access",
@@ -28,6 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(&files, ["."])?;
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     std::fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
+    std::fs::write(out.join("methods.rs"), methods(&descriptors))?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     // Compiled separately, because the messages between brokers are not part of the API.
     println!("cargo:rerun-if-changed={PEER}");
@@ -45,4 +48,34 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         rare.into_iter().fold(tonic_prost_build::configure().bytes("."), |peer, field| peer.boxed(field));
     peer.compile_fds(protox::compile([PEER], ["."])?)?;
     Ok(())
+}
+
+/// The source of the module `methods`.
+fn methods(descriptors: &FileDescriptorSet) -> String {
+    let type_name = |name: &str, is_stream| {
+        let name = name.replace(".caudal.v1.", "v1::");
+        if is_stream { format!("tonic::Streaming<{name}>") } else { name }
+    };
+    let messages = descriptors.file.iter().flat_map(|file| &file.message_type);
+    let dry_runs = messages.filter(|it| it.field.iter().any(|field| field.name() == "validate_only"));
+    let dry_runs: Vec<_> = dry_runs.map(|message| format!("v1::{}", message.name())).collect();
+    let (mut source, mut all) = (String::new(), String::new());
+    for service in descriptors.file.iter().flat_map(|file| &file.service) {
+        for method in &service.method {
+            let path = format!("/caudal.v1.{}/{}", service.name(), method.name());
+            let letters = method.name().chars().flat_map(|it| [it.is_uppercase().then_some('_'), Some(it)]);
+            let name = letters.flatten().skip(1).collect::<String>().to_uppercase();
+            let request = type_name(method.input_type(), method.client_streaming());
+            let response = type_name(method.output_type(), method.server_streaming());
+            let level = method.options.clone().unwrap_or_default().idempotency_level();
+            let level = format!("{level:?}").replace("Idempotency", "");
+            let dry_run = if dry_runs.contains(&request) { "|it| it.validate_only" } else { "|_| false" };
+            source += &format!(
+                "/// `{path}`\npub const {name}: Method<{request}, {response}> = \
+                 Method::new({path:?}, Idempotency::{level}, {dry_run});\n"
+            );
+            all += &format!("{name}.info, ");
+        }
+    }
+    source + &format!("/// Every method.\npub const ALL: &[MethodInfo] = &[{all}];\n")
 }

@@ -1,6 +1,7 @@
 //! What different processes of Caudal must agree on.
 //!
 //! * [`v1`]: the gRPC messages and services, generated from `caudal/v1/*.proto`.
+//! * [`methods`]: a constant for each gRPC method; [`rpc`]: one codec and one unary call for all of them.
 //! * [`peer`]: the messages between brokers, generated from `caudal/peer/v1/peer.proto`; not for clients.
 //! * [`DESCRIPTORS`]: the same as an encoded `FileDescriptorSet`, for reflection.
 //! * [`batch`]: the record batch, the format in which records are sent and stored.
@@ -23,6 +24,14 @@ pub mod v1 {
     tonic::include_proto!("caudal.v1");
 }
 
+/// The methods of `caudal.v1`, generated from its services.
+pub mod methods {
+    use crate::rpc::{Idempotency, Method, MethodInfo};
+    use crate::v1;
+
+    include!(concat!(env!("OUT_DIR"), "/methods.rs"));
+}
+
 /// The messages between the brokers of a cluster.
 #[allow(
     missing_docs,
@@ -41,6 +50,7 @@ pub mod body;
 pub mod checksum;
 pub mod name;
 pub mod partitioner;
+pub mod rpc;
 pub mod scram;
 pub mod secret;
 pub mod text;
