@@ -32,6 +32,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
     std::fs::write(out.join("methods.rs"), methods(&descriptors))?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    let generated = out.join("caudal.v1.rs");
+    std::fs::write(&generated, with_default_methods(&std::fs::read_to_string(&generated)?))?;
     // Compiled separately, because the messages between brokers are not part of the API.
     println!("cargo:rerun-if-changed={PEER}");
     // Rare and large: without the boxes they are half of every message, which is moved several times on its way.
@@ -48,6 +50,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         rare.into_iter().fold(tonic_prost_build::configure().bytes("."), |peer, field| peer.boxed(field));
     peer.compile_fds(protox::compile([PEER], ["."])?)?;
     Ok(())
+}
+
+/// Gives the methods of the server traits a default, so that a new method breaks no implementation. tonic's option for this
+/// would remove the associated types of streams.
+fn with_default_methods(source: &str) -> String {
+    const DECLARATION: &str = "  async fn ";
+    const BODY: &str = r#" { drop(request); Err(tonic::Status::unimplemented("")) }"#;
+    let mut parts = source.split(DECLARATION);
+    let head = parts.next().unwrap_or_default().to_owned();
+    parts.fold(head, |source, method| source + DECLARATION + &method.replacen(';', BODY, 1))
 }
 
 /// The source of the module `methods`.

@@ -150,39 +150,17 @@ impl Broker {
 }
 
 /// The other calls are tested with a real broker, through the command line.
-macro_rules! only_logins {
-    ($($call:ident($request:ident) -> $response:ident,)*) => {
-        #[tonic::async_trait]
-        impl AccessService for Broker {
-            type AuthenticateStream = ReceiverStream<Answer>;
+#[tonic::async_trait]
+impl AccessService for Broker {
+    type AuthenticateStream = ReceiverStream<Answer>;
 
-            async fn authenticate(
-                &self,
-                request: Request<Streaming<wire::AuthenticateRequest>>,
-            ) -> Result<Response<Self::AuthenticateStream>, Status> {
-                self.cluster.lock().access.logins += 1;
-                let (broker, (answers, stream)) = (self.clone(), mpsc::channel(2));
-                tokio::spawn(async move { answers.send(broker.log_in(request.into_inner(), &answers).await).await });
-                Ok(Response::new(stream.into()))
-            }
-
-            $(async fn $call(&self, _: Request<wire::$request>) -> Result<Response<wire::$response>, Status> {
-                Err(Status::unimplemented("not in this cluster"))
-            })*
-        }
-    };
-}
-
-only_logins! {
-    create_user(CreateUserRequest) -> CreateUserResponse,
-    alter_user(AlterUserRequest) -> AlterUserResponse,
-    delete_user(DeleteUserRequest) -> DeleteUserResponse,
-    list_users(ListUsersRequest) -> ListUsersResponse,
-    create_user_key(CreateUserKeyRequest) -> CreateUserKeyResponse,
-    list_user_keys(ListUserKeysRequest) -> ListUserKeysResponse,
-    revoke_user_key(RevokeUserKeyRequest) -> RevokeUserKeyResponse,
-    alter_rules(AlterRulesRequest) -> AlterRulesResponse,
-    list_rules(ListRulesRequest) -> ListRulesResponse,
-    explain_access(ExplainAccessRequest) -> ExplainAccessResponse,
-    describe_security(DescribeSecurityRequest) -> DescribeSecurityResponse,
+    async fn authenticate(
+        &self,
+        request: Request<Streaming<wire::AuthenticateRequest>>,
+    ) -> Result<Response<Self::AuthenticateStream>, Status> {
+        self.cluster.lock().access.logins += 1;
+        let (broker, (answers, stream)) = (self.clone(), mpsc::channel(2));
+        tokio::spawn(async move { answers.send(broker.log_in(request.into_inner(), &answers).await).await });
+        Ok(Response::new(stream.into()))
+    }
 }

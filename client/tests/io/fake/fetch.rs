@@ -184,13 +184,6 @@ fn refuse(state: &State, broker: &Broker, subscription: &Subscription) -> Option
 impl FetchService for Broker {
     type FetchStreamStream = Pin<Box<dyn Stream<Item = Result<wire::FetchStreamResponse, Status>> + Send>>;
 
-    async fn fetch(
-        &self,
-        _request: Request<wire::FetchRequest>,
-    ) -> Result<Response<wire::FetchResponse>, Status> {
-        Err(Status::unimplemented("the client streams"))
-    }
-
     async fn fetch_stream(
         &self,
         request: Request<Streaming<wire::FetchStreamRequest>>,

@@ -429,27 +429,6 @@ impl GroupService for Broker {
         Ok(Response::new(Box::pin(UnboundedReceiverStream::new(heard))))
     }
 
-    async fn consumer_group_heartbeat(
-        &self,
-        _request: Request<wire::ConsumerGroupHeartbeatRequest>,
-    ) -> Result<Response<wire::ConsumerGroupHeartbeatResponse>, Status> {
-        Err(Status::unimplemented("the client streams"))
-    }
-
-    async fn commit_offsets(
-        &self,
-        _request: Request<wire::CommitOffsetsRequest>,
-    ) -> Result<Response<wire::CommitOffsetsResponse>, Status> {
-        Err(Status::unimplemented("the client streams"))
-    }
-
-    async fn fetch_offsets(
-        &self,
-        _request: Request<wire::FetchOffsetsRequest>,
-    ) -> Result<Response<wire::FetchOffsetsResponse>, Status> {
-        Err(Status::unimplemented("not here"))
-    }
-
     async fn list_groups(
         &self,
         _request: Request<wire::ListGroupsRequest>,

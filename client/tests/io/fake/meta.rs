@@ -216,20 +216,6 @@ impl TopicService for Broker {
         Ok(Response::new(wire::AddPartitionsResponse { partitions: 1 + request.into_inner().count }))
     }
 
-    async fn get_topic_annotations(
-        &self,
-        _: Request<wire::GetTopicAnnotationsRequest>,
-    ) -> Result<Response<wire::GetTopicAnnotationsResponse>, Status> {
-        Err(Status::unimplemented("not in this cluster"))
-    }
-
-    async fn annotate_topic(
-        &self,
-        _: Request<wire::AnnotateTopicRequest>,
-    ) -> Result<Response<wire::AnnotateTopicResponse>, Status> {
-        Err(Status::unimplemented("not in this cluster"))
-    }
-
     async fn trim_topic(
         &self,
         request: Request<wire::TrimTopicRequest>,

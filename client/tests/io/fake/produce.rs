@@ -183,13 +183,6 @@ impl ProduceService for Broker {
     type ProduceStreamStream =
         Pin<Box<dyn Stream<Item = Result<wire::ProduceStreamResponse, Status>> + Send>>;
 
-    async fn produce(
-        &self,
-        _request: Request<wire::ProduceRequest>,
-    ) -> Result<Response<wire::ProduceResponse>, Status> {
-        Err(Status::unimplemented("the client streams"))
-    }
-
     async fn produce_stream(
         &self,
         request: Request<Streaming<wire::ProduceStreamRequest>>,
