@@ -91,7 +91,7 @@ impl Call {
         grpc.ready().await.map_err(|it| Status::unknown(format!("Service was not ready: {}", it.into())))?;
         let request = Request::from_parts(headers, Extensions::new(), self.request.clone());
         let path = http::uri::PathAndQuery::from_static(self.method.path);
-        Ok(grpc.unary(request, path, AnyCodec).await?.into_inner())
+        Ok(grpc.unary(request, path, AnyCodec(Ok)).await?.into_inner())
     }
 }
 
@@ -114,26 +114,25 @@ impl Payload {
     }
 }
 
-/// Sends a [`Payload`], and receives a message's bytes.
-#[derive(Debug, Clone, Copy)]
-pub struct AnyCodec;
+/// Sends a [`Payload`], and passes each message that arrives through a function. `AnyCodec(Ok)` yields its bytes.
+pub struct AnyCodec<T>(pub fn(Bytes) -> Result<T, Status>);
 
-impl Codec for AnyCodec {
+impl<T: Send + 'static> Codec for AnyCodec<T> {
     type Encode = Payload;
-    type Decode = Bytes;
-    type Encoder = AnyCodec;
-    type Decoder = AnyCodec;
+    type Decode = T;
+    type Encoder = Self;
+    type Decoder = Self;
 
-    fn encoder(&mut self) -> AnyCodec {
-        AnyCodec
+    fn encoder(&mut self) -> Self {
+        AnyCodec(self.0)
     }
 
-    fn decoder(&mut self) -> AnyCodec {
-        AnyCodec
+    fn decoder(&mut self) -> Self {
+        AnyCodec(self.0)
     }
 }
 
-impl Encoder for AnyCodec {
+impl<T> Encoder for AnyCodec<T> {
     type Item = Payload;
     type Error = Status;
 
@@ -143,11 +142,11 @@ impl Encoder for AnyCodec {
     }
 }
 
-impl Decoder for AnyCodec {
-    type Item = Bytes;
+impl<T> Decoder for AnyCodec<T> {
+    type Item = T;
     type Error = Status;
 
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<T>, Status> {
+        (self.0)(buffer.copy_to_bytes(buffer.remaining())).map(Some)
     }
 }

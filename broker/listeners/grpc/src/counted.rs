@@ -48,13 +48,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_method_is_in_the_table_of_rights() {
-        for Method { service, name, .. } in &METHODS[..METHODS.len() - 1] {
-            assert!(crate::permissions::of(&format!("/caudal.v1.{service}/{name}")).is_some(), "{name}");
-        }
-    }
-
-    #[test]
     fn methods_are_told_apart_by_name() {
         let names: BTreeSet<&str> = METHODS.iter().map(|method| method.name.as_str()).collect();
         assert_eq!(names.len(), METHODS.len(), "no name twice: {names:?}");

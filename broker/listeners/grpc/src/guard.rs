@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{ClientConnection, Needs, Operation, StreamLogin};
+use caudal_broker_api::access::{ClientConnection, StreamLogin};
 use caudal_broker_api::budget::{Next, Progress, RequestSlot};
 use caudal_broker_api::errors::Refusal;
 use http_body::{Body as HttpBody, Frame, SizeHint};
@@ -24,14 +24,7 @@ use super::status::{status, understood};
 use super::weight::Weight;
 use super::{counted, own_body};
 use crate::limits::LONG_FROM_BYTES;
-use crate::{SERVICES, STANDARD_SERVICES, permissions};
-
-/// The methods whose responses contain records.
-const RETURN_RECORDS: [&str; 3] = [
-    "/caudal.v1.FetchService/Fetch",
-    "/caudal.v1.FetchService/FetchStream",
-    "/caudal.v1.QueueService/Receive",
-];
+use crate::{STANDARD_SERVICES, table};
 
 /// The router, with limits on its requests and responses.
 #[derive(Clone)]
@@ -97,15 +90,16 @@ where
             Some(Route { extension, method, weight, .. }) => (Some(extension), Some(method), weight),
             None => (None, None, Weight::of(head.uri.path())),
         };
-        let needs = method.map(|method| method.needs).or_else(|| permissions::of(head.uri.path()));
-        // A method that is not in the table is for those who could give themselves any permission.
-        let needs = needs.unwrap_or(Needs::Cluster(Operation::Alter));
+        let (needs, is_fetch) = match (method, table::find(head.uri.path())) {
+            (Some(method), _) => (method.needs, method.returns_records),
+            (None, Some(row)) => (row.needs, row.returns_records),
+            (None, None) => (table::needs_without_row(head.uri.path()), false),
+        };
         let context = self.context.begin_request(&client, needs, &head.headers).await?;
         let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
         // Health and reflection have streams too, and are not among the counted methods.
         let may_last = is_stream || head.uri.path().starts_with("/grpc.");
         let login = may_last.then(|| context.stream_login()).flatten();
-        let is_fetch = method.map_or(RETURN_RECORDS.contains(&head.uri.path()), |it| it.returns_records);
         let [sending, taking] =
             [false, is_fetch].map(|is_bulk| context.watch_progress(&client, &slot, is_bulk));
         let next = Arc::new(Next::default());
@@ -151,7 +145,7 @@ where
 /// Whether a path is that of a service which the router has.
 fn is_served(path: &str) -> bool {
     let service = path.split('/').nth(1).unwrap_or_default();
-    SERVICES.contains(&service) || STANDARD_SERVICES.contains(&service)
+    table::SERVICES.contains(service) || STANDARD_SERVICES.contains(&service)
 }
 
 /// Takes the first frame of a body with one message, which encodes all of it.

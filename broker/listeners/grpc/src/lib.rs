@@ -12,7 +12,6 @@
 mod access;
 mod answers;
 mod call;
-mod cluster;
 mod connection;
 mod counted;
 mod extensions;
@@ -25,18 +24,15 @@ mod in_order;
 mod in_steps;
 mod incoming;
 pub mod limits;
-mod metadata;
 mod own_body;
-mod permissions;
 mod produce;
 mod produce_stream;
-mod queues;
+mod row;
 mod shapes;
 mod status;
 mod subscription;
-mod topics;
+mod table;
 mod transactions;
-mod transfer;
 pub mod waiting;
 mod weight;
 
@@ -49,16 +45,6 @@ use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::{
     Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
 };
-use caudal_proto::v1::access_service_server::AccessServiceServer;
-use caudal_proto::v1::cluster_service_server::ClusterServiceServer;
-use caudal_proto::v1::fetch_service_server::FetchServiceServer;
-use caudal_proto::v1::group_service_server::GroupServiceServer;
-use caudal_proto::v1::metadata_service_server::MetadataServiceServer;
-use caudal_proto::v1::produce_service_server::ProduceServiceServer;
-use caudal_proto::v1::queue_service_server::QueueServiceServer;
-use caudal_proto::v1::topic_service_server::TopicServiceServer;
-use caudal_proto::v1::transaction_service_server::TransactionServiceServer;
-use caudal_proto::v1::transfer_service_server::TransferServiceServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::ServingStatus;
@@ -66,20 +52,6 @@ use tonic_health::server::HealthReporter;
 
 pub use self::counted::METHODS;
 pub use self::extensions::Extensions;
-
-/// The names of the services, for the health service.
-const SERVICES: [&str; 10] = [
-    "caudal.v1.AccessService",
-    "caudal.v1.ProduceService",
-    "caudal.v1.FetchService",
-    "caudal.v1.TopicService",
-    "caudal.v1.MetadataService",
-    "caudal.v1.ClusterService",
-    "caudal.v1.GroupService",
-    "caudal.v1.QueueService",
-    "caudal.v1.TransactionService",
-    "caudal.v1.TransferService",
-];
 
 const STANDARD_SERVICES: [&str; 3] = [
     "grpc.health.v1.Health",
@@ -142,34 +114,18 @@ async fn serve(
             .register_encoded_file_descriptor_set(caudal_proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    macro_rules! limited {
-        ($service:expr) => {
-            $service
-                .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
-        };
-    }
-    let routes = Routes::new(limited!(AccessServiceServer::new(access::Access)))
-        .add_service(limited!(ProduceServiceServer::new(produce::Produce)))
-        .add_service(limited!(FetchServiceServer::new(fetch::Fetch)))
-        .add_service(limited!(TopicServiceServer::new(topics::Topics)))
-        .add_service(limited!(ClusterServiceServer::new(cluster::Cluster)))
-        .add_service(limited!(GroupServiceServer::new(groups::Groups)))
-        .add_service(limited!(TransactionServiceServer::new(transactions::Transactions)))
-        .add_service(limited!(QueueServiceServer::new(queues::Queues)))
-        .add_service(limited!(TransferServiceServer::new(transfer::Transfer)))
-        .add_service(limited!(MetadataServiceServer::new(metadata::Metadata)))
-        .add_service(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
+    let standard = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         .add_service(described().build_v1()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
         // Some tools know only the older reflection service.
         .add_service(described().build_v1alpha()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
-    let guarded = guard::Guarded { service: routes.prepare(), context: Arc::clone(&context), extensions };
+    let service = table::Router(standard.prepare());
+    let guarded = guard::Guarded { service, context: Arc::clone(&context), extensions };
     let incoming = connection::incoming(connections, |connection| context.accept(PROTOCOL.name, connection));
     Ok(server().serve_with_incoming_shutdown(guarded, incoming, stopping).await?)
 }
 
 async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
-    for service in SERVICES.into_iter().chain([""]) {
+    for service in table::SERVICES.iter().chain(&[""]) {
         reporter.set_service_status(service, status).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Lets a method answer with a body that does not copy batches. Generated services take only messages, so the body travels in
+//! Lets a method answer with a body that does not copy batches. tonic takes only messages, so the body travels in
 //! the response's extensions, and [`replace`] puts it in the place of what tonic would encode.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tonic::{Response, Status};
 #[derive(Clone)]
 struct OwnBody(Arc<Mutex<Body>>);
 
-/// The response with these messages. `unsent` is what the generated service demands.
+/// The response with these messages. `unsent` is what tonic requires.
 pub(super) fn response<T, M: WithBatches>(
     unsent: T,
     messages: impl Stream<Item = Result<M, Status>> + Send + Unpin + 'static,

@@ -1,52 +1,36 @@
 //! `ProduceService`: writes batches and returns receipts.
 
-use caudal_broker_api::errors::{Refusal, invalid};
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::errors::{Failed, Refusal, invalid};
 use caudal_proto::v1;
-use caudal_proto::v1::produce_service_server::ProduceService;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Streaming};
 
 use super::answers::Answers;
 use super::produce_stream;
-use super::status::status;
-use crate::call::{relay_patience, reply, split};
+use crate::call::{Reply, relay_patience, reply, split};
 
-pub(crate) struct Produce;
+pub(crate) async fn produce(request: Request<v1::ProduceRequest>) -> Reply<v1::ProduceResponse> {
+    let (patience, (context, request)) = (relay_patience(&request)?, split(request));
+    reply(match patience {
+        Some(patience) => context.relay_produce(request, patience).await,
+        None => context.produce(request).await,
+    })
+}
 
-#[tonic::async_trait]
-impl ProduceService for Produce {
-    async fn produce(
-        &self,
-        request: Request<v1::ProduceRequest>,
-    ) -> Result<Response<v1::ProduceResponse>, Status> {
-        let (patience, (context, request)) = (relay_patience(&request)?, split(request));
-        reply(match patience {
-            Some(patience) => context.relay_produce(request, patience).await,
-            None => context.produce(request).await,
-        })
-    }
+pub(crate) fn produce_stream(
+    request: Request<Streaming<v1::ProduceStreamRequest>>,
+) -> Reply<Answers<v1::ProduceStreamResponse>> {
+    let (context, requests) = split(request);
+    Ok(Response::new(Answers::of(move |outlet| produce_stream::serve(context, requests, outlet))))
+}
 
-    type ProduceStreamStream = Answers<v1::ProduceStreamResponse>;
-
-    async fn produce_stream(
-        &self,
-        request: Request<Streaming<v1::ProduceStreamRequest>>,
-    ) -> Result<Response<Self::ProduceStreamStream>, Status> {
-        let (context, requests) = split(request);
-        Ok(Response::new(Answers::of(move |outlet| produce_stream::serve(context, requests, outlet))))
-    }
-
-    async fn init_producer(
-        &self,
-        request: Request<v1::InitProducerRequest>,
-    ) -> Result<Response<v1::InitProducerResponse>, Status> {
-        let (context, request) = split(request);
-        let continue_from = continue_from(&request).map_err(|refusal| status(&refusal))?;
-        let given = context.init_producer(continue_from).await;
-        reply(given.map(|(producer_id, epoch)| v1::InitProducerResponse {
-            producer_id,
-            producer_epoch: epoch.into(),
-        }))
-    }
+pub(crate) async fn init_producer(
+    context: RequestContext,
+    request: v1::InitProducerRequest,
+) -> Result<v1::InitProducerResponse, Failed> {
+    let continue_from = continue_from(&request)?;
+    let (producer_id, epoch) = context.init_producer(continue_from).await?;
+    Ok(v1::InitProducerResponse { producer_id, producer_epoch: epoch.into() })
 }
 
 fn continue_from(request: &v1::InitProducerRequest) -> Result<Option<(i64, i16)>, Refusal> {

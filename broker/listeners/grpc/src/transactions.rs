@@ -1,114 +1,61 @@
-//! `TransactionService`: transactions, for their producers and for operators.
+//! `TransactionService`: the methods for transactional producers.
 
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{Refusal, check_count, invalid};
+use caudal_broker_api::errors::{Failed, Refusal, check_count, invalid};
 use caudal_broker_api::records::{Acks, PartitionHandle, Transaction, convert};
 use caudal_broker_api::transactions::{Ending, Producer};
 use caudal_proto::batch::Header;
 use caudal_proto::v1;
-use caudal_proto::v1::transaction_service_server::TransactionService;
-use tonic::{Request, Response};
 
-use crate::call::{Reply, reply, split};
-use crate::status::status;
 use crate::{groups, limits};
 
-pub(crate) struct Transactions;
+pub(crate) async fn find_transaction_coordinator(
+    context: RequestContext,
+    request: v1::FindTransactionCoordinatorRequest,
+) -> Result<v1::FindCoordinatorResponse, Failed> {
+    Ok(groups::with_address(&context, context.transaction_coordinator(&request.transactional_id)?)?)
+}
 
-#[tonic::async_trait]
-impl TransactionService for Transactions {
-    async fn find_transaction_coordinator(
-        &self,
-        request: Request<v1::FindTransactionCoordinatorRequest>,
-    ) -> Reply<v1::FindCoordinatorResponse> {
-        let (context, request) = split(request);
-        let node = context.transaction_coordinator(&request.transactional_id);
-        reply(node.and_then(|node| groups::with_address(&context, node)))
-    }
+pub(crate) async fn init_transactions(
+    context: RequestContext,
+    request: v1::InitTransactionsRequest,
+) -> Result<v1::InitTransactionsResponse, Failed> {
+    let current = request.current.map(|current| producer(Some(current))).transpose()?;
+    let next =
+        context.init_transactions(&request.transactional_id, request.timeout_ms.into(), current).await?;
+    Ok(v1::InitTransactionsResponse { producer: Some(message(next)) })
+}
 
-    async fn init_transactions(
-        &self,
-        request: Request<v1::InitTransactionsRequest>,
-    ) -> Reply<v1::InitTransactionsResponse> {
-        let (context, request) = split(request);
-        let current = request.current.map(|current| producer(Some(current))).transpose();
-        let current = current.map_err(|refusal| status(&refusal))?;
-        let next =
-            context.init_transactions(&request.transactional_id, request.timeout_ms.into(), current).await;
-        reply(next.map(|next| v1::InitTransactionsResponse { producer: Some(message(next)) }))
-    }
+pub(crate) async fn produce_in_transaction(
+    context: RequestContext,
+    request: v1::ProduceInTransactionRequest,
+) -> Result<v1::ProduceResponse, Failed> {
+    check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)?;
+    let transaction = Transaction { id: &request.transactional_id, adds: true };
+    let batches = request.items.into_iter().map(|item| batch_of(&context, item));
+    let outcomes = context.append(batches, Acks::All, Some(transaction)).await;
+    Ok(v1::ProduceResponse { results: outcomes.into_iter().map(convert::result).collect() })
+}
 
-    async fn produce_in_transaction(
-        &self,
-        request: Request<v1::ProduceInTransactionRequest>,
-    ) -> Reply<v1::ProduceResponse> {
-        let (context, request) = split(request);
-        check_count("items", request.items.len(), limits::ITEMS_PER_REQUEST_MAX)
-            .map_err(|refusal| status(&refusal))?;
-        let transaction = Transaction { id: &request.transactional_id, adds: true };
-        let batches = request.items.into_iter().map(|item| batch_of(&context, item));
-        let outcomes = context.append(batches, Acks::All, Some(transaction)).await;
-        Ok(Response::new(v1::ProduceResponse {
-            results: outcomes.into_iter().map(convert::result).collect(),
-        }))
-    }
+pub(crate) async fn commit_offsets_in_transaction(
+    context: RequestContext,
+    request: v1::CommitOffsetsInTransactionRequest,
+) -> Result<v1::CommitOffsetsInTransactionResponse, Failed> {
+    let producer = producer(request.producer)?;
+    context.commit_named_offsets_in_transaction(&request, producer).await?;
+    Ok(v1::CommitOffsetsInTransactionResponse {})
+}
 
-    async fn commit_offsets_in_transaction(
-        &self,
-        request: Request<v1::CommitOffsetsInTransactionRequest>,
-    ) -> Reply<v1::CommitOffsetsInTransactionResponse> {
-        let (context, request) = split(request);
-        let producer = producer(request.producer).map_err(|refusal| status(&refusal))?;
-        let committed = context.commit_named_offsets_in_transaction(&request, producer).await;
-        reply(committed.map(|()| v1::CommitOffsetsInTransactionResponse {}))
-    }
-
-    async fn end_transaction(
-        &self,
-        request: Request<v1::EndTransactionRequest>,
-    ) -> Reply<v1::EndTransactionResponse> {
-        let (context, request) = split(request);
-        let producer = producer(request.producer).map_err(|refusal| status(&refusal))?;
-        let ending = context.end_transaction(
-            (&request.transactional_id, producer),
-            request.commit,
-            Ending::RaisesEpoch,
-        );
-        reply(ending.await.map(|next| v1::EndTransactionResponse { producer: Some(message(next)) }))
-    }
-
-    async fn fetch_stable_offsets(
-        &self,
-        request: Request<v1::FetchOffsetsRequest>,
-    ) -> Reply<v1::FetchStableOffsetsResponse> {
-        let (context, request) = split(request);
-        reply(context.fetch_stable_offsets(&request).await)
-    }
-
-    async fn list_transactions(
-        &self,
-        request: Request<v1::ListTransactionsRequest>,
-    ) -> Reply<v1::ListTransactionsResponse> {
-        let (context, request) = split(request);
-        reply(context.list_transactions(request).await)
-    }
-
-    async fn describe_transaction(
-        &self,
-        request: Request<v1::DescribeTransactionRequest>,
-    ) -> Reply<v1::TransactionDescription> {
-        let (context, request) = split(request);
-        reply(context.describe_at_coordinator(request).await)
-    }
-
-    async fn abort_transaction(
-        &self,
-        request: Request<v1::AbortTransactionRequest>,
-    ) -> Reply<v1::TransactionDescription> {
-        let (context, request) = split(request);
-        reply(context.abort_at_coordinator(request).await)
-    }
+pub(crate) async fn end_transaction(
+    context: RequestContext,
+    request: v1::EndTransactionRequest,
+) -> Result<v1::EndTransactionResponse, Failed> {
+    let producer = producer(request.producer)?;
+    let ending =
+        context.end_transaction((&request.transactional_id, producer), request.commit, Ending::RaisesEpoch);
+    let next = ending.await?;
+    Ok(v1::EndTransactionResponse { producer: Some(message(next)) })
 }
 
 fn batch_of(context: &RequestContext, item: v1::ProduceItem) -> Result<(PartitionHandle, Bytes), Refusal> {

@@ -1,20 +1,20 @@
 //! Routes a request to its handler. All unary methods share one instance of tonic's generic code, which a generated server would
 //! compile once for each of them.
 
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::{Needs, Operation};
 use caudal_broker_api::errors::shown;
 use caudal_broker_api::listener::{GrpcMethod, Task};
+use caudal_proto::rpc::{AnyCodec, Payload};
 use prost::Message;
 use tonic::body::Body;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::{Service, http};
+use tonic::codegen::http;
 use tonic::server::Grpc;
 use tonic::{Request, Response, Status, Streaming};
+use tower::service_fn;
 
 use crate::limits::{
     ACK_IDS_MAX, DEADLINE_MARGIN_MS, PUBLISH_BYTES_MAX, PYTHON_ACK_IDS_LISTED, REQUEST_BYTES_MAX,
@@ -51,21 +51,26 @@ pub(crate) fn serve(
     push: Push,
     request: http::Request<Body>,
 ) -> Task<http::Response<Body>> {
-    let mut grpc = Grpc::new(Encoded).max_decoding_message_size(PUBLISH_BYTES_MAX);
+    let mut grpc = Grpc::new(AnyCodec(Ok)).max_decoding_message_size(PUBLISH_BYTES_MAX);
     let uri = request.uri().clone();
     if uri.path().strip_prefix(PACKAGE) == Some("Subscriber/StreamingPull") {
-        let handler = |requests: Streaming<Bytes>| -> Task<Result<Responses, Status>> {
-            Box::pin(streaming_pull::open(context, requests))
+        let handler = move |request: Request<Streaming<Bytes>>| -> Task<Result<Response<Responses>, Status>> {
+            let opening = streaming_pull::open(context.clone(), request.into_inner());
+            Box::pin(async move { opening.await.map(Response::new) })
         };
-        return Box::pin(async move { grpc.streaming(Once(Some(Box::new(handler))), request).await });
+        return Box::pin(async move { grpc.streaming(service_fn(handler), request).await });
     }
     let timeout = request.headers().get("grpc-timeout").and_then(|value| value.to_str().ok());
     let patience = timeout.and_then(patience).unwrap_or(Duration::MAX);
     let listed_max = listed_ack_ids_max(&request);
-    let handler = move |message: Bytes| -> Task<Result<Vec<u8>, Status>> {
-        Box::pin(async move { unary(&context, &push, uri.path(), patience, listed_max, message).await })
+    let handler = move |request: Request<Bytes>| -> Task<Result<Response<Payload>, Status>> {
+        let (context, push, uri, message) =
+            (context.clone(), push.clone(), uri.clone(), request.into_inner());
+        Box::pin(async move {
+            unary(&context, &push, uri.path(), patience, listed_max, message).await.map(Response::new)
+        })
     };
-    Box::pin(async move { grpc.unary(Once(Some(Box::new(handler))), request).await })
+    Box::pin(async move { grpc.unary(service_fn(handler), request).await })
 }
 
 async fn unary(
@@ -75,12 +80,12 @@ async fn unary(
     patience: Duration,
     listed_max: usize,
     message: Bytes,
-) -> Result<Vec<u8>, Status> {
+) -> Result<Payload, Status> {
     // A request counts against its client's memory until it is served: it may have arrived in far fewer bytes.
     context.slot().map_or(Ok(()), |slot| slot.holds(message.len())).map_err(crate::status::failed)?;
     macro_rules! call {
         ($handler:path $(, $argument:expr)?) => {
-            Box::pin($handler(context, decode(message)? $(, $argument)?)).await?.encode_to_vec()
+            Payload::new(Box::pin($handler(context, decode(message)? $(, $argument)?)).await?)
         };
     }
     Ok(match path.strip_prefix(PACKAGE).unwrap_or_default() {
@@ -89,7 +94,7 @@ async fn unary(
         "Publisher/UpdateTopic" => call!(topics::update),
         "Publisher/GetTopic" => call!(topics::get),
         "Publisher/DeleteTopic" => call!(topics::delete),
-        "Publisher/ListTopics" => lists::topics(context, &decode(message)?)?.encode_to_vec(),
+        "Publisher/ListTopics" => Payload::new(lists::topics(context, &decode(message)?)?),
         "Publisher/ListTopicSubscriptions" => call!(lists::topic_subscriptions),
         "Publisher/ListTopicSnapshots" => call!(lists::topic_snapshots),
         "Subscriber/Pull" => call!(pull::pull, patience),
@@ -140,63 +145,6 @@ fn patience(timeout: &str) -> Option<Duration> {
     };
     let timeout = unit.checked_mul(number.parse().ok()?)?;
     Some(timeout - (timeout / 4).min(Duration::from_millis(DEADLINE_MARGIN_MS)))
-}
-
-type Handler<I, O> = Box<dyn FnOnce(I) -> Task<Result<O, Status>> + Send>;
-
-/// A service for a single request.
-struct Once<I, O>(Option<Handler<I, O>>);
-
-impl<I, O: 'static> Service<Request<I>> for Once<I, O> {
-    type Response = Response<O>;
-    type Error = Status;
-    type Future = Task<Result<Response<O>, Status>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<I>) -> Self::Future {
-        let response = self.0.take().expect("invariant: tonic calls a method once")(request.into_inner());
-        Box::pin(async move { response.await.map(Response::new) })
-    }
-}
-
-/// A codec that passes encoded messages through.
-struct Encoded;
-
-impl Codec for Encoded {
-    type Encode = Vec<u8>;
-    type Decode = Bytes;
-    type Encoder = Encoded;
-    type Decoder = Encoded;
-
-    fn encoder(&mut self) -> Encoded {
-        Encoded
-    }
-
-    fn decoder(&mut self) -> Encoded {
-        Encoded
-    }
-}
-
-impl Encoder for Encoded {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn encode(&mut self, message: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.put_slice(&message);
-        Ok(())
-    }
-}
-
-impl Decoder for Encoded {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
-    }
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{Refusal, check_count, shown};
 use caudal_broker_api::listener::Task;
+use caudal_proto::rpc::Payload;
 use caudal_proto::v1::{self, SettleError};
 use parking_lot::Mutex;
-use prost::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::Stream;
@@ -28,14 +28,14 @@ use crate::{fields, pull, subscription};
 
 const DEADLINE: &str = "stream_ack_deadline_seconds";
 
-/// The encoded responses. The stream's work runs only while they are polled, so it pauses if the client stops reading.
+/// The responses. The stream's work runs only while they are polled, so it pauses if the client stops reading.
 pub(crate) struct Responses {
-    ready: mpsc::Receiver<Result<Vec<u8>, Status>>,
+    ready: mpsc::Receiver<Result<Payload, Status>>,
     work: Option<Task<()>>,
 }
 
 impl Stream for Responses {
-    type Item = Result<Vec<u8>, Status>;
+    type Item = Result<Payload, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         if self.work.as_mut().is_some_and(|work| work.as_mut().poll(cx).is_ready()) {
@@ -51,7 +51,7 @@ struct Session {
     poll: Mutex<v1::ReceiveRequest>,
     /// As of the last long poll.
     properties: Mutex<wire::SubscriptionProperties>,
-    responses: mpsc::Sender<Result<Vec<u8>, Status>>,
+    responses: mpsc::Sender<Result<Payload, Status>>,
 }
 
 pub(crate) async fn open(
@@ -181,7 +181,7 @@ impl Session {
     async fn send(&self, mut response: StreamingPullResponse) {
         if let Ok(permit) = self.responses.reserve().await {
             response.subscription_properties = Some(*self.properties.lock());
-            permit.send(Ok(response.encode_to_vec()));
+            permit.send(Ok(Payload::new(response)));
         }
     }
 }

@@ -1,0 +1,110 @@
+//! Serves one row of the table of methods. All unary rows share one instance of tonic's generic code.
+
+use std::any::Any;
+use std::convert::Infallible;
+use std::future::ready;
+
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::Needs;
+use caudal_broker_api::errors::Failed;
+use caudal_broker_api::listener::Task;
+use caudal_proto::rpc::{AnyCodec, Method, Payload, decode};
+use prost::Message;
+use tokio_stream::Stream;
+use tonic::body::Body;
+use tonic::codec::Codec;
+use tonic::codegen::http;
+use tonic::server::Grpc;
+use tonic::{Request, Status, Streaming};
+use tonic_prost::ProstCodec;
+use tower::service_fn;
+
+use crate::call::{Reply, reply, split};
+use crate::limits::GRPC_MESSAGE_BYTES_MAX;
+
+pub(crate) type Serving = Task<Result<http::Response<Body>, Infallible>>;
+
+struct Decoded(Box<dyn Any + Send>);
+
+pub(crate) struct Row {
+    pub(crate) path: &'static str,
+    pub(crate) needs: Needs,
+    /// Such responses wait while their client has too many unread bytes.
+    pub(crate) returns_records: bool,
+    handler: Handler,
+}
+
+enum Handler {
+    /// The codec decodes, not the handler: only the step that completes a long message runs off the shard's thread, and the
+    /// request may end later.
+    Unary(AnyCodec<Decoded>, Box<dyn Fn(Request<Decoded>) -> Task<Reply<Payload>> + Send + Sync>),
+    Stream(Box<dyn Fn(http::Request<Body>) -> Serving + Send + Sync>),
+}
+
+impl Row {
+    pub(crate) fn returning_records(self) -> Row {
+        Row { returns_records: true, ..self }
+    }
+
+    pub(crate) fn serve(&'static self, request: http::Request<Body>) -> Serving {
+        match &self.handler {
+            Handler::Unary(codec, handler) => {
+                let (mut grpc, service) = (limited(AnyCodec(codec.0)), service_fn(handler));
+                Box::pin(async move { Ok(grpc.unary(service, request).await) })
+            }
+            Handler::Stream(serve) => serve(request),
+        }
+    }
+}
+
+pub(crate) fn unary<Q: Message + Default + 'static, R: Message + 'static, E: Into<Failed>, F>(
+    method: Method<Q, R>,
+    needs: Needs,
+    handler: impl Fn(RequestContext, Q) -> F + Copy + Send + Sync + 'static,
+) -> Row
+where
+    F: Future<Output = Result<R, E>> + Send,
+{
+    with_headers(method, needs, move |request| {
+        let (context, message) = split(request);
+        async move { reply(handler(context, message).await) }
+    })
+}
+
+/// A unary method whose handler needs the whole request.
+pub(crate) fn with_headers<Q: Message + Default + 'static, R: Message + 'static, F>(
+    method: Method<Q, R>,
+    needs: Needs,
+    handler: impl Fn(Request<Q>) -> F + Copy + Send + Sync + 'static,
+) -> Row
+where
+    F: Future<Output = Reply<R>> + Send,
+{
+    let codec = AnyCodec(|message| Ok(Decoded(Box::new(decode::<Q>(message)?))));
+    let serve = move |request: Request<Decoded>| -> Task<Reply<Payload>> {
+        let request = request.map(|it| *it.0.downcast::<Q>().expect("invariant: this row decoded it"));
+        Box::pin(async move { Ok(handler(request).await?.map(Payload::new)) })
+    };
+    let handler = Handler::Unary(codec, Box::new(serve));
+    Row { path: method.info.path, needs, returns_records: false, handler }
+}
+
+pub(crate) fn stream<Q: Message + Default + 'static, R: Message + 'static, S>(
+    method: Method<Streaming<Q>, Streaming<R>>,
+    needs: Needs,
+    open: fn(Request<Streaming<Q>>) -> Reply<S>,
+) -> Row
+where
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let service = service_fn(move |request| ready(open(request)));
+    let serve = move |request: http::Request<Body>| -> Serving {
+        Box::pin(async move { Ok(limited(ProstCodec::<R, Q>::new()).streaming(service, request).await) })
+    };
+    Row { path: method.info.path, needs, returns_records: false, handler: Handler::Stream(Box::new(serve)) }
+}
+
+fn limited<C: Codec>(codec: C) -> Grpc<C> {
+    let bytes_max = GRPC_MESSAGE_BYTES_MAX;
+    Grpc::new(codec).max_decoding_message_size(bytes_max).max_encoding_message_size(bytes_max)
+}
