@@ -19,6 +19,7 @@ mod format;
 mod glob;
 mod group;
 mod habits;
+mod heap;
 mod log;
 mod migrate;
 mod private_file;
@@ -100,6 +101,9 @@ fn usage_line(error: &clap::Error) -> String {
 fn run(cli: Cli, build: String) -> Result<(), Failure> {
     let Cli { global, command } = cli;
     let context = Context::new(&global)?;
+    if matches!(command, Command::Consume(_) | Command::Bench(_)) {
+        heap::keep_free_memory();
+    }
     match command {
         // A broker that ignored these flags would not be secured as its user believes.
         Command::Serve(_) if global.cluster_key.is_some() || global.no_cluster_key => Err(Failure::usage(

@@ -9,7 +9,6 @@ mod claims;
 mod decode;
 mod grouped;
 mod handle;
-mod heap;
 mod lease;
 mod member;
 mod records;

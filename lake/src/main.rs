@@ -35,6 +35,8 @@ fn main() -> ExitCode {
 }
 
 fn execute(Cli { global, command }: Cli) -> Result<(), Failure> {
+    // Makes glibc reuse the memory of fetched batches: see `cli/src/heap.rs`.
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(caudal_client::config::CONSUMER_BUFFER_BYTES / 2)));
     let screen = Screen::install(&global);
     let runtime = tokio::runtime::Runtime::new()
         .map_err(|error| Failure::failed(format!("cannot start threads: {error}")))?;

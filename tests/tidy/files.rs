@@ -45,6 +45,25 @@ const CLOCK_CALLS: &[&str] = &[
     "clock_gettime",
 ];
 
+/// The code that applications link.
+const LIBRARIES: &[&str] = &["client/src/", "proto/src/"];
+
+/// What changes a whole process. `black_box` keeps an unused allocation, which moves glibc's thresholds when it is freed.
+const PROCESS_WIDE: &[&str] = &[
+    "black_box",
+    "global_allocator",
+    "install_default",
+    "malloc_trim",
+    "mallopt",
+    "set_current_dir",
+    "set_global_default",
+    "set_hook",
+    "set_var",
+    "setrlimit",
+    "tokio::signal",
+    "umask",
+];
+
 /// Every breach of the rules above.
 pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
     let mut found = Vec::new();
@@ -91,6 +110,13 @@ fn documented(source: &Source, found: &mut Vec<String>) {
 }
 
 fn at_home(source: &Source, found: &mut Vec<String>) {
+    if LIBRARIES.iter().any(|library| source.path.starts_with(library)) {
+        for call in PROCESS_WIDE {
+            for line in source.lines_with(call) {
+                found.push(format!("{}:{line}: `{call}`: the SDK must not change its process", source.path));
+            }
+        }
+    }
     if UNSAFE.iter().all(|(home, _)| *home != source.path) {
         for line in source.lines_with("unsafe") {
             let homes: Vec<&str> = UNSAFE.iter().map(|(home, _)| *home).collect();
@@ -120,6 +146,7 @@ fn each_rule_can_be_broken() {
     one("broker/src/a.rs", concat!("//! A.\n#[ig", "nore]\nfn f() {}"), "finish it");
     one("broker/src/a.rs", concat!("//! A.\nfn f() { todo", "!() }"), "finish it");
     one("broker/src/a.rs", "//! A.\nfn f() { unsafe { g() } }", "`unsafe` lives");
+    one("client/src/a.rs", "//! A.\ndrop(std::hint::black_box(block));", "must not change its process");
     one("cli/src/a.rs", "//! A.\nlet t = std::time::Instant::now();", "take the time");
 }
 

@@ -50,7 +50,6 @@ impl Handle {
     /// Starts the task.
     pub(super) fn start(client: Client, settings: Settings) -> Handle {
         let shared = Shared::new(settings);
-        super::heap::keep_free(shared.config.buffer_bytes);
         tokio::spawn(task::run(client.clone(), shared.clone()));
         Handle { client, shared, last: None }
     }
