@@ -21,8 +21,7 @@ mod topic_builder;
 mod transactions;
 mod users;
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::topic_service_client::TopicServiceClient;
+use caudal_proto::{methods, v1 as wire};
 
 pub use cluster::{
     ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ReplicaState,
@@ -47,9 +46,7 @@ pub use topic_builder::TopicBuilder;
 pub use transactions::{TransactionDescription, TransactionList, TransactionState};
 pub use users::{Quota, User, UserBuilder, UserKey};
 
-use crate::client::{Client, Repeat};
-use crate::config::GRPC_MESSAGE_BYTES_MAX;
-use crate::connection::Channel;
+use crate::client::Client;
 use crate::consumer::Isolation;
 use crate::error::Error;
 use crate::offsets;
@@ -66,10 +63,6 @@ use crate::topic_wire as convert;
 #[derive(Debug, Clone)]
 pub struct Admin {
     client: Client,
-}
-
-fn topics(channel: Channel) -> TopicServiceClient<Channel> {
-    TopicServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
 }
 
 impl Admin {
@@ -115,11 +108,7 @@ impl Admin {
             validate_only: options.validate_only,
             if_not_exists: options.if_not_exists,
         };
-        let repeat = repeat_if(options.validate_only || options.if_not_exists);
-        let call = self.client.call(repeat, |channel| {
-            let request = request.clone();
-            async move { topics(channel).create_topics(request).await }
-        });
+        let call = self.client.call_idempotent_if(options.if_not_exists, methods::CREATE_TOPICS, request);
         let created = |result| convert::created(result, options.validate_only);
         Ok(call.await?.results.into_iter().map(created).collect())
     }
@@ -134,10 +123,7 @@ impl Admin {
         validate_only: bool,
     ) -> Result<Each<DeletedTopic>, Error> {
         let request = wire::DeleteTopicsRequest { names: owned(names), validate_only };
-        let call = self.client.call(repeat_if(validate_only), |channel| {
-            let request = request.clone();
-            async move { topics(channel).delete_topics(request).await }
-        });
+        let call = self.client.call(methods::DELETE_TOPICS, request);
         Ok(call.await?.results.into_iter().map(convert::deleted).collect())
     }
 
@@ -147,9 +133,7 @@ impl Admin {
     /// The call failed.
     pub async fn list_topics(&self, internal: bool) -> Result<Vec<TopicSummary>, Error> {
         let request = wire::ListTopicsRequest { internal };
-        let call = self
-            .client
-            .call(Repeat::Safe, |channel| async move { topics(channel).list_topics(request).await });
+        let call = self.client.call(methods::LIST_TOPICS, request);
         call.await?.topics.into_iter().map(convert::summary).collect()
     }
 
@@ -171,11 +155,7 @@ impl Admin {
 
     async fn describe(&self, names: &[&str]) -> Result<Vec<wire::TopicDescription>, Error> {
         let request = wire::DescribeTopicsRequest { names: owned(names) };
-        let call = self.client.call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { topics(channel).describe_topics(request).await }
-        });
-        Ok(call.await?.topics)
+        Ok(self.client.call(methods::DESCRIBE_TOPICS, request).await?.topics)
     }
 
     /// Changes the configuration of topics, and returns the changes. With `validate_only`, returns what would change.
@@ -191,11 +171,7 @@ impl Admin {
             topics: alterations.into_iter().map(convert::alteration).collect(),
             validate_only,
         };
-        // Setting the same values again has no further effect.
-        let call = self.client.call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { topics(channel).alter_topics(request).await }
-        });
+        let call = self.client.call(methods::ALTER_TOPICS, request);
         Ok(call.await?.results.into_iter().map(convert::altered).collect())
     }
 
@@ -218,11 +194,7 @@ impl Admin {
     }
 
     async fn grow(&self, request: wire::AddPartitionsRequest) -> Result<i32, Error> {
-        let call = self.client.call(repeat_if(request.validate_only), |channel| {
-            let request = request.clone();
-            async move { topics(channel).add_partitions(request).await }
-        });
-        Ok(call.await?.partitions)
+        Ok(self.client.call(methods::ADD_PARTITIONS, request).await?.partitions)
     }
 
     /// Moves the log start of one partition, or of all, forward. With `validate_only`, returns where it would be.
@@ -242,11 +214,7 @@ impl Admin {
         };
         let request =
             wire::TrimTopicRequest { name: name.to_owned(), partition, before: Some(before), validate_only };
-        // Trimming to the same place again has no further effect.
-        let call = self.client.call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { topics(channel).trim_topic(request).await }
-        });
+        let call = self.client.call(methods::TRIM_TOPIC, request);
         Ok(call.await?.results.into_iter().map(convert::trimmed).collect())
     }
 
@@ -310,10 +278,6 @@ impl Admin {
 
 fn owned(names: &[&str]) -> Vec<String> {
     names.iter().map(|&name| name.to_owned()).collect()
-}
-
-fn repeat_if(safe: bool) -> Repeat {
-    if safe { Repeat::Safe } else { Repeat::OnlyIfRefused }
 }
 
 /// The only result of a call about one thing.

@@ -9,15 +9,17 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
+use bytes::Bytes;
+use caudal_proto::methods;
+use caudal_proto::rpc::{Call, Method, MethodInfo};
 use caudal_proto::v1::{BrokerMetadata, GetMetadataRequest, GetMetadataResponse, TopicRef};
-use tonic::{Response, Status};
+use prost::Message;
 
 use crate::admin::Admin;
 use crate::background::Background;
 use crate::clock;
-use crate::config::{BROKERS_DEFAULT, ClientConfig, GRPC_MESSAGE_BYTES_MAX, METADATA_PATIENCE};
-use crate::connection::{self, Channel, Connection};
+use crate::config::{BROKERS_DEFAULT, ClientConfig, METADATA_PATIENCE};
+use crate::connection::{self, Connection};
 use crate::consumer::ConsumerBuilder;
 use crate::error::{Error, ErrorKind};
 use crate::producer::ProducerBuilder;
@@ -28,7 +30,7 @@ use crate::transaction::{ProcessorBuilder, TransactionalProducerBuilder};
 use crate::unreached::Unreached;
 
 pub use builder::ClientBuilder;
-use request::Failed;
+use request::{Failed, PendingResponse, decode, send_on};
 
 /// A cluster. Cheap to clone; clones share their control connections.
 #[derive(Clone)]
@@ -91,16 +93,9 @@ impl fmt::Debug for Client {
     }
 }
 
-/// Whether a call may be repeated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Repeat {
-    /// Yes: it only reads, or has no further effect when it is repeated.
-    Safe,
-    /// Like `Safe`. Also, every broker answers immediately, so a silent one is skipped soon.
-    AtOnce,
-    /// Only if the first attempt certainly had no effect.
-    OnlyIfRefused,
-}
+/// Every broker responds to these immediately, so a silent one is skipped soon.
+const IMMEDIATE: [MethodInfo; 3] =
+    [methods::GET_METADATA.info, methods::FIND_COORDINATOR.info, methods::FIND_TRANSACTION_COORDINATOR.info];
 
 impl Client {
     /// Connects to a cluster through any of these brokers: `HOST:PORT`, several separated by commas.
@@ -184,18 +179,7 @@ impl Client {
 
     /// Asks any broker for brokers and partition leaders. Also remembers the brokers' addresses.
     pub(crate) async fn get_metadata(&self, topics: Vec<TopicRef>) -> Result<GetMetadataResponse, Error> {
-        let request = GetMetadataRequest { topics };
-        let response = self
-            .call(Repeat::AtOnce, |channel| {
-                let request = request.clone();
-                async move {
-                    MetadataServiceClient::new(channel)
-                        .max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-                        .get_metadata(request)
-                        .await
-                }
-            })
-            .await?;
+        let response = self.call(methods::GET_METADATA, GetMetadataRequest { topics }).await?;
         self.learn(&response.brokers);
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         if partitions.any(|partition| partition.leader_node.is_none()) {
@@ -250,24 +234,45 @@ impl Client {
         known.channels.retain(|address, _| keep.contains(address));
     }
 
-    /// Makes a call that any broker can answer. It tries one address after the other until a broker is reached. While brokers
-    /// answer *try later*, it repeats this, within the request timeout.
-    pub(crate) async fn call<T, F, Fut>(&self, repeat: Repeat, attempt: F) -> Result<T, Error>
-    where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
+    /// Makes a call that any broker accepts. After a lost response, it is repeated only if [`Call::is_repeatable`].
+    pub(crate) async fn call<Q: Message + 'static, R: Message + Default>(
+        &self,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
+        decode(self.send(method.call(request)).await?)
+    }
+
+    /// Like [`Client::call`]. With `is_idempotent`, this request may be repeated although others of its method may not.
+    pub(crate) async fn call_idempotent_if<Q: Message + 'static, R: Message + Default>(
+        &self,
+        is_idempotent: bool,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
+        let mut call = method.call(request);
+        call.is_repeatable |= is_idempotent;
+        decode(self.send(call).await?)
+    }
+
+    fn send(&self, call: Call) -> PendingResponse<'_> {
+        Box::pin(self.call_with_retries(call))
+    }
+
+    /// Tries one address after the other until a broker is reached. While brokers respond *try later*, it repeats this, within
+    /// the request timeout.
+    async fn call_with_retries(&self, call: Call) -> Result<Bytes, Error> {
         let deadline = clock::now() + self.0.config.request_timeout;
         let mut round = 0;
         loop {
-            let error = match self.call_once(repeat, round, deadline, &attempt).await {
+            let error = match self.call_once(&call, round, deadline).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             let wait = error.retry_after().unwrap_or(Duration::ZERO);
             let wait = wait.max(retry::backoff(round, clock::random()));
             let again = error.kind() == ErrorKind::Busy && error.is_retriable()
-                || repeat == Repeat::AtOnce && is_late(&error);
+                || IMMEDIATE.contains(&call.method) && is_late(&error);
             if !again || clock::now() + wait >= deadline {
                 return Err(error);
             }
@@ -277,27 +282,18 @@ impl Client {
     }
 
     /// Tries each address once.
-    async fn call_once<T, F, Fut>(
-        &self,
-        repeat: Repeat,
-        round: u32,
-        deadline: Instant,
-        attempt: &F,
-    ) -> Result<T, Error>
-    where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
+    async fn call_once(&self, call: &Call, round: u32, deadline: Instant) -> Result<Bytes, Error> {
+        let attempt = &|channel| send_on(channel, call);
         let addresses = self.known_addresses();
         let mut errors = Vec::new();
         for (tried, address) in addresses.iter().enumerate() {
             // The remaining time is divided among the remaining addresses, so that a silent broker cannot use it all.
             let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
             let fair = deadline.saturating_duration_since(clock::now()) / left;
-            let share = match repeat {
+            let share = match IMMEDIATE.contains(&call.method) {
                 // Also if there is only one address: a new connection to it may work.
-                Repeat::AtOnce => fair.min(METADATA_PATIENCE.saturating_mul(1 << round.min(16))),
-                _ => fair,
+                true => fair.min(METADATA_PATIENCE.saturating_mul(1 << round.min(16))),
+                false => fair,
             };
             let began = deadline.checked_sub(self.0.config.request_timeout);
             let silent = || {
@@ -321,7 +317,7 @@ impl Client {
             let (error, sent) = match tokio::time::timeout_at(until.into(), request).await {
                 Ok(Ok(answer)) => {
                     self.known().answered(address);
-                    return Ok(answer.into_inner());
+                    return Ok(answer);
                 }
                 Ok(Err(Failed::Connection(error))) => {
                     self.lost(address);
@@ -341,7 +337,7 @@ impl Client {
                 return Err(error);
             }
             self.lost(address);
-            if sent && repeat == Repeat::OnlyIfRefused {
+            if sent && !call.is_repeatable {
                 return Err(error.of_kind(ErrorKind::UnknownOutcome));
             }
             errors.push(error);

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::fetch_service_client::FetchServiceClient;
+use caudal_proto::{methods, v1 as wire};
 use wire::list_offsets_item::At;
 
 use crate::client::Client;
 use crate::clock;
-use crate::config::{GRPC_MESSAGE_BYTES_MAX, METADATA_PATIENCE};
+use crate::config::METADATA_PATIENCE;
 use crate::consumer::{Isolation, Start};
 use crate::error::{Error, ErrorKind};
 use crate::metadata::{Metadata, Topic};
@@ -237,14 +236,10 @@ async fn ask_leader(
     items: Vec<wire::ListOffsetsItem>,
 ) -> Result<Vec<wire::ListOffsetsResult>, Error> {
     let connection = client.watch(address, client.connection(address)).await?;
-    let request = &wire::ListOffsetsRequest { items };
-    let call = client.request(address, connection, |channel| async move {
-        let mut service = FetchServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX);
-        service.list_offsets(request.clone()).await
-    });
+    let call = client.call_at(address, connection, methods::LIST_OFFSETS, wire::ListOffsetsRequest { items });
     let limit = client.config().request_timeout.min(Duration::from_secs(5));
     match tokio::time::timeout(limit, call).await {
-        Ok(answer) => Ok(answer?.into_inner().results),
+        Ok(answer) => Ok(answer?.results),
         Err(_) => {
             client.lost(address);
             Err(Error::new(ErrorKind::TimedOut, format!("{address} did not list offsets within {limit:?}")))

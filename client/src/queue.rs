@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_proto::v1 as wire;
-use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -29,16 +28,8 @@ use task::Shared;
 
 use crate::client::Client;
 use crate::clock;
-use crate::config::{
-    GOODBYE_PATIENCE, GRPC_MESSAGE_BYTES_MAX, QUEUE_LEASE_RANGE, QUEUE_PREFETCH_RECORDS,
-    QUEUE_RECEIVER_NAME_BYTES,
-};
-use crate::connection::Channel;
+use crate::config::{GOODBYE_PATIENCE, QUEUE_LEASE_RANGE, QUEUE_PREFETCH_RECORDS, QUEUE_RECEIVER_NAME_BYTES};
 use crate::error::{Error, ErrorKind};
-
-pub(crate) fn service(channel: Channel) -> QueueServiceClient<Channel> {
-    QueueServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
 
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)

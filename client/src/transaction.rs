@@ -17,7 +17,7 @@ use caudal_proto::v1::{self as wire, Reason};
 
 use self::batches::Batches;
 use self::requests::Coordinator;
-pub(crate) use self::requests::{Attempts, attempt, is_transient, service};
+pub(crate) use self::requests::{Attempts, is_transient};
 use crate::client::Client;
 use crate::config::TRANSACTION_TIMEOUT;
 use crate::consumer::Consumer;
@@ -292,7 +292,7 @@ impl TransactionalProducer {
                     offsets: offsets.into_values().map(offset_to_commit).collect(),
                 };
                 let new = |group: &String| Coordinator::of_group(self.client.clone(), group.clone());
-                self.groups.entry(group).or_insert_with_key(new).commit_offsets(&request).await?;
+                self.groups.entry(group).or_insert_with_key(new).commit_offsets(request).await?;
             }
             Ok(())
         };

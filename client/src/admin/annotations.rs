@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
-use super::{Admin, topics};
-use crate::client::Repeat;
+use super::Admin;
 use crate::error::{Error, ErrorKind};
 
 impl Admin {
@@ -14,10 +13,8 @@ impl Admin {
     /// # Errors
     /// The call failed. A broker of a release without annotations returns none.
     pub async fn topic_annotations(&self) -> Result<BTreeMap<String, BTreeMap<String, String>>, Error> {
-        let call = |channel| async move {
-            topics(channel).get_topic_annotations(wire::GetTopicAnnotationsRequest::default()).await
-        };
-        let annotated = match self.client().call(Repeat::Safe, call).await {
+        let request = wire::GetTopicAnnotationsRequest::default();
+        let annotated = match self.client().call(methods::GET_TOPIC_ANNOTATIONS, request).await {
             Err(error) if error.kind() == ErrorKind::Unsupported => Vec::new(),
             response => response?.topics,
         };
@@ -34,8 +31,7 @@ impl Admin {
         annotations: &BTreeMap<String, String>,
     ) -> Result<(), Error> {
         let set = annotations.clone().into_iter().collect();
-        let request = &wire::AnnotateTopicRequest { name: name.to_owned(), set, ..Default::default() };
-        let call = |channel| async move { topics(channel).annotate_topic(request.clone()).await };
-        self.client().call(Repeat::Safe, call).await.map(drop)
+        let request = wire::AnnotateTopicRequest { name: name.to_owned(), set, ..Default::default() };
+        self.client().call(methods::ANNOTATE_TOPIC, request).await.map(drop)
     }
 }

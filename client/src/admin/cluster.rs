@@ -1,13 +1,10 @@
 //! Administration of a cluster: its brokers, and where its partitions are.
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
-use tonic::{Response, Status};
+use caudal_proto::rpc::Method;
+use caudal_proto::{methods, v1 as wire};
+use prost::Message;
 
 use crate::admin::Admin;
-use crate::client::Repeat;
-use crate::config::GRPC_MESSAGE_BYTES_MAX;
-use crate::connection::Channel;
 use crate::error::{Error, ErrorKind};
 
 /// A cluster, as one of its brokers sees it.
@@ -126,19 +123,13 @@ pub struct NodeScrub {
     pub error: String,
 }
 
-pub(super) fn cluster(channel: Channel) -> ClusterServiceClient<Channel> {
-    ClusterServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
-
 impl Admin {
     /// The cluster and its brokers, as one of them sees it.
     ///
     /// # Errors
     /// The call failed.
     pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
-        let call = self.client().call(Repeat::Safe, |channel| async move {
-            cluster(channel).describe_cluster(wire::DescribeClusterRequest {}).await
-        });
+        let call = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {});
         let answer = call.await?;
         let nodes = answer.nodes.into_iter().map(|node| NodeState {
             node_id: node.node_id,
@@ -159,18 +150,20 @@ impl Admin {
         })
     }
 
-    /// Makes a call that is safe to repeat: to the broker at `address`, or else to any broker.
-    pub(super) async fn call_broker<T, F, Fut>(&self, address: Option<&str>, call: F) -> Result<T, Error>
-    where
-        F: Fn(Channel) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
+    /// Calls the broker at `address`, or else any broker.
+    pub(super) async fn call_broker<Q: Message + 'static, R: Message + Default>(
+        &self,
+        address: Option<&str>,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
         let client = self.client();
-        let Some(address) = address else { return client.call(Repeat::Safe, call).await };
+        let Some(address) = address else { return client.call(method, request).await };
         let limit = client.config().request_timeout;
-        let request = async { client.request(address, client.connection(address).await?, call).await };
+        let call =
+            async { client.call_at(address, client.connection(address).await?, method, request).await };
         let late = |_| Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:?}"));
-        Ok(tokio::time::timeout(limit, request).await.map_err(late)??.into_inner())
+        tokio::time::timeout(limit, call).await.map_err(late)?
     }
 
     /// The problems that all reachable brokers have found on themselves.
@@ -178,9 +171,7 @@ impl Admin {
     /// # Errors
     /// `Unsupported` if the broker's release does not report problems; or the call failed.
     pub async fn problems(&self) -> Result<Vec<Problem>, Error> {
-        let call = self.client().call(Repeat::Safe, |channel| async move {
-            cluster(channel).list_problems(wire::ListProblemsRequest { own: false }).await
-        });
+        let call = self.client().call(methods::LIST_PROBLEMS, wire::ListProblemsRequest { own: false });
         let problems = call.await?.problems.into_iter().map(|problem| Problem {
             node_id: problem.node_id,
             kind: problem.kind,
@@ -196,9 +187,7 @@ impl Admin {
     /// # Errors
     /// `Unsupported` if the broker's release cannot do this; or the call failed.
     pub async fn scrub(&self, begin: bool) -> Result<Vec<NodeScrub>, Error> {
-        let call = self.client().call(Repeat::Safe, |channel| async move {
-            cluster(channel).scrub(wire::ScrubRequest { begin, own: false }).await
-        });
+        let call = self.client().call(methods::SCRUB, wire::ScrubRequest { begin, own: false });
         let nodes = call.await?.nodes.into_iter().map(|node| NodeScrub {
             node_id: node.node_id,
             runs: node.runs,
@@ -221,10 +210,7 @@ impl Admin {
         internal: bool,
     ) -> Result<Vec<PartitionState>, Error> {
         let request = wire::ListPartitionsRequest { topic: topic.unwrap_or_default().to_owned(), internal };
-        let call = self.client().call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).list_partitions(request).await }
-        });
+        let call = self.client().call(methods::LIST_PARTITIONS, request);
         Ok(call.await?.partitions.into_iter().map(state).collect())
     }
 
@@ -233,9 +219,8 @@ impl Admin {
     /// # Errors
     /// `Unsupported` before release 0.3.0; or the call failed.
     pub async fn partition_usage(&self, address: Option<&str>) -> Result<Vec<PartitionUsage>, Error> {
-        let call = |channel| async move {
-            cluster(channel).list_partitions(wire::ListPartitionsRequest::default()).await
-        };
+        let call =
+            self.call_broker(address, methods::LIST_PARTITIONS, wire::ListPartitionsRequest::default());
         let usage = |partition: wire::PartitionState| {
             let old = "the broker's release does not report the sizes of partitions: upgrade all brokers";
             Ok(PartitionUsage {
@@ -244,7 +229,7 @@ impl Admin {
                 state: state(partition),
             })
         };
-        self.call_broker(address, call).await?.partitions.into_iter().map(usage).collect()
+        call.await?.partitions.into_iter().map(usage).collect()
     }
 
     /// Starts to move a partition's replicas to these brokers; the first is the preferred leader. With `validate_only`, only
@@ -294,12 +279,7 @@ impl Admin {
     }
 
     async fn start_move(&self, request: wire::MovePartitionRequest) -> Result<(), Error> {
-        let repeat = if request.validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
-        let call = self.client().call(repeat, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).move_partition(request).await }
-        });
-        call.await.map(drop)
+        self.client().call(methods::MOVE_PARTITION, request).await.map(drop)
     }
 
     /// Cancels a move: the partition's replicas go back to where they were.
@@ -308,11 +288,7 @@ impl Admin {
     /// `NotFound`; `Invalid` if the partition does not move.
     pub async fn cancel_move(&self, topic: &str, partition: i32) -> Result<(), Error> {
         let request = wire::CancelMoveRequest { topic: topic.to_owned(), partition };
-        let call = self.client().call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).cancel_move(request).await }
-        });
-        call.await.map(drop)
+        self.client().call(methods::CANCEL_MOVE, request).await.map(drop)
     }
 
     /// Starts to transfer a partition's leadership to a broker whose replica is up to date.
@@ -321,11 +297,7 @@ impl Admin {
     /// `NotFound`; `Invalid` if that replica cannot lead.
     pub async fn transfer_leader(&self, topic: &str, partition: i32, node: i32) -> Result<(), Error> {
         let request = wire::TransferLeaderRequest { topic: topic.to_owned(), partition, node_id: node };
-        let call = self.client().call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).transfer_leader(request).await }
-        });
-        call.await.map(drop)
+        self.client().call(methods::TRANSFER_LEADER, request).await.map(drop)
     }
 
     /// With `drain`, the broker hands its leaderships to others and gets no new replicas. Without it, the broker may lead and
@@ -335,10 +307,7 @@ impl Admin {
     /// `NotFound`.
     pub async fn drain_node(&self, node: i32, drain: bool) -> Result<(), Error> {
         let request = wire::DrainNodeRequest { node_id: node, drain };
-        let call = self
-            .client()
-            .call(Repeat::Safe, |channel| async move { cluster(channel).drain_node(request).await });
-        call.await.map(drop)
+        self.client().call(methods::DRAIN_NODE, request).await.map(drop)
     }
 
     /// Moves a broker's replicas to others, and then removes the broker permanently. With `validate_only`, only checks whether
@@ -348,10 +317,7 @@ impl Admin {
     /// `NotFound`; `Invalid` if the other brokers cannot take over.
     pub async fn remove_node(&self, node: i32, validate_only: bool) -> Result<(), Error> {
         let request = wire::RemoveNodeRequest { node_id: node, validate_only };
-        let call = self
-            .client()
-            .call(Repeat::Safe, |channel| async move { cluster(channel).remove_node(request).await });
-        call.await.map(drop)
+        self.client().call(methods::REMOVE_NODE, request).await.map(drop)
     }
 }
 

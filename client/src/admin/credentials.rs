@@ -2,11 +2,9 @@
 
 use std::fmt;
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
 use super::Admin;
-use super::import::transfer;
-use crate::client::Repeat;
 use crate::error::Error;
 
 /// A user's password as one SCRAM mechanism stores it. Keep it secret: it allows offline guessing of the password.
@@ -52,10 +50,8 @@ impl Admin {
     /// # Errors
     /// `Denied`; `Unsupported` if the cluster has no key; or the call failed.
     pub async fn export_credentials(&self) -> Result<Vec<Credential>, Error> {
-        let call = |channel| async move {
-            transfer(channel).export_credentials(wire::ExportCredentialsRequest {}).await
-        };
-        let users = self.client().call(Repeat::Safe, call).await?.users.into_iter();
+        let call = self.client().call(methods::EXPORT_CREDENTIALS, wire::ExportCredentialsRequest {});
+        let users = call.await?.users.into_iter();
         let credentials = users.flat_map(|wire::UserCredentials { name, credentials }| {
             credentials.into_iter().map(move |credential| Credential {
                 user: name.clone(),

@@ -4,19 +4,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use caudal_proto::batch::Header;
-use caudal_proto::v1::fetch_service_client::FetchServiceClient;
+use caudal_proto::methods;
 use caudal_proto::v1::{self as wire, Reason};
 
 use super::Admin;
 use super::import::look_up;
 use crate::client::Client;
-use crate::config::{GRPC_MESSAGE_BYTES_MAX, IMPORT_PATIENCE};
+use crate::config::IMPORT_PATIENCE;
 use crate::error::{Error, ErrorKind};
 use crate::metadata::Metadata;
 use crate::offsets::no_leader;
 use crate::topic::TopicId;
 use crate::topic_wire::malformed;
-use crate::transaction::{Attempts, attempt, is_transient};
+use crate::transaction::{Attempts, is_transient};
 
 /// Reads the batches of one topic; see [`Admin::export_from`]. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -75,13 +75,8 @@ impl TopicExport {
                 let leader = leader.ok_or_else(|| no_leader(&self.topic, partition))?;
                 let (topic, partition) = (Some(topic.reference()), Some(partition));
                 let items = vec![wire::FetchItem { topic, partition, offset, ..Default::default() }];
-                let request = &wire::FetchRequest { items, max_bytes, ..Default::default() };
-                let fetch = |channel| async move {
-                    let service = FetchServiceClient::new(channel);
-                    service.max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX).fetch(request.clone()).await
-                };
-                let result =
-                    attempt(&self.client, &leader.address, attempts.patience(), fetch).await?.results.pop();
+                let request = wire::FetchRequest { items, max_bytes, ..Default::default() };
+                let result = attempts.call(&leader.address, methods::FETCH, request).await?.results.pop();
                 exported(result.ok_or_else(|| malformed("no result for a requested partition"))?, offset)
             };
             match read.await {

@@ -2,23 +2,15 @@
 //!
 //! Any broker accepts these calls, and asks the group's coordinator.
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_proto::{methods, v1 as wire};
 
 use super::group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupList, SeekTo, SoughtPartition,
     TopicPartitions,
 };
-use super::{Admin, group_wire as convert, owned, repeat_if};
-use crate::client::Repeat;
-use crate::config::GRPC_MESSAGE_BYTES_MAX;
-use crate::connection::Channel;
+use super::{Admin, group_wire as convert, owned};
 use crate::error::Error;
 use crate::topic::Each;
-
-fn groups(channel: Channel) -> GroupServiceClient<Channel> {
-    GroupServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
 
 impl Admin {
     /// All groups that have members or committed offsets.
@@ -26,10 +18,7 @@ impl Admin {
     /// # Errors
     /// The call failed. Coordinators that could not be reached are listed in the result.
     pub async fn list_groups(&self) -> Result<GroupList, Error> {
-        let call = self.client().call(Repeat::Safe, |channel| async move {
-            groups(channel).list_groups(wire::ListGroupsRequest::default()).await
-        });
-        let answer = call.await?;
+        let answer = self.client().call(methods::LIST_GROUPS, wire::ListGroupsRequest::default()).await?;
         Ok(GroupList {
             groups: answer.groups.into_iter().map(convert::summary).collect(),
             errors: answer.errors.into_iter().map(Error::refused).collect(),
@@ -42,11 +31,7 @@ impl Admin {
     /// `NotFound`, or the call failed.
     pub async fn describe_group(&self, name: &str) -> Result<GroupDescription, Error> {
         let request = wire::DescribeGroupRequest { group_id: name.to_owned() };
-        let call = self.client().call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { groups(channel).describe_group(request).await }
-        });
-        convert::description(call.await?)
+        convert::description(self.client().call(methods::DESCRIBE_GROUP, request).await?)
     }
 
     /// Why a group is in its present state.
@@ -55,11 +40,7 @@ impl Admin {
     /// `NotFound`, or the call failed.
     pub async fn explain_group(&self, name: &str) -> Result<GroupExplanation, Error> {
         let request = wire::ExplainGroupRequest { group_id: name.to_owned() };
-        let call = self.client().call(Repeat::Safe, |channel| {
-            let request = request.clone();
-            async move { groups(channel).explain_group(request).await }
-        });
-        let answer = call.await?;
+        let answer = self.client().call(methods::EXPLAIN_GROUP, request).await?;
         Ok(GroupExplanation { text: answer.text, cause: answer.cause })
     }
 
@@ -86,11 +67,7 @@ impl Admin {
             topics: convert::named(topics),
             validate_only,
         };
-        // If the call were repeated, a shift would move twice, and the result would not show the original offset.
-        let call = self.client().call(repeat_if(validate_only), |channel| {
-            let request = request.clone();
-            async move { groups(channel).seek_group(request).await }
-        });
+        let call = self.client().call(methods::SEEK_GROUP, request);
         Ok(call.await?.partitions.into_iter().map(convert::sought).collect())
     }
 
@@ -105,10 +82,7 @@ impl Admin {
         validate_only: bool,
     ) -> Result<Each<DeletedGroup>, Error> {
         let request = wire::DeleteGroupsRequest { group_ids: owned(names), validate_only };
-        let call = self.client().call(repeat_if(validate_only), |channel| {
-            let request = request.clone();
-            async move { groups(channel).delete_groups(request).await }
-        });
+        let call = self.client().call(methods::DELETE_GROUPS, request);
         Ok(call.await?.groups.into_iter().map(convert::deleted).collect())
     }
 
@@ -129,10 +103,7 @@ impl Admin {
             topics: convert::named(topics),
             validate_only,
         };
-        let call = self.client().call(repeat_if(validate_only), |channel| {
-            let request = request.clone();
-            async move { groups(channel).delete_offsets(request).await }
-        });
+        let call = self.client().call(methods::DELETE_OFFSETS, request);
         Ok(call.await?.offsets.into_iter().map(convert::committed).collect())
     }
 }

@@ -3,28 +3,23 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use caudal_proto::v1::transfer_service_client::TransferServiceClient;
+use caudal_proto::methods;
 use caudal_proto::v1::{self as wire, Reason};
 
 use super::{Admin, owned};
-use crate::client::{Client, Repeat};
+use crate::client::Client;
 use crate::clock;
-use crate::config::{GRPC_MESSAGE_BYTES_MAX, IMPORT_PATIENCE, TOPICS_PER_REQUEST};
-use crate::connection::Channel;
+use crate::config::{IMPORT_PATIENCE, TOPICS_PER_REQUEST};
 use crate::error::{Error, ErrorKind};
 use crate::group::NewOffset;
 use crate::metadata::{Metadata, Topic};
 use crate::offsets::{by_name, no_leader};
 use crate::topic::TopicAlteration;
 use crate::topic_wire::malformed;
-use crate::transaction::{Attempts, attempt, is_transient, offset_to_commit};
+use crate::transaction::{Attempts, is_transient, offset_to_commit};
 
 /// The setting that creates a topic in import mode. Its value names the source of the records.
 pub const IMPORT_SOURCE: &str = "import.source";
-
-pub(super) fn transfer(channel: Channel) -> TransferServiceClient<Channel> {
-    TransferServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
 
 /// The committed bounds of a partition in import mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,13 +100,12 @@ impl TopicImport {
 
     async fn send(&self, partition: i32, request: wire::ImportRequest) -> Result<ImportedLog, Error> {
         let (topic, source) = (Some(self.topic.reference()), self.source.to_string());
-        let request = &wire::ImportRequest { topic, partition: Some(partition), source, ..request };
-        let call = |channel| async move { transfer(channel).import(request.clone()).await };
+        let request = wire::ImportRequest { topic, partition: Some(partition), source, ..request };
         let mut attempts = Attempts::with_patience(&self.client, IMPORT_PATIENCE);
         loop {
             let leader = self.leaders().leader(&self.topic, partition);
             let response = match leader {
-                Some(leader) => attempt(&self.client, &leader.address, attempts.patience(), call).await,
+                Some(leader) => attempts.call(&leader.address, methods::IMPORT, request.clone()).await,
                 None => Err(no_leader(&self.topic.name, partition)),
             };
             let error = match response {
@@ -176,11 +170,10 @@ impl Admin {
         offsets: Vec<NewOffset>,
     ) -> Result<Vec<RejectedOffset>, Error> {
         let offsets = offsets.into_iter().map(offset_to_commit).collect();
-        let request = &wire::ImportOffsetsRequest { group_id: group.to_owned(), offsets };
-        let call = |channel| async move { transfer(channel).import_offsets(request.clone()).await };
+        let request = wire::ImportOffsetsRequest { group_id: group.to_owned(), offsets };
         let mut attempts = Attempts::new(self.client());
         loop {
-            let response = match self.client().call(Repeat::Safe, call).await {
+            let response = match self.client().call(methods::IMPORT_OFFSETS, request.clone()).await {
                 Err(error) if is_transient(&error) => {
                     attempts.pause(error).await?;
                     continue;
@@ -234,10 +227,9 @@ impl Admin {
         request: &wire::ListImportsRequest,
         attempts: &Attempts,
     ) -> Result<(), Error> {
-        let call = |channel| async move { transfer(channel).list_imports(request.clone()).await };
         for node in self.cluster_state().await?.nodes.iter().filter(|node| !node.address.is_empty()) {
             // A broker that counts as down is asked too: it may only have been slow.
-            let importing = match attempt(self.client(), &node.address, attempts.patience(), call).await {
+            let importing = match attempts.call(&node.address, methods::LIST_IMPORTS, request.clone()).await {
                 Err(_) if !node.up => continue,
                 response => response?.topics,
             };

@@ -1,12 +1,11 @@
 //! Administration of queues. Any broker accepts these calls.
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
 use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition};
-use super::{Admin, SoughtPartition, group_wire, queue_wire as convert, repeat_if};
-use crate::client::{Client, Repeat};
+use super::{Admin, SoughtPartition, group_wire, queue_wire as convert};
+use crate::client::Client;
 use crate::error::Error;
-use crate::queue::service;
 
 impl Admin {
     /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
@@ -26,9 +25,8 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn delete_queue(&self, name: &str, validate_only: bool) -> Result<Queue, Error> {
-        let request = &wire::DeleteQueueRequest { queue: name.to_owned(), validate_only };
-        let call = |channel| async move { service(channel).delete_queue(request.clone()).await };
-        convert::queue(self.client().call(repeat_if(validate_only), call).await?)
+        let request = wire::DeleteQueueRequest { queue: name.to_owned(), validate_only };
+        convert::queue(self.client().call(methods::DELETE_QUEUE, request).await?)
     }
 
     /// Lists the queues, including Kafka share groups. `with_lag` costs a request to the leaders of their partitions.
@@ -36,9 +34,7 @@ impl Admin {
     /// # Errors
     /// The call failed. Coordinators that could not be reached are listed in the result.
     pub async fn list_queues(&self, with_lag: bool) -> Result<QueueList, Error> {
-        let call =
-            |channel| async move { service(channel).list_queues(wire::ListQueuesRequest { with_lag }).await };
-        let response = self.client().call(Repeat::Safe, call).await?;
+        let response = self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag }).await?;
         Ok(QueueList {
             queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
             errors: response.errors.into_iter().map(Error::refused).collect(),
@@ -62,9 +58,8 @@ impl Admin {
     }
 
     async fn queue_description(&self, name: &str, with_finished: bool) -> Result<QueueDescription, Error> {
-        let request = &wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
-        let call = |channel| async move { service(channel).describe_queue(request.clone()).await };
-        convert::description(self.client().call(Repeat::Safe, call).await?)
+        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
+        convert::description(self.client().call(methods::DESCRIBE_QUEUE, request).await?)
     }
 
     /// Replays or skips records, even while the queue has receivers, whose leases end. Returns each partition's start offset
@@ -78,13 +73,9 @@ impl Admin {
         to: QueuePosition,
         validate_only: bool,
     ) -> Result<Vec<SoughtPartition>, Error> {
-        let request = &wire::SeekQueueRequest {
-            queue: name.to_owned(),
-            to: Some(convert::position(to)),
-            validate_only,
-        };
-        let call = |channel| async move { service(channel).seek_queue(request.clone()).await };
-        let response = self.client().call(repeat_if(validate_only), call).await?;
+        let request =
+            wire::SeekQueueRequest { queue: name.to_owned(), to: Some(convert::position(to)), validate_only };
+        let response = self.client().call(methods::SEEK_QUEUE, request).await?;
         Ok(response.partitions.into_iter().map(group_wire::sought).collect())
     }
 }
@@ -139,9 +130,7 @@ impl QueueBuilder {
     /// # Errors
     /// `Exists`; `NotFound` for a missing topic; `Invalid`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn create(self) -> Result<Queue, Error> {
-        let request = &self.request;
-        let call = |channel| async move { service(channel).create_queue(request.clone()).await };
-        convert::queue(self.client.call(repeat_if(request.validate_only), call).await?)
+        convert::queue(self.client.call(methods::CREATE_QUEUE, self.request).await?)
     }
 }
 
@@ -195,9 +184,8 @@ impl QueueAlteration {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
     pub async fn apply(self) -> Result<Queue, Error> {
-        let request = &self.request;
-        let repeat = repeat_if(request.validate_only || request.remove_topics.is_empty());
-        let call = |channel| async move { service(channel).alter_queue(request.clone()).await };
-        convert::queue(self.client.call(repeat, call).await?)
+        let keeps_topics = self.request.remove_topics.is_empty();
+        let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);
+        convert::queue(call.await?)
     }
 }

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
-use super::cluster::cluster;
 use crate::admin::Admin;
-use crate::client::Repeat;
 use crate::error::Error;
 
 /// What a recovery does, or would do.
@@ -117,11 +115,7 @@ impl Admin {
     ) -> Result<Vec<(i64, i64)>, Error> {
         let topic = topic.to_owned();
         let request = wire::SkipLostOffsetsRequest { topic, partition, accept_loss: true, validate_only };
-        let repeat = if validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
-        let call = self.client().call(repeat, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).skip_lost_offsets(request).await }
-        });
+        let call = self.client().call(methods::SKIP_LOST_OFFSETS, request);
         Ok(call.await?.skipped.into_iter().map(|range| (range.first_offset, range.last_offset)).collect())
     }
 
@@ -133,12 +127,7 @@ impl Admin {
     ) -> Result<wire::RecoverPartitionResponse, Error> {
         let topic = topic.to_owned();
         let request = wire::RecoverPartitionRequest { topic, partition, accept_loss: true, validate_only };
-        let repeat = if validate_only { Repeat::Safe } else { Repeat::OnlyIfRefused };
-        let call = self.client().call(repeat, |channel| {
-            let request = request.clone();
-            async move { cluster(channel).recover_partition(request).await }
-        });
-        call.await
+        self.client().call(methods::RECOVER_PARTITION, request).await
     }
 }
 

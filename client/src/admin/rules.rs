@@ -1,10 +1,8 @@
 //! Administration of access rules, which are Kafka's ACLs.
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
 use super::Admin;
-use super::security::access;
-use crate::client::Repeat;
 use crate::error::{Error, ErrorKind};
 
 /// The type of resource that an ACL applies to.
@@ -189,9 +187,8 @@ impl Admin {
     /// `NotFound` for a user, `Invalid`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn alter_rules(&self, remove: &[Rule], add: &[Rule]) -> Result<AlteredRules, Error> {
         let [remove, add] = [remove, add].map(|rules| rules.iter().map(Rule::wire).collect());
-        let request = &wire::AlterRulesRequest { remove, add };
-        let call = |channel| async move { access(channel).alter_rules(request.clone()).await };
-        let answer = self.client().call(Repeat::OnlyIfRefused, call).await?;
+        let request = wire::AlterRulesRequest { remove, add };
+        let answer = self.client().call(methods::ALTER_RULES, request).await?;
         Ok(AlteredRules { removed: answer.removed, added: answer.added })
     }
 
@@ -200,9 +197,9 @@ impl Admin {
     /// # Errors
     /// `Denied`, or the call failed.
     pub async fn list_rules(&self, user: Option<&str>) -> Result<Vec<Rule>, Error> {
-        let request = &wire::ListRulesRequest { user: user.unwrap_or_default().to_owned() };
-        let call = |channel| async move { access(channel).list_rules(request.clone()).await };
-        self.client().call(Repeat::Safe, call).await?.rules.into_iter().map(Rule::from_wire).collect()
+        let request = wire::ListRulesRequest { user: user.unwrap_or_default().to_owned() };
+        let response = self.client().call(methods::LIST_RULES, request).await?;
+        response.rules.into_iter().map(Rule::from_wire).collect()
     }
 
     /// Whether the user of `wanted` may do its operation on exactly its name, from its host.
@@ -211,9 +208,8 @@ impl Admin {
     /// `NotFound` for the user, `Denied`, or the call failed.
     pub async fn explain_access(&self, wanted: &Rule) -> Result<AccessExplanation, Error> {
         let wire::AccessRule { user, resource_type, name, operation, host, .. } = wanted.wire();
-        let request = &wire::ExplainAccessRequest { user, resource_type, name, operation, host };
-        let call = |channel| async move { access(channel).explain_access(request.clone()).await };
-        let answer = self.client().call(Repeat::Safe, call).await?;
+        let request = wire::ExplainAccessRequest { user, resource_type, name, operation, host };
+        let answer = self.client().call(methods::EXPLAIN_ACCESS, request).await?;
         let rule = answer.rule.map(Rule::from_wire).transpose()?;
         Ok(AccessExplanation { allowed: answer.allowed, admin: answer.admin, rule })
     }

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::access_service_client::AccessServiceClient;
+use caudal_proto::{methods, v1 as wire};
 
 use super::{Admin, Rule};
-use crate::config::GRPC_MESSAGE_BYTES_MAX;
-use crate::connection::Channel;
 use crate::error::Error;
 
 /// How one broker is secured.
@@ -48,20 +45,14 @@ pub struct ToleratedClient {
     pub seen_ago: Duration,
 }
 
-pub(super) fn access(channel: Channel) -> AccessServiceClient<Channel> {
-    AccessServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
-
 impl Admin {
     /// Asks the broker at `address`, or else any broker, how it is secured.
     ///
     /// # Errors
     /// `Unsupported` from a broker whose release has no security; `Denied`, or the call failed.
     pub async fn describe_security(&self, address: Option<&str>) -> Result<BrokerSecurity, Error> {
-        let call = |channel| async move {
-            access(channel).describe_security(wire::DescribeSecurityRequest {}).await
-        };
-        let answer = self.call_broker(address, call).await?;
+        let answer =
+            self.call_broker(address, methods::DESCRIBE_SECURITY, wire::DescribeSecurityRequest {}).await?;
         Ok(BrokerSecurity {
             node_id: answer.node_id,
             authorities: answer.authorities,

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
-use super::{Admin, TopicPartitions, repeat_if};
-use crate::client::Repeat;
+use super::{Admin, TopicPartitions};
 use crate::error::Error;
-use crate::transaction::service;
 
 /// A transactional id and its latest transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,8 +66,7 @@ impl Admin {
     /// The call failed. Coordinators that could not be reached are listed in the result.
     pub async fn list_transactions(&self, unfinished_only: bool) -> Result<TransactionList, Error> {
         let request = wire::ListTransactionsRequest { unfinished_only, local_only: false };
-        let call = |channel| async move { service(channel).list_transactions(request).await };
-        let response = self.client().call(Repeat::Safe, call).await?;
+        let response = self.client().call(methods::LIST_TRANSACTIONS, request).await?;
         Ok(TransactionList {
             transactions: response.transactions.into_iter().map(description).collect(),
             errors: response.errors.into_iter().map(Error::refused).collect(),
@@ -81,9 +78,8 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription, Error> {
-        let request = &wire::DescribeTransactionRequest { transactional_id: id.to_owned() };
-        let call = |channel| async move { service(channel).describe_transaction(request.clone()).await };
-        self.client().call(Repeat::Safe, call).await.map(description)
+        let request = wire::DescribeTransactionRequest { transactional_id: id.to_owned() };
+        self.client().call(methods::DESCRIBE_TRANSACTION, request).await.map(description)
     }
 
     /// Aborts the open transaction of an id, as its timeout would, and returns it as it was. With `validate_only`, only returns
@@ -96,10 +92,8 @@ impl Admin {
         id: &str,
         validate_only: bool,
     ) -> Result<TransactionDescription, Error> {
-        let request = &wire::AbortTransactionRequest { transactional_id: id.to_owned(), validate_only };
-        let call = |channel| async move { service(channel).abort_transaction(request.clone()).await };
-        // A repeated call could abort the producer's next transaction.
-        self.client().call(repeat_if(validate_only), call).await.map(description)
+        let request = wire::AbortTransactionRequest { transactional_id: id.to_owned(), validate_only };
+        self.client().call(methods::ABORT_TRANSACTION, request).await.map(description)
     }
 }
 

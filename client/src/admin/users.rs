@@ -5,12 +5,10 @@ mod keys;
 use std::fmt;
 use std::time::Duration;
 
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
 pub use self::keys::UserKey;
-use super::security::access;
 use super::{Admin, Credential};
-use crate::client::Repeat;
 use crate::error::{Error, ErrorKind};
 use crate::topic_wire::malformed;
 
@@ -119,9 +117,8 @@ impl UserBuilder {
     /// # Errors
     /// `Exists`, `Invalid`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn create(self) -> Result<User, Error> {
-        let request = &wire::CreateUserRequest { change: Some(self.checked()?), name: self.name };
-        let call = |channel| async move { access(channel).create_user(request.clone()).await };
-        answered(self.admin.client().call(Repeat::OnlyIfRefused, call).await?.user)
+        let request = wire::CreateUserRequest { change: Some(self.checked()?), name: self.name };
+        answered(self.admin.client().call(methods::CREATE_USER, request).await?.user)
     }
 
     /// Changes the user.
@@ -129,10 +126,8 @@ impl UserBuilder {
     /// # Errors
     /// `NotFound`, `Invalid`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn alter(self) -> Result<User, Error> {
-        let request = &wire::AlterUserRequest { change: Some(self.checked()?), name: self.name };
-        let call = |channel| async move { access(channel).alter_user(request.clone()).await };
-        // If the call were repeated, the new password would take the place of the old one that is kept.
-        answered(self.admin.client().call(Repeat::OnlyIfRefused, call).await?.user)
+        let request = wire::AlterUserRequest { change: Some(self.checked()?), name: self.name };
+        answered(self.admin.client().call(methods::ALTER_USER, request).await?.user)
     }
 
     fn checked(&self) -> Result<wire::UserChange, Error> {
@@ -156,8 +151,8 @@ impl Admin {
     /// # Errors
     /// `Denied`, or the call failed.
     pub async fn list_users(&self) -> Result<Vec<User>, Error> {
-        let call = |channel| async move { access(channel).list_users(wire::ListUsersRequest {}).await };
-        Ok(self.client().call(Repeat::Safe, call).await?.users.into_iter().map(user).collect())
+        let response = self.client().call(methods::LIST_USERS, wire::ListUsersRequest {}).await?;
+        Ok(response.users.into_iter().map(user).collect())
     }
 
     /// Deletes a user. Its ACLs are removed, and its sessions and certificates become invalid.
@@ -165,10 +160,8 @@ impl Admin {
     /// # Errors
     /// `NotFound`, `Denied`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn delete_user(&self, name: &str) -> Result<(), Error> {
-        let call = |channel| async move {
-            access(channel).delete_user(wire::DeleteUserRequest { name: name.to_owned() }).await
-        };
-        self.client().call(Repeat::OnlyIfRefused, call).await.map(drop)
+        let request = wire::DeleteUserRequest { name: name.to_owned() };
+        self.client().call(methods::DELETE_USER, request).await.map(drop)
     }
 }
 

@@ -1,11 +1,30 @@
 //! One request to one broker, with the client's login.
 
+use std::pin::Pin;
+
+use bytes::Bytes;
+use caudal_proto::rpc::{Call, Method};
+use prost::Message;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 use super::Client;
+use crate::config::GRPC_MESSAGE_BYTES_MAX;
 use crate::connection::{Channel, Connection, cause};
 use crate::error::{Error, ErrorKind};
 use crate::security::Authorization;
+use crate::topic_wire::malformed;
+
+/// Boxed, so that the code behind it is compiled once, and not again for each method and application.
+pub(super) type PendingResponse<'a> = Pin<Box<dyn Future<Output = Result<Bytes, Error>> + Send + 'a>>;
+
+pub(super) async fn send_on(channel: Channel, call: &Call) -> Result<Bytes, Status> {
+    call.send(channel, MetadataMap::new(), GRPC_MESSAGE_BYTES_MAX).await
+}
+
+pub(super) fn decode<R: Message + Default>(response: Bytes) -> Result<R, Error> {
+    R::decode(response).map_err(|error| malformed(&error.to_string()))
+}
 
 /// Which step of a request failed. Only after the last one can the request have had an effect.
 pub(super) enum Failed {
@@ -25,6 +44,21 @@ impl Failed {
 }
 
 impl Client {
+    /// Makes one attempt of a unary call on the broker at `address`.
+    pub(crate) async fn call_at<Q: Message + 'static, R: Message + Default>(
+        &self,
+        address: &str,
+        connection: Connection,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
+        decode(self.send_to(address, connection, method.call(request)).await?)
+    }
+
+    fn send_to<'a>(&'a self, address: &'a str, connection: Connection, call: Call) -> PendingResponse<'a> {
+        Box::pin(async move { self.request(address, connection, |channel| send_on(channel, &call)).await })
+    }
+
     /// Like [`Client::request`], over a connection of its own. The broker must answer within the connect timeout.
     pub(crate) async fn open<T, Fut>(
         &self,
@@ -44,7 +78,7 @@ impl Client {
 
     /// Makes a call or opens a stream. If the broker does not accept the login, as after its restart, the credentials are
     /// renewed and `attempt` is called once more. A request that is refused for its login has had no effect.
-    pub(crate) async fn request<T, Fut>(
+    async fn request<T, Fut>(
         &self,
         address: &str,
         connection: Connection,

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_proto::v1 as wire;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_proto::{methods, v1 as wire};
 use tokio::sync::Notify;
 use tonic::Streaming;
 use wire::consumer_session_request::Message;
 
-use crate::client::{Client, Repeat};
+use crate::client::Client;
 use crate::config::{GRPC_MESSAGE_BYTES_MAX, SESSION_QUEUE_MESSAGES};
 use crate::connection::Channel;
 use crate::error::{Error, ErrorKind};
@@ -39,11 +39,8 @@ fn groups(channel: Channel) -> GroupServiceClient<Channel> {
 
 /// Asks any broker for the address of the broker that coordinates a group.
 pub(crate) async fn find(client: &Client, group: &str) -> Result<String, Error> {
-    let call = client.call(Repeat::AtOnce, |channel| {
-        let request = wire::FindCoordinatorRequest { group_id: group.to_owned() };
-        async move { groups(channel).find_coordinator(request).await }
-    });
-    let answer = call.await?;
+    let request = wire::FindCoordinatorRequest { group_id: group.to_owned() };
+    let answer = client.call(methods::FIND_COORDINATOR, request).await?;
     if answer.address.is_empty() {
         return Err(Error::new(ErrorKind::Busy, format!("group {group:?} has no coordinator yet")));
     }

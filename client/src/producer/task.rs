@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::produce_service_client::ProduceServiceClient;
+use caudal_proto::{methods, v1 as wire};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio_stream::{Stream as _, StreamExt as _, StreamMap, StreamNotifyClose};
@@ -22,7 +21,7 @@ use super::shared::Shared;
 use super::stream::{self, Answers, Opened};
 use crate::alarm::Alarm;
 use crate::batcher::TopicPartition;
-use crate::client::{Client, Repeat};
+use crate::client::Client;
 use crate::clock;
 use crate::error::{Error, ErrorKind};
 use crate::metadata::Metadata;
@@ -268,10 +267,8 @@ impl Task {
 
 async fn new_identity(client: &Client) -> Result<Identity, Error> {
     let request = wire::InitProducerRequest::default();
-    let answer = client.call(Repeat::Safe, |channel| async move {
-        ProduceServiceClient::new(channel).init_producer(request).await
-    });
-    let answer = answer.await?;
+    // A repeated request only leaves a producer id unused.
+    let answer = client.call_idempotent_if(true, methods::INIT_PRODUCER, request).await?;
     let epoch = i16::try_from(answer.producer_epoch);
     let epoch = epoch.map_err(|_| malformed(&format!("producer epoch {}", answer.producer_epoch)))?;
     Ok(Identity { id: answer.producer_id, epoch })

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use caudal_proto::rpc::Method;
+use prost::Message;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-use tonic::{Response, Status};
 
 use crate::client::Client;
 use crate::config::{COORDINATOR_SILENCE_MAX, QUEUE_COORDINATOR_CHECK};
-use crate::connection::{Channel, Connection};
+use crate::connection::Connection;
 use crate::consumer::find_coordinator;
 use crate::error::{Error, ErrorKind};
 
@@ -24,27 +25,25 @@ impl Link {
     }
 
     /// Makes one attempt. After an error, the next one chooses a broker again.
-    pub(super) async fn call<T, Fut>(
+    pub(super) async fn call<Q: Message + 'static, R: Message + Default>(
         &self,
         limit: Duration,
-        call: impl Fn(Channel) -> Fut,
-    ) -> Result<T, Error>
-    where
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
         let (address, connection) = match &mut *self.current.lock().await {
             Some(current) => current.clone(),
             empty => empty.insert(Box::pin(self.connect()).await?).clone(),
         };
         let late =
             |_| Err(Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:.1?}")));
-        let result =
-            timeout(limit, self.client.request(&address, connection, call)).await.unwrap_or_else(late);
+        let call = self.client.call_at(&address, connection, method, request);
+        let result = timeout(limit, call).await.unwrap_or_else(late);
         if result.is_err() {
             self.client.doubt(&address);
             self.current.lock().await.take_if(|(current, _)| *current == address);
         }
-        result.map(Response::into_inner)
+        result
     }
 
     /// Moves the connection to the coordinator whenever that is another broker. Never returns.

@@ -6,15 +6,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use caudal_proto::methods;
 use caudal_proto::v1::{self as wire, Reason};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use super::decode::decode;
 use super::link::Link;
+use super::millis;
 use super::outcomes::Span;
 use super::state::State;
-use super::{millis, service};
 use crate::alarm::Alarm;
 use crate::client::Client;
 use crate::config::{
@@ -124,13 +125,13 @@ impl Shared {
                 continue;
             }
             let failures = self.receive_failures.load(Relaxed);
-            let request = &wire::ReceiveRequest {
+            let request = wire::ReceiveRequest {
                 max_records: u32::try_from(records).unwrap_or(u32::MAX),
                 max_wait_ms: millis(QUEUE_RECEIVE_WAIT),
                 ..self.request.clone()
             };
-            let call = |channel| async move { service(channel).receive(request.clone()).await };
-            let result = self.link.call(QUEUE_RECEIVE_TIMEOUT * (1 << failures.min(4)), call).await;
+            let limit = QUEUE_RECEIVE_TIMEOUT * (1 << failures.min(4));
+            let result = self.link.call(limit, methods::RECEIVE, request).await;
             let leased = result.iter().flat_map(|response| &response.leased).map(decode).collect();
             let duration =
                 Duration::from_millis(result.as_ref().map_or(0, |response| response.lease_ms.into()));
@@ -139,7 +140,8 @@ impl Shared {
                 Err(error) if is_final(&error) => self.update(|state| state.fail(error)),
                 Err(error) => {
                     if failures == REFUSALS_TOLD {
-                        tracing::warn!("cannot receive from queue {:?}: {error}; retrying", request.queue);
+                        let queue = &self.request.queue;
+                        tracing::warn!("cannot receive from queue {queue:?}: {error}; retrying");
                     }
                     let pause = retry::backoff(failures, clock::random());
                     tokio::time::sleep(pause.max(error.retry_after().unwrap_or_default())).await;
@@ -214,14 +216,12 @@ impl Shared {
 
     /// Retries within the request timeout. Also returns whether there was a retry.
     async fn send(&self, spans: &[Span]) -> Result<(wire::SettleResponse, bool), Error> {
-        let call = |channel| async move {
-            let settlements = spans.iter().map(|span| span.settlement.clone()).collect();
-            let (queue, receiver) = (self.request.queue.clone(), self.request.receiver.clone());
-            service(channel).settle(wire::SettleRequest { queue, settlements, receiver }).await
-        };
+        let settlements = spans.iter().map(|span| span.settlement.clone()).collect();
+        let (queue, receiver) = (self.request.queue.clone(), self.request.receiver.clone());
+        let request = wire::SettleRequest { queue, settlements, receiver };
         let (mut attempts, mut was_retried) = (Attempts::new(&self.link.client), false);
         loop {
-            match self.link.call(attempts.patience(), call).await {
+            match self.link.call(attempts.patience(), methods::SETTLE, request.clone()).await {
                 Ok(response) => return Ok((response, was_retried)),
                 Err(error) if is_final(&error) => return Err(error),
                 Err(error) => {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_proto::batch::{Builder, Codec, Producer};
+use caudal_proto::methods;
 use caudal_proto::partitioner;
 use caudal_proto::v1::{self as wire, Reason};
 use tokio::task::JoinSet;
 
-use super::requests::{Attempts, attempt, is_transient, service};
+use super::requests::{Attempts, is_transient};
 use crate::client::Client;
 use crate::config::{BATCH_BYTES, TRANSACTION_BATCHES_MAX, TRANSACTION_BUFFER_BYTES};
 use crate::error::{Error, ErrorKind};
@@ -202,12 +203,10 @@ impl Batches {
                 transactional_id: self.id.to_string(),
                 items: items.collect(),
             };
-            let (client, patience) = (self.client.clone(), attempts.patience());
+            let attempts = attempts.clone();
             requests.spawn(async move {
-                let request = &request;
-                let call =
-                    |channel| async move { service(channel).produce_in_transaction(request.clone()).await };
-                unacknowledged(batches, attempt(&client, &address, patience, call).await)
+                let response = attempts.call(&address, methods::PRODUCE_IN_TRANSACTION, request).await;
+                unacknowledged(batches, response)
             });
         }
         failed.extend(requests.join_all().await.into_iter().flatten());

@@ -2,21 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use caudal_proto::v1 as wire;
-use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
-use tonic::{Response, Status};
+use caudal_proto::rpc::Method;
+use caudal_proto::{methods, v1 as wire};
+use prost::Message;
 
-use crate::client::{Client, Repeat};
-use crate::config::{GRPC_MESSAGE_BYTES_MAX, TRANSACTION_PATIENCE};
-use crate::connection::Channel;
+use crate::client::Client;
+use crate::config::TRANSACTION_PATIENCE;
 use crate::consumer::find_coordinator;
 use crate::error::{Error, ErrorKind};
 use crate::topic_wire::malformed;
 use crate::{clock, retry};
-
-pub(crate) fn service(channel: Channel) -> TransactionServiceClient<Channel> {
-    TransactionServiceClient::new(channel).max_decoding_message_size(GRPC_MESSAGE_BYTES_MAX)
-}
 
 /// Whether the same request may succeed later.
 pub(crate) fn is_transient(error: &Error) -> bool {
@@ -25,7 +20,9 @@ pub(crate) fn is_transient(error: &Error) -> bool {
 }
 
 /// The attempts of one request.
+#[derive(Clone)]
 pub(crate) struct Attempts {
+    client: Client,
     deadline: Instant,
     round: u32,
     patience: Duration,
@@ -38,7 +35,8 @@ impl Attempts {
 
     /// `patience` is how long the first attempt may take.
     pub(crate) fn with_patience(client: &Client, patience: Duration) -> Attempts {
-        Attempts { deadline: clock::now() + client.config().request_timeout, round: 0, patience }
+        let deadline = clock::now() + client.config().request_timeout;
+        Attempts { client: client.clone(), deadline, round: 0, patience }
     }
 
     /// How long the next attempt may take.
@@ -60,32 +58,30 @@ impl Attempts {
         tokio::time::sleep(wait).await;
         Ok(())
     }
-}
 
-/// One attempt on one broker.
-pub(crate) async fn attempt<T, Fut>(
-    client: &Client,
-    address: &str,
-    patience: Duration,
-    call: impl Fn(Channel) -> Fut,
-) -> Result<T, Error>
-where
-    Fut: Future<Output = Result<Response<T>, Status>>,
-{
-    let request = async {
-        let connection = client.watch(address, client.connection(address)).await?;
-        client.request(address, connection, call).await
-    };
-    let result = tokio::time::timeout(patience, request).await.unwrap_or_else(|_| {
-        Err(Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {patience:.1?}")))
-    });
-    if result
-        .as_ref()
-        .is_err_and(|error| matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut))
-    {
-        client.lost(address);
+    /// Makes one attempt on one broker.
+    pub(crate) async fn call<Q: Message + 'static, R: Message + Default>(
+        &self,
+        address: &str,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
+        let (client, patience) = (&self.client, self.patience());
+        let request = async {
+            let connection = client.watch(address, client.connection(address)).await?;
+            client.call_at(address, connection, method, request).await
+        };
+        let result = tokio::time::timeout(patience, request).await.unwrap_or_else(|_| {
+            Err(Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {patience:.1?}")))
+        });
+        if result
+            .as_ref()
+            .is_err_and(|error| matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut))
+        {
+            client.lost(address);
+        }
+        result
     }
-    result.map(Response::into_inner)
 }
 
 /// The coordinator of a transactional id or a group, wherever it moves.
@@ -111,9 +107,9 @@ impl Coordinator {
         current: Option<wire::ProducerEpoch>,
     ) -> Result<wire::ProducerEpoch, Error> {
         let request =
-            &wire::InitTransactionsRequest { transactional_id: self.name.clone(), timeout_ms, current };
-        let call = |channel| async move { service(channel).init_transactions(request.clone()).await };
-        self.call(&mut false, call).await?.producer.ok_or_else(|| malformed("no producer id"))
+            wire::InitTransactionsRequest { transactional_id: self.name.clone(), timeout_ms, current };
+        let response = self.call(&mut false, methods::INIT_TRANSACTIONS, request).await?;
+        response.producer.ok_or_else(|| malformed("no producer id"))
     }
 
     /// Returns the id and epoch for the next transaction. Sets `in_doubt` if an attempt that failed may have had an effect.
@@ -123,40 +119,38 @@ impl Coordinator {
         commit: bool,
         in_doubt: &mut bool,
     ) -> Result<wire::ProducerEpoch, Error> {
-        let request = &wire::EndTransactionRequest {
+        let request = wire::EndTransactionRequest {
             transactional_id: self.name.clone(),
             producer: Some(producer),
             commit,
         };
-        let call = |channel| async move { service(channel).end_transaction(request.clone()).await };
-        let next = self.call(in_doubt, call).await?.producer;
+        let next = self.call(in_doubt, methods::END_TRANSACTION, request).await?.producer;
         *in_doubt = true;
         next.ok_or_else(|| malformed("no producer id"))
     }
 
     pub(super) async fn commit_offsets(
         &mut self,
-        request: &wire::CommitOffsetsInTransactionRequest,
+        request: wire::CommitOffsetsInTransactionRequest,
     ) -> Result<(), Error> {
-        let call =
-            |channel| async move { service(channel).commit_offsets_in_transaction(request.clone()).await };
-        self.call(&mut false, call).await.map(drop)
+        self.call(&mut false, methods::COMMIT_OFFSETS_IN_TRANSACTION, request).await.map(drop)
     }
 
     pub(super) async fn stable_offsets(&mut self) -> Result<wire::FetchStableOffsetsResponse, Error> {
-        let request = &wire::FetchOffsetsRequest { group_id: self.name.clone(), topics: Vec::new() };
-        let call = |channel| async move { service(channel).fetch_stable_offsets(request.clone()).await };
-        self.call(&mut false, call).await
+        let request = wire::FetchOffsetsRequest { group_id: self.name.clone(), topics: Vec::new() };
+        self.call(&mut false, methods::FETCH_STABLE_OFFSETS, request).await
     }
 
-    async fn call<T, Fut>(&mut self, in_doubt: &mut bool, call: impl Fn(Channel) -> Fut) -> Result<T, Error>
-    where
-        Fut: Future<Output = Result<Response<T>, Status>>,
-    {
+    async fn call<Q: Message + Clone + 'static, R: Message + Default>(
+        &mut self,
+        in_doubt: &mut bool,
+        method: Method<Q, R>,
+        request: Q,
+    ) -> Result<R, Error> {
         let mut attempts = Attempts::new(&self.client);
         loop {
             let error = match self.find().await {
-                Ok(address) => match attempt(&self.client, &address, attempts.patience(), &call).await {
+                Ok(address) => match attempts.call(&address, method, request.clone()).await {
                     Ok(response) => {
                         self.address = Some(address);
                         return Ok(response);
@@ -185,9 +179,7 @@ impl Coordinator {
         if self.is_of_group {
             return find_coordinator(&self.client, &self.name).await;
         }
-        let request = &wire::FindTransactionCoordinatorRequest { transactional_id: self.name.clone() };
-        let call =
-            |channel| async move { service(channel).find_transaction_coordinator(request.clone()).await };
-        Ok(self.client.call(Repeat::AtOnce, call).await?.address)
+        let request = wire::FindTransactionCoordinatorRequest { transactional_id: self.name.clone() };
+        Ok(self.client.call(methods::FIND_TRANSACTION_COORDINATOR, request).await?.address)
     }
 }

@@ -1,11 +1,9 @@
 //! Administration of the keys with which Pub/Sub and Kinesis clients authenticate.
 
 use caudal_proto::secret::Secret;
-use caudal_proto::v1 as wire;
+use caudal_proto::{methods, v1 as wire};
 
 use crate::admin::Admin;
-use crate::admin::security::access;
-use crate::client::Repeat;
 use crate::error::{Error, ErrorKind};
 use crate::topic_wire::malformed;
 
@@ -33,7 +31,7 @@ impl Admin {
     pub async fn add_pubsub_key(&self, user: &str, public_key: &[u8]) -> Result<UserKey, Error> {
         let (user, kind, public_key) = (user.to_owned(), "pubsub".to_owned(), public_key.to_vec().into());
         let request = wire::CreateUserKeyRequest { user, kind, public_key, ..Default::default() };
-        Ok(self.create_user_key(&request).await?.0)
+        Ok(self.create_user_key(request).await?.0)
     }
 
     /// Creates an access key for AWS clients. Also returns its secret access key, which cannot be retrieved later. The key is
@@ -47,7 +45,7 @@ impl Admin {
             Error::new(ErrorKind::Unsupported, format!("cannot generate random bytes for a key: {error}"))
         })?;
         let (user, kind, seed) = (user.to_owned(), "kinesis".to_owned(), seed.into());
-        self.create_user_key(&wire::CreateUserKeyRequest { user, kind, seed, ..Default::default() }).await
+        self.create_user_key(wire::CreateUserKeyRequest { user, kind, seed, ..Default::default() }).await
     }
 
     /// Adds a key from [`Admin::list_user_keys`] unless its user already has it. It keeps its id and creation time.
@@ -59,7 +57,7 @@ impl Admin {
         let (public_key, created_ms) = (public_key.into(), Some(created_ms));
         let request =
             wire::CreateUserKeyRequest { user, id, kind, public_key, created_ms, ..Default::default() };
-        self.create_user_key(&request).await.map(drop)
+        self.create_user_key(request).await.map(drop)
     }
 
     /// The keys of all users, sorted by user.
@@ -67,9 +65,7 @@ impl Admin {
     /// # Errors
     /// `Denied`, or the call failed. A broker of a release without keys returns none.
     pub async fn list_user_keys(&self) -> Result<Vec<UserKey>, Error> {
-        let call =
-            |channel| async move { access(channel).list_user_keys(wire::ListUserKeysRequest {}).await };
-        match self.client().call(Repeat::Safe, call).await {
+        match self.client().call(methods::LIST_USER_KEYS, wire::ListUserKeysRequest {}).await {
             Err(error) if error.kind() == ErrorKind::Unsupported && error.reason().is_none() => {
                 Ok(Vec::new())
             }
@@ -82,17 +78,12 @@ impl Admin {
     /// # Errors
     /// `NotFound`, `Denied`; `Invalid` if the user has no such key; `UnknownOutcome` if the broker was lost during the call.
     pub async fn revoke_user_key(&self, user: &str, id: &str) -> Result<(), Error> {
-        let request = &wire::RevokeUserKeyRequest { user: user.to_owned(), id: id.to_owned() };
-        let call = |channel| async move { access(channel).revoke_user_key(request.clone()).await };
-        self.client().call(Repeat::OnlyIfRefused, call).await.map(drop)
+        let request = wire::RevokeUserKeyRequest { user: user.to_owned(), id: id.to_owned() };
+        self.client().call(methods::REVOKE_USER_KEY, request).await.map(drop)
     }
 
-    async fn create_user_key(
-        &self,
-        request: &wire::CreateUserKeyRequest,
-    ) -> Result<(UserKey, Secret), Error> {
-        let call = |channel| async move { access(channel).create_user_key(request.clone()).await };
-        let created = self.client().call(Repeat::Safe, call).await?;
+    async fn create_user_key(&self, request: wire::CreateUserKeyRequest) -> Result<(UserKey, Secret), Error> {
+        let created = self.client().call(methods::CREATE_USER_KEY, request).await?;
         let key = created.key.ok_or_else(|| malformed("the key is missing"))?;
         Ok((user_key(key), Secret::new(created.secret)))
     }
