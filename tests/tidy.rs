@@ -32,6 +32,14 @@ fn layers_use_nothing_that_is_forbidden_to_them() {
 }
 
 #[test]
+fn one_module_calls_other_brokers() {
+    none(&modules::own_connections(&source::tree()));
+    let code = "use tonic::transport::Channel;\nFetchServiceClient::new(it);\nmpsc::channel(1);";
+    let count = |path| modules::own_connections(&[source::Source::new(path, code)]).len();
+    assert_eq!(["broker/api/src/topics/a.rs", "broker/api/src/remote/a.rs"].map(count), [2, 0]);
+}
+
+#[test]
 fn crates_depend_only_as_the_picture_says() {
     none(&crates::breaches(&source::tree()));
 }

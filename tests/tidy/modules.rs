@@ -1,6 +1,6 @@
 //! What each layer of the broker must not use. Cargo enforces the direction of imports between crates: see `crates.rs`.
 
-use crate::source::Source;
+use crate::source::{Source, has_word};
 
 /// What no module of decisions may touch: it would not replay from a seed.
 const PURE: &[&str] = &[
@@ -59,6 +59,24 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
                 );
             }
         }
+    }
+    found
+}
+
+/// Every line of `api` outside `remote/` that names a connection or a generated client.
+pub(crate) fn own_connections(sources: &[Source]) -> Vec<String> {
+    let is_checked =
+        |path: &str| path.starts_with("broker/api/src/") && !path.starts_with("broker/api/src/remote/");
+    let connects = |line: &str| {
+        has_word(line, "Channel")
+            || ["ServiceClient", "_service_client", "tonic::client"].iter().any(|it| line.contains(it))
+    };
+    let mut found = Vec::new();
+    for source in sources.iter().filter(|source| source.is_rust() && is_checked(&source.path)) {
+        let lines = (1..).zip(source.code.lines()).filter(|(_, line)| connects(line));
+        found.extend(
+            lines.map(|(line, _)| format!("{}:{line}: call other brokers through `remote`", source.path)),
+        );
     }
     found
 }

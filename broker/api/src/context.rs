@@ -18,14 +18,14 @@ use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::{RequestSlot, RequestSlots};
 use crate::budget::turns::Turns;
-use crate::cluster::channels::{Channels, Lanes};
-use crate::cluster::forward::ForwardHeaders;
-use crate::cluster::outages::Outages;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
 use crate::limits::{DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT};
 use crate::queues::QueueMemory;
 use crate::records::growth::RoutedWrites;
+use crate::remote::Connections;
+use crate::remote::headers::ForwardHeaders;
+use crate::remote::outages::Outages;
 use crate::server::About;
 use crate::statistics::sampler::Statistics;
 
@@ -47,10 +47,7 @@ pub struct RequestContext {
     pub(crate) life: Arc<Lifecycle>,
     pub(crate) shard: ShardId,
     pub(crate) about: Arc<About>,
-    pub(crate) channels: Arc<Channels>,
-    /// Other connections for records, which must not delay the rest.
-    pub(crate) relay_channels: Arc<Channels>,
-    pub(crate) lanes: Arc<Lanes>,
+    pub(crate) connections: Arc<Connections>,
     pub(crate) queues: Arc<QueueMemory>,
     /// Limits the long polls that are relayed at a time.
     pub(crate) polling: Arc<Permits>,
@@ -73,11 +70,8 @@ impl RequestContext {
     /// A handle for a listener with a thread of its own. A connection to another broker runs on the thread that opens it, so
     /// the shards must not share that listener's connections, nor wait for its turns.
     pub fn for_own_thread(&self) -> RequestContext {
-        let channels = || Arc::new(Channels::new(Arc::clone(self.about.directory.tls())));
         RequestContext {
-            channels: channels(),
-            relay_channels: channels(),
-            lanes: Arc::default(),
+            connections: Connections::new(self.about.directory.tls()),
             turns: Turns::new(self.clock),
             describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
             ..self.clone()

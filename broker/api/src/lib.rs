@@ -17,7 +17,7 @@
 //! | [`budget`] | memory for requests and responses, and turns on the shard's thread |
 //!
 //! The calls of [`records`] serve the partitions that this broker leads; `relay` serves any partition. `statistics` has sizes, rates
-//! and their history for the whole cluster.
+//! and their history for the whole cluster. `remote` makes all calls to other brokers.
 //!
 //! [`monitoring`] has the metrics and readiness. [`server`] is for the code that starts a broker.
 //!
@@ -39,6 +39,7 @@ pub mod monitoring;
 pub mod queues;
 pub mod records;
 mod relay;
+mod remote;
 pub mod server;
 mod statistics;
 pub mod topics;

@@ -188,8 +188,8 @@ pub const STEP_ITEMS: usize = 64;
 /// Offsets that one call asks a leader for; more are split into several calls, which run at the same time.
 pub const GROUP_PLACES_PER_CALL: usize = 250;
 
-/// How long listing and describing groups wait for another broker; after that the answer says what is missing.
-pub const GROUP_PLACES_WAIT_MS: u64 = 3_000;
+/// How long a list or a description waits for another broker; after that the response says what is missing.
+pub const QUERY_MS: u64 = 3_000;
 
 /// Partitions whose log ends are cached for commits, at 32 bytes each. Those of further partitions are asked for again.
 pub const GROUP_ENDS_KNOWN_MAX: usize = 200_000;
@@ -197,11 +197,17 @@ pub const GROUP_ENDS_KNOWN_MAX: usize = 200_000;
 /// How long connecting to the leader that a request is forwarded to may take.
 pub const FORWARD_CONNECT_MS: u64 = 1_000;
 
-/// How long another broker may take to name the members of the cluster.
-pub const MEMBERS_TOLD_MS: u64 = 2_000;
+/// How long the controller may take to confirm that a topic does not exist.
+pub const CONFIRM_MISSING_MS: u64 = 2_000;
 
 /// How long a forwarded request may take: the client gives up before.
 pub const FORWARD_MS: u64 = 30_000;
+
+/// How long a forwarded request waits for a leader. The SDK gives each of three brokers 10 s, and must hear that it may retry.
+pub const ELECTION_WAIT_MS: u64 = 5_000;
+
+/// Calls in progress on a connection to another broker, which accepts twice as many. Further calls open another connection.
+pub const CALLS_PER_CONNECTION_MAX: usize = 512;
 
 /// A broker that has been down for this long is not waited for. One that is merely slow counts as down for a shorter time.
 pub const DEAD_AFTER_MS: u64 = 5_000;
@@ -212,16 +218,16 @@ pub const DEAD_CHECK_MS: u64 = 250;
 /// How long a gRPC request is relayed through elections. Most take less than a second.
 pub const RELAY_MS: u64 = 20_000;
 
-/// The pause between two attempts of the relay.
+/// The pause between two attempts to reach a leader.
 pub const RELAY_PAUSE_MS: u64 = 50;
 
 /// How long a request waits for this broker to apply a change that the controller has made.
 pub const CATALOG_WAIT_MS: u64 = 3_000;
 
-/// The longest wait of a relayed long poll; less than [`FORWARD_MS`].
+/// The longest wait of a relayed long poll.
 pub const RELAY_POLL_MS_MAX: u32 = 25_000;
 
-/// Long polls that a broker relays at a time; further ones wait. Half of a connection's streams stay free for other calls.
+/// Long polls that a broker relays at a time; further ones wait.
 pub const RELAY_POLLS_MAX: usize = 512;
 
 /// The same for one client.

@@ -26,8 +26,6 @@ use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
-use crate::cluster::channels::Channels;
-use crate::cluster::forward::ForwardHeaders;
 pub use crate::cluster::members::newcomers;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
@@ -38,6 +36,8 @@ use crate::limits::{
 use crate::listener::Starting;
 pub use crate::monitoring::monitor::RunningBroker;
 use crate::queues::dead_letters;
+use crate::remote::headers::ForwardHeaders;
+use crate::remote::{Connections, outages};
 use crate::statistics::sampler::{self, Statistics};
 
 static BUILD: OnceLock<String> = OnceLock::new();
@@ -86,9 +86,8 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let Parts { about, handle, views, readers, clock, life, meters, oidc, connections } = parts;
     let tls = about.directory.tls();
     let security = Arc::new(Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections));
-    let (channels, ends) = (Arc::new(Channels::new(Arc::clone(tls))), Arc::<Ends>::default());
+    let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
-    let relay_channels = Arc::new(Channels::new(Arc::clone(tls)));
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
     let (queues, routed_writes) = (Arc::default(), Arc::default());
@@ -105,9 +104,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         life: Arc::clone(&life),
         shard: ShardId(number),
         about: Arc::clone(&about),
-        channels: Arc::clone(&channels),
-        relay_channels: Arc::clone(&relay_channels),
-        lanes: Arc::default(),
+        connections: Arc::clone(&connections),
         queues: Arc::clone(&queues),
         polling: Arc::clone(&polling),
         routed_writes: Arc::clone(&routed_writes),
@@ -124,11 +121,12 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
 }
 
 /// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
-/// letters and samples the statistics for all.
+/// letters, samples the statistics and watches for outages.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
+        tasks.spawn(outages::watch(context.clone()));
         tasks.spawn(survey::run(context.as_broker()));
         tasks.spawn(dead_letters::run(context.as_broker()));
         tasks.spawn(sampler::run(context.as_broker()));

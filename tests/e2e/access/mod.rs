@@ -1,8 +1,18 @@
 //! Users and rights, as clients of each listener meet them.
 
+/// A message with these fields, and the defaults of the others.
+macro_rules! with {
+    ($($path:ident)::+ { $($field:ident: $value:expr),* $(,)? }) => {{
+        #[allow(clippy::needless_update, clippy::useless_conversion, reason = "it depends on the message")]
+        let message = $($path)::+ { $($field: $value.into(),)* ..Default::default() };
+        message
+    }};
+}
+
 mod certificates;
 mod client_settings;
 mod credentials;
+mod failover;
 mod grpc;
 mod kafka;
 mod kafka_admin;

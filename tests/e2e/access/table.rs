@@ -11,15 +11,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::*;
 use crate::kafka::client::{fetch_request, produce_request};
 
-/// A message with these fields, and the defaults of the others.
-macro_rules! with {
-    ($($path:ident)::+ { $($field:ident: $value:expr),* $(,)? }) => {{
-        #[allow(clippy::needless_update, clippy::useless_conversion, reason = "it depends on the message")]
-        let message = $($path)::+ { $($field: $value.into(),)* ..Default::default() };
-        message
-    }};
-}
-
 mod grpc_queues;
 mod grpc_transactions;
 

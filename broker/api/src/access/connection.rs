@@ -24,8 +24,8 @@ use super::needs::Needs;
 use super::quotas::CountedConnection;
 use crate::RequestContext;
 use crate::budget::slots::Origin;
-use crate::cluster::forward::{CALLER, ForwardHeaders};
 use crate::errors::invalid;
+use crate::remote::headers::{CALLER, ForwardHeaders};
 
 /// What the broker knows about one connection.
 pub struct ClientConnection {

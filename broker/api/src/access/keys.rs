@@ -2,14 +2,14 @@
 
 use aws_lc_rs::signature::RsaParameters;
 use aws_lc_rs::{digest, hmac, rsa};
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_state::{AccessChange, KeyKind, USER_KEYS_LEVEL, User, UserKey};
 use caudal_proto::authority::Authority;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::users::{check_change, decide};
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{USER_KEY_BITS, USER_KEY_BYTES_MAX};
 
@@ -38,8 +38,9 @@ impl RequestContext {
     ) -> Result<v1::CreateUserKeyResponse, Failed> {
         let allowed = check_change(self)?;
         self.views.catalog().check_level(USER_KEYS_LEVEL)?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).create_user_key(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER_KEY, &request).await?
+        {
+            return Ok(response);
         }
         let (id, kind) = match &*request.kind {
             PUBSUB => rsa_key(&request.public_key)?,
@@ -84,8 +85,9 @@ impl RequestContext {
     ) -> Result<v1::RevokeUserKeyResponse, Failed> {
         let allowed = check_change(self)?;
         self.views.catalog().check_level(USER_KEYS_LEVEL)?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).revoke_user_key(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::REVOKE_USER_KEY, &request).await?
+        {
+            return Ok(response);
         }
         decide(self, allowed, AccessChange::RevokeKey { name: request.user, id: request.id }).await?;
         Ok(v1::RevokeUserKeyResponse {})

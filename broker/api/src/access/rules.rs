@@ -2,14 +2,14 @@
 
 use std::net::IpAddr;
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, ResourceType, Right};
 use caudal_broker_state::{AccessChange, Decision, EVERY, Rule};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::users;
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, shown};
 
 impl RequestContext {
@@ -22,8 +22,8 @@ impl RequestContext {
         request: v1::AlterRulesRequest,
     ) -> Result<v1::AlterRulesResponse, Failed> {
         let allowed = users::check_change(self)?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).alter_rules(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::ALTER_RULES, &request).await? {
+            return Ok(response);
         }
         let all = |rules: &[v1::AccessRule]| rules.iter().map(parse).collect::<Result<_, _>>();
         let change = AccessChange::AlterRules { remove: all(&request.remove)?, add: all(&request.add)? };

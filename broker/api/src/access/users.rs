@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::UserId;
 use caudal_broker_runtime::tls::Mode;
@@ -12,13 +13,12 @@ use caudal_broker_state::{
 };
 use caudal_proto::scram::{ITERATIONS, Keys, Mechanism};
 use caudal_proto::secret::Secret;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::check::Allowed;
 use super::random;
 use crate::RequestContext;
 use crate::cluster::control;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::limits::{PASSWORD_BYTES_MAX, SALT_BYTES};
 
@@ -65,8 +65,8 @@ impl RequestContext {
     ) -> Result<v1::CreateUserResponse, Failed> {
         let allowed = check_change(self)?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).create_user(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER, &request).await? {
+            return Ok(response);
         }
         // 53 bits: programs that read JSON keep no more of a number.
         let (id, salt_key) = (UserId(u64::from_be_bytes(random()) >> 11), SaltKey(random()));
@@ -88,8 +88,8 @@ impl RequestContext {
     ) -> Result<v1::AlterUserResponse, Failed> {
         let allowed = check_change(self)?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).alter_user(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::ALTER_USER, &request).await? {
+            return Ok(response);
         }
         let change = AccessChange::AlterUser { name: request.name, change: parse(self, request.change)? };
         let user = decide(self, allowed, change).await?.user;
@@ -103,8 +103,8 @@ impl RequestContext {
         request: v1::DeleteUserRequest,
     ) -> Result<v1::DeleteUserResponse, Failed> {
         let allowed = check_change(self)?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::access(leader).delete_user(self.forward(request))).await;
+        if let Some(response) = self.forward(PartitionId::CONTROL, methods::DELETE_USER, &request).await? {
+            return Ok(response);
         }
         decide(self, allowed, AccessChange::DeleteUser { name: request.name }).await?;
         Ok(v1::DeleteUserResponse {})

@@ -6,11 +6,10 @@ use std::time::Duration;
 use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{AccessChange, Quota, Reply, Request, SubjectKind, UserChange};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::forward;
 use crate::RequestContext;
 use crate::access::check::Allowed;
 use crate::limits::{ACCESS_APPLIED_WAIT_MS, LEVEL_WAIT_MS};
@@ -73,8 +72,8 @@ async fn revision_at(context: &RequestContext, node: NodeId) -> Option<u64> {
     if Some(node) == context.views.node() {
         return Some(context.views.catalog().revision());
     }
-    let mut other = forward::access(context.channel(node).ok()?);
-    Some(other.describe_security(v1::DescribeSecurityRequest {}).await.ok()?.get_ref().revision)
+    let request = v1::DescribeSecurityRequest {};
+    Some(context.as_broker().query(node, methods::DESCRIBE_SECURITY, request).await.ok()?.revision)
 }
 
 /// A sentence for each thing that a request has changed.

@@ -5,10 +5,9 @@ use std::time::Duration;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::OffsetRange;
 use caudal_broker_runtime::partition_view::PartitionView;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 use tokio::time::{sleep, timeout};
 
-use super::forward::{self, answered};
 use crate::RequestContext;
 use crate::errors::{Failed, invalid};
 use crate::limits::{SKIP_LOST_CHECK_MS, SKIP_LOST_WAIT_MS};
@@ -31,8 +30,8 @@ impl RequestContext {
         let (views, name) = (&self.views, &request.topic);
         let topic = locate::found(|| views.topic_by_name(name), || locate::unknown_topic(views, name))?;
         let id = locate::partition(&topic, Some(request.partition))?;
-        if let Some(leader) = self.leader_elsewhere(id)? {
-            return answered(forward::cluster(leader).skip_lost_offsets(self.forward(request))).await;
+        if let Some(response) = self.forward(id, methods::SKIP_LOST_OFFSETS, &request).await? {
+            return Ok(response);
         }
         let view = locate::view(views, id)?;
         let place = view.place();

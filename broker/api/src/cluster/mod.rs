@@ -1,13 +1,10 @@
 //! The brokers of the cluster, the leaders of partitions, and the operations that change them.
 
-pub(crate) mod channels;
 pub(crate) mod control;
 mod describe;
-pub(crate) mod forward;
 mod lost_offsets;
 pub(crate) mod members;
 mod moves;
-pub(crate) mod outages;
 mod problems;
 mod recover;
 mod scrub;

@@ -1,13 +1,12 @@
 //! Moves replicas and leaderships to other brokers. The leader of the control partition decides, or the partition's own leader,
 //! whichever broker gets the request.
 
-use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{MOVE_RATE_LEVEL, Reply, Request as ControlRequest};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::control;
-use super::forward::{self, answered};
 use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply};
 use crate::topics::locate;
@@ -32,10 +31,8 @@ impl RequestContext {
         if request.bytes_per_second.is_some() {
             self.views.catalog().check_level(MOVE_RATE_LEVEL)?;
         }
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::cluster(leader).move_partition(self.forward(request)))
-                .await
-                .map(|_| ());
+        if self.forward(PartitionId::CONTROL, methods::MOVE_PARTITION, &request).await?.is_some() {
+            return Ok(());
         }
         let v1::MovePartitionRequest { topic, partition, to, validate_only, bytes_per_second: rate } =
             request;
@@ -48,8 +45,8 @@ impl RequestContext {
     /// # Errors
     /// No move is under way, or no broker decides at the moment.
     pub async fn cancel_move(&self, request: v1::CancelMoveRequest) -> Result<(), Failed> {
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::cluster(leader).cancel_move(self.forward(request))).await.map(|_| ());
+        if self.forward(PartitionId::CONTROL, methods::CANCEL_MOVE, &request).await?.is_some() {
+            return Ok(());
         }
         let v1::CancelMoveRequest { topic, partition } = request;
         Ok(decide(self, ControlRequest::CancelMove { topic, partition }).await?)
@@ -62,10 +59,8 @@ impl RequestContext {
     pub async fn transfer_leader(&self, request: v1::TransferLeaderRequest) -> Result<(), Failed> {
         let topic = locate::movable(self, &request.topic)?;
         let id = locate::partition(&topic, Some(request.partition))?;
-        if let Some(leader) = self.leader_elsewhere(id)? {
-            return answered(forward::cluster(leader).transfer_leader(self.forward(request)))
-                .await
-                .map(|_| ());
+        if self.forward(id, methods::TRANSFER_LEADER, &request).await?.is_some() {
+            return Ok(());
         }
         let (allowed, to) = (self.on_cluster()?, NodeId(request.node_id));
         let change = [format!("handed the leadership of {}:{} to node {to}", topic.name, id.partition)];
@@ -81,8 +76,8 @@ impl RequestContext {
     /// # Errors
     /// There is no such broker, or there is no controller at the moment.
     pub async fn drain_node(&self, request: v1::DrainNodeRequest) -> Result<(), Failed> {
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::cluster(leader).drain_node(self.forward(request))).await.map(drop);
+        if self.forward(PartitionId::CONTROL, methods::DRAIN_NODE, &request).await?.is_some() {
+            return Ok(());
         }
         Ok(decide(self, ControlRequest::Drain { node: NodeId(request.node_id), on: request.drain }).await?)
     }
@@ -92,8 +87,8 @@ impl RequestContext {
     /// # Errors
     /// The broker cannot be removed, or there is no controller at the moment.
     pub async fn remove_node(&self, request: v1::RemoveNodeRequest) -> Result<(), Failed> {
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::cluster(leader).remove_node(self.forward(request))).await.map(drop);
+        if self.forward(PartitionId::CONTROL, methods::REMOVE_NODE, &request).await?.is_some() {
+            return Ok(());
         }
         let v1::RemoveNodeRequest { node_id, validate_only } = request;
         Ok(decide(self, ControlRequest::RemoveNode { node: NodeId(node_id), validate_only }).await?)

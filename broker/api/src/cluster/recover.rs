@@ -1,17 +1,13 @@
 //! `RecoverPartition`, on the broker that decides: lets a partition that lost its majority go on with the records that are
 //! left.
 
-use std::time::Duration;
-
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{Condition, Recovery, Reply, Survivor};
-use caudal_proto::v1;
-use tokio::time::timeout;
+use caudal_proto::{methods, v1};
 
-use super::forward::{self, answered};
 use crate::RequestContext;
 use crate::errors::{Failed, mismatched_reply};
-use crate::limits::GROUP_PLACES_WAIT_MS;
 use crate::topics::locate;
 
 impl RequestContext {
@@ -23,8 +19,10 @@ impl RequestContext {
         &self,
         request: v1::RecoverPartitionRequest,
     ) -> Result<v1::RecoverPartitionResponse, Failed> {
-        if let Some(leader) = self.decider_elsewhere()? {
-            return answered(forward::cluster(leader).recover_partition(self.forward(request))).await;
+        if let Some(response) =
+            self.forward(PartitionId::CONTROL, methods::RECOVER_PARTITION, &request).await?
+        {
+            return Ok(response);
         }
         let v1::RecoverPartitionRequest { topic, partition, accept_loss, validate_only } = request;
         if !accept_loss && !validate_only {
@@ -72,9 +70,8 @@ async fn damaged(
     let described = if Some(recovery.node) == context.views.node() {
         context.describe_topics(&names).await.ok()?
     } else {
-        let mut other = forward::topics(context.channel(recovery.node).ok()?);
-        let asking = other.describe_topics(context.forward_as_broker(v1::DescribeTopicsRequest { names }));
-        timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), asking).await.ok()?.ok()?.into_inner()
+        let request = v1::DescribeTopicsRequest { names };
+        context.as_broker().query(recovery.node, methods::DESCRIBE_TOPICS, request).await.ok()?
     };
     let partitions = described.topics.into_iter().next()?.partitions;
     let found = partitions.into_iter().find(|described| described.partition == partition)?;

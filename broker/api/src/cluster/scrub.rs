@@ -1,19 +1,11 @@
 //! `Scrub`: how far this broker and the others have read their disks for damage.
 
-use std::time::Duration;
-
-use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_runtime::scrub::Progress;
-use caudal_proto::v1;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
-use tonic::{Code, Request};
+use caudal_proto::{methods, v1};
 
-use super::forward;
 use crate::RequestContext;
-use crate::limits::GROUP_PLACES_WAIT_MS;
 
 impl RequestContext {
     /// The progress of the scrub, after starting a round if the request says so.
@@ -25,7 +17,13 @@ impl RequestContext {
         self.check(Right::cluster(if begin { Operation::Alter } else { Operation::Describe }))?;
         let mut nodes = vec![here(self, begin)];
         if !own {
-            nodes.extend(elsewhere(self, begin).await);
+            let request = v1::ScrubRequest { begin, own: true };
+            for (node, response) in self.as_broker().query_others(methods::SCRUB, &request, |_| true).await {
+                match response.map_err(|failed| self.why_missing(node, &failed)) {
+                    Ok(response) => nodes.extend(response.nodes),
+                    Err(error) => nodes.push(v1::NodeScrub { node_id: node.0, error, ..Default::default() }),
+                }
+            }
             nodes.sort_by_key(|node| node.node_id);
         }
         Ok(v1::ScrubResponse { nodes })
@@ -48,34 +46,5 @@ fn here(context: &RequestContext, begin: bool) -> v1::NodeScrub {
         bytes_total: sizes.sum(),
         damaged,
         error: String::new(),
-    }
-}
-
-/// The scrub of all other brokers.
-async fn elsewhere(context: &RequestContext, begin: bool) -> Vec<v1::NodeScrub> {
-    let others = context.views.catalog().members().map(|member| member.id).collect::<Vec<_>>();
-    let mut asking = JoinSet::new();
-    for node in others.into_iter().filter(|node| Some(*node) != context.views.node()) {
-        let context = context.clone();
-        asking.spawn(async move {
-            let silent = |error| v1::NodeScrub { node_id: node.0, error, ..v1::NodeScrub::default() };
-            there(&context, node, begin).await.unwrap_or_else(silent)
-        });
-    }
-    asking.join_all().await
-}
-
-async fn there(context: &RequestContext, node: NodeId, begin: bool) -> Result<v1::NodeScrub, String> {
-    let silent = || "it does not respond".to_owned();
-    let channel = context.channel(node).ok().filter(|_| context.views.is_up(node)).ok_or_else(silent)?;
-    let mut other = forward::cluster(channel);
-    let asking = other.scrub(Request::new(v1::ScrubRequest { begin, own: true }));
-    match timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), asking).await {
-        Ok(Ok(answer)) => answer.into_inner().nodes.pop().ok_or_else(silent),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => {
-            Err("its release does not support scrubbing".to_owned())
-        }
-        Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err(silent()),
     }
 }

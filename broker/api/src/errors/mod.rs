@@ -13,7 +13,7 @@ pub use self::reasons::{Advice, DOMAIN, RETRY_AFTER_MS, classify, metadata, part
 const NAME_CHARS_SHOWN: usize = 300;
 
 /// Why a request that another broker may have to decide was not carried out.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Failed {
     /// This broker refuses it, or got no answer.
     Here(Refusal),

@@ -7,11 +7,10 @@ use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{Commit, GroupReply, GroupRequest, NewOffset};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::{coordinator, ends, requests, responses};
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
@@ -44,8 +43,9 @@ impl RequestContext {
     ) -> Result<v1::CommitOffsetsResponse, Failed> {
         self.check(Right::cluster(Operation::Alter))?;
         let group = coordinator::group(&request.group_id)?;
-        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
-            return answered(forward::transfer(coordinator).import_offsets(self.forward(request))).await;
+        let home = coordinator::home(&self.views, &group)?;
+        if let Some(response) = self.forward(home, methods::IMPORT_OFFSETS, &request).await? {
+            return Ok(response);
         }
         // An import may have been finished while this broker was down.
         if !self.views.topics_are_known() {

@@ -5,10 +5,11 @@ use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_runtime::views::Views;
 use caudal_broker_state::{GroupDescription, GroupReply, GroupRequest, GroupSummary};
 use caudal_proto::name::GroupName;
+use caudal_proto::v1::PartitionError;
 
 use super::conversion;
 use crate::RequestContext;
-use crate::errors::{mismatched_reply, shown};
+use crate::errors::{Failed, mismatched_reply, shown};
 use crate::topics::locate;
 
 /// Checks a group's name.
@@ -74,6 +75,18 @@ fn change(request: &GroupRequest) -> Option<&'static str> {
         GroupRequest::DeleteOffsets { validate_only: false, .. } => Some("deleted offsets of"),
         _ => None,
     }
+}
+
+/// The error which says that a list lacks the `items` of one coordinator partition.
+pub(crate) fn missing(
+    context: &RequestContext,
+    items: &str,
+    home: PartitionId,
+    failed: &Failed,
+) -> PartitionError {
+    let error = context.leader_error(home, failed);
+    let message = format!("the {items} of __groups:{} are missing: {}", home.partition, error.message);
+    PartitionError { message, ..error }
 }
 
 /// The groups of a partition that the caller may see.

@@ -2,14 +2,12 @@
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{GroupReply, GroupRequest};
-use caudal_proto::v1;
-use tokio::task::JoinSet;
+use caudal_proto::{methods, v1};
+use futures_util::future::join_all;
 
 use super::coordinator;
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
-use crate::errors::reasons::partition_error;
-use crate::errors::{check_count, mismatched_reply, shown};
+use crate::errors::{Failed, check_count, mismatched_reply, shown};
 use crate::limits::GROUPS_PER_REQUEST_MAX;
 
 /// Groups that are deleted at the same time.
@@ -25,19 +23,19 @@ impl RequestContext {
         asked: v1::DeleteGroupsRequest,
     ) -> Result<v1::DeleteGroupsResponse, Refusal> {
         check_count("group_ids", asked.group_ids.len(), GROUPS_PER_REQUEST_MAX)?;
-        let numbered: Vec<(usize, String)> = asked.group_ids.into_iter().enumerate().collect();
-        let mut groups = Vec::with_capacity(numbered.len());
-        for some in numbered.chunks(TOGETHER) {
-            let mut together = JoinSet::new();
-            for (at, name) in some.iter().cloned() {
-                let context = self.clone();
-                let validate_only = asked.validate_only;
-                together.spawn(async move { (at, by_coordinator(&context, name, validate_only).await) });
+        let mut groups = Vec::with_capacity(asked.group_ids.len());
+        for names in asked.group_ids.chunks(TOGETHER) {
+            let deleting = join_all(names.iter().map(|name| by_coordinator(self, name, asked.validate_only)));
+            for (deleted, name) in deleting.await.into_iter().zip(names) {
+                let failed = |it: Failed| v1::DeletedGroup {
+                    group_id: shown(name),
+                    error: Some(it.error()),
+                    offsets: 0,
+                };
+                groups.push(deleted.unwrap_or_else(failed));
             }
-            groups.extend(together.join_all().await);
         }
-        groups.sort_by_key(|(at, _)| *at);
-        Ok(v1::DeleteGroupsResponse { groups: groups.into_iter().map(|(_, group)| group).collect() })
+        Ok(v1::DeleteGroupsResponse { groups })
     }
 
     /// Deletes one group here. Returns how many offsets it had.
@@ -53,27 +51,16 @@ impl RequestContext {
     }
 }
 
-async fn by_coordinator(context: &RequestContext, name: String, validate_only: bool) -> v1::DeletedGroup {
-    let elsewhere = coordinator::group(&name)
-        .and_then(|group| coordinator::home(&context.views, &group))
-        .and_then(|home| context.leader_elsewhere(home));
-    let refused = |error| v1::DeletedGroup { group_id: shown(&name), error: Some(error), offsets: 0 };
-    match elsewhere {
-        Ok(None) => match context.delete_group(&name, validate_only).await {
-            Ok(offsets) => v1::DeletedGroup { group_id: name, error: None, offsets },
-            Err(refusal) => refused(partition_error(&refusal)),
-        },
-        Ok(Some(channel)) => {
-            let request = v1::DeleteGroupsRequest { group_ids: vec![name.clone()], validate_only };
-            let mut coordinator = forward::groups(channel);
-            match answered(coordinator.delete_groups(context.forward(request))).await {
-                Ok(mut response) => response
-                    .groups
-                    .pop()
-                    .unwrap_or_else(|| refused(partition_error(&Refusal::UnknownOutcome))),
-                Err(failed) => refused(failed.error()),
-            }
-        }
-        Err(refusal) => refused(partition_error(&refusal)),
+async fn by_coordinator(
+    context: &RequestContext,
+    name: &str,
+    validate_only: bool,
+) -> Result<v1::DeletedGroup, Failed> {
+    let home = coordinator::home(&context.views, &coordinator::group(name)?)?;
+    let request = v1::DeleteGroupsRequest { group_ids: vec![name.to_owned()], validate_only };
+    if let Some(mut response) = context.forward(home, methods::DELETE_GROUPS, &request).await? {
+        return Ok(response.groups.pop().ok_or(Refusal::UnknownOutcome)?);
     }
+    let offsets = context.delete_group(name, validate_only).await?;
+    Ok(v1::DeletedGroup { group_id: name.to_owned(), error: None, offsets })
 }

@@ -7,13 +7,12 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{CommittedOffset, GroupDescription};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
+use caudal_proto::{methods, v1};
 
 use super::lag::Lag;
 use super::{coordinator, responses};
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::Failed;
 use crate::records::cluster_offsets::{self, FoundOffset};
 
@@ -27,8 +26,9 @@ impl RequestContext {
         request: v1::DescribeGroupRequest,
     ) -> Result<v1::DescribeGroupResponse, Failed> {
         let group = coordinator::group(&request.group_id)?;
-        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
-            return answered(forward::groups(coordinator).describe_group(self.forward(request))).await;
+        let home = coordinator::home(&self.views, &group)?;
+        if let Some(response) = self.forward(home, methods::DESCRIBE_GROUP, &request).await? {
+            return Ok(response);
         }
         Ok(describe(self, &group).await?)
     }

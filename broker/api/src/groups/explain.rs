@@ -12,13 +12,12 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::meters::groups::GroupLook;
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 use tokio::time::sleep;
 
 use self::causes::GroupHistory;
 use super::{coordinator, describe};
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::Failed;
 use crate::limits::{GROUP_COMPARED_MS, GROUP_LOOK_AGAIN_MS};
 
@@ -49,8 +48,9 @@ impl RequestContext {
         request: v1::ExplainGroupRequest,
     ) -> Result<v1::ExplainGroupResponse, Failed> {
         let group = coordinator::group(&request.group_id)?;
-        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
-            return answered(forward::groups(coordinator).explain_group(self.forward(request))).await;
+        let home = coordinator::home(&self.views, &group)?;
+        if let Some(response) = self.forward(home, methods::EXPLAIN_GROUP, &request).await? {
+            return Ok(response);
         }
         Ok(explain(self, &group).await?)
     }

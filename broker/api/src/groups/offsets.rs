@@ -4,11 +4,10 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{CommittedOffset, GroupReply, GroupRequest};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::{coordinator, requests, responses};
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
 
 impl RequestContext {
@@ -35,8 +34,9 @@ impl RequestContext {
         asked: v1::DeleteOffsetsRequest,
     ) -> Result<v1::DeleteOffsetsResponse, Failed> {
         let group = coordinator::group(&asked.group_id)?;
-        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
-            return answered(forward::groups(coordinator).delete_offsets(self.forward(asked))).await;
+        let home = coordinator::home(&self.views, &group)?;
+        if let Some(response) = self.forward(home, methods::DELETE_OFFSETS, &asked).await? {
+            return Ok(response);
         }
 
         if asked.topics.is_empty() {

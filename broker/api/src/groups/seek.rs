@@ -8,15 +8,13 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_state::{GroupReply, GroupRequest, NewOffset};
 use caudal_proto::name::GroupName;
-use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::seek_group_request::To;
-use tonic::Request;
+use caudal_proto::{methods, v1};
 
 use super::{coordinator, requests, responses};
 use crate::RequestContext;
 use crate::access::Needs;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, check_count, invalid, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
 use crate::records::cluster_offsets;
@@ -31,8 +29,9 @@ impl RequestContext {
     /// The group has members, the request has no target, or a partition does not exist or has no leader that answers.
     pub async fn seek_group(&self, asked: v1::SeekGroupRequest) -> Result<v1::SeekGroupResponse, Failed> {
         let group = coordinator::group(&asked.group_id)?;
-        if let Some(coordinator) = self.coordinator_elsewhere(&group)? {
-            return answered(forward::groups(coordinator).seek_group(self.forward(asked))).await;
+        let home = coordinator::home(&self.views, &group)?;
+        if let Some(response) = self.forward(home, methods::SEEK_GROUP, &asked).await? {
+            return Ok(response);
         }
 
         let to = asked.to.as_ref().ok_or_else(|| invalid("to", "a value is required"))?;
@@ -71,12 +70,9 @@ async fn of_other(context: &RequestContext, other: &str) -> Result<Committed, Fa
     let name = coordinator::group(other)?;
     let home = coordinator::home(&context.views, &name)?;
     let asked = v1::FetchOffsetsRequest { group_id: other.to_owned(), topics: Vec::new() };
-    let told = match context.views.leader(home).0.filter(|leader| Some(*leader) != context.views.node()) {
+    let told = match context.as_broker().forward(home, methods::FETCH_OFFSETS, &asked).await? {
+        Some(response) => response,
         None => context.fetch_offsets(&asked).await?,
-        Some(node) => {
-            let mut there = forward::groups(context.channel(node)?);
-            answered(there.fetch_offsets(Request::new(asked))).await?
-        }
     };
     // A coordinator of release 0.2.0 returns negative offsets too.
     let known = told.offsets.iter().filter(|one| one.offset >= 0).filter_map(|one| {

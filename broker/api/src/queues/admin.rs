@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
@@ -10,13 +9,12 @@ use caudal_broker_queues::settings::{check_key, keys};
 use caudal_broker_queues::{self as state, Action, Configure, Definition, Request, Response};
 use caudal_broker_state::Topic;
 use caudal_proto::v1::{self, Reason};
-use tokio::time::sleep;
 
 use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, shown};
-use crate::limits::RELAY_PAUSE_MS;
+use crate::topics::locate::named;
 use crate::{Boxed, RequestContext};
 
 /// A new definition, on the basis of the revision in it.
@@ -192,26 +190,8 @@ impl RequestContext {
 
     async fn readable_topics(&self, names: &[String]) -> Result<Vec<Result<Arc<Topic>, Refusal>>, Refusal> {
         check_count("topics", names.len(), PARTITIONS_MAX)?;
-        self.find_topics(Operation::Read, names).await
-    }
-
-    /// Waits for topics that were created a moment ago, through another broker.
-    async fn find_topics(
-        &self,
-        operation: Operation,
-        names: &[String],
-    ) -> Result<Vec<Result<Arc<Topic>, Refusal>>, Refusal> {
-        let (context, since) = (self.needing(Needs::Topic(operation)), self.clock.micros());
-        let reference =
-            |at: usize| v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(names[at].clone())) };
-        loop {
-            let found: Vec<_> = names.iter().map(|name| context.topic_by_name(name)).collect();
-            match context.confirm_missing(&found, reference).await {
-                Err(_) if Duration::from_micros(self.clock.micros() - since) < PATIENCE => {}
-                confirmed => return confirmed.map(|()| found),
-            }
-            sleep(Duration::from_millis(RELAY_PAUSE_MS)).await;
-        }
+        let topics: Vec<_> = names.iter().map(|name| named(name)).collect();
+        Ok(self.needing(Needs::Topic(Operation::Read)).wait_for_topics(&topics, PATIENCE).await)
     }
 
     /// `None` if somebody else has changed or created the queue meanwhile.
@@ -278,7 +258,8 @@ impl RequestContext {
         if target.is_empty() {
             return Ok(());
         }
-        match self.find_topics(Operation::Write, std::slice::from_ref(target)).await?.remove(0) {
+        let writer = self.needing(Needs::Topic(Operation::Write));
+        match writer.wait_for_topics(&[named(target)], PATIENCE).await.remove(0) {
             Err(Refusal::UnknownTopic { .. }) if !has_new_target => Ok(()),
             found => found.map(drop),
         }

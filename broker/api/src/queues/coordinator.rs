@@ -2,22 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::{Action, Definition, Exchange, Request, Response};
 use caudal_broker_state::{GroupReply, GroupRequest};
+use caudal_proto::methods;
 use caudal_proto::v1::{self, Reason};
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::time::{sleep, timeout};
 
 use super::limits::{COORDINATOR_WAIT, DEFINITIONS_MAX, PATIENCE};
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, invalid, mismatched_reply};
-use crate::limits::{DEAD_CHECK_MS, RELAY_PAUSE_MS};
+use crate::remote::{Policy, Repeat, decode};
 use crate::{Boxed, RequestContext};
 
 /// The definitions that this broker has last seen. A request names the revision, so an old one does no harm.
@@ -79,36 +77,15 @@ impl RequestContext {
 
     /// Makes a request as the broker, and repeats it through elections. Every request to a coordinator can be repeated.
     pub(super) async fn at_coordinator(&self, request: Request) -> Result<Response, Failed> {
-        let (context, mut failing_since) = (self.for_queues(), None);
-        loop {
-            let attempt = tokio::select! {
-                biased;
-                attempt = context.attempt(&request) => attempt,
-                () = self.stopping(), if is_lease(&request) => return Err(Refusal::ShuttingDown.into()),
-            };
-            let failed = match attempt {
-                // The queue was created while its absence was being confirmed.
-                Ok(response) if response.outdated && request.revision == 0 => Refusal::LeaderNotReady.into(),
-                Ok(response) => return Ok(response),
-                Err(failed) => failed,
-            };
-            let error = failed.error();
-            let failed = match error.reason() {
-                Reason::DiskFull | Reason::Throttled => return Err(failed),
-                // The client has not chosen the broker that said this.
-                Reason::NotCoordinator | Reason::NotLeader | Reason::PartitionClosed => {
-                    Refusal::LeaderNotReady.into()
-                }
-                // A stream that was reset has no reason of its own.
-                Reason::Internal if matches!(failed, Failed::There(_)) => Refusal::UnknownOutcome.into(),
-                _ if error.retriable => failed,
-                _ => return Err(failed),
-            };
-            let now = self.clock.micros();
-            let is_over = Duration::from_micros(now - *failing_since.get_or_insert(now)) > PATIENCE;
-            if is_over || timeout(Duration::from_millis(RELAY_PAUSE_MS), self.stopping()).await.is_ok() {
-                return Err(failed);
-            }
+        if self.home(&request).is_err() {
+            self.wait_for_catalog(&|| self.home(&request).is_ok()).await;
+        }
+        let (context, home) = (self.for_queues(), self.home(&request)?);
+        let policy = Policy::new(Repeat::OnNewLeader, COORDINATOR_WAIT, PATIENCE);
+        tokio::select! {
+            biased;
+            response = context.at_leader(home, policy, |leader| context.attempt(leader, &request)) => response,
+            () = self.stopping(), if is_lease(&request) => Err(Refusal::ShuttingDown.into()),
         }
     }
 
@@ -126,31 +103,24 @@ impl RequestContext {
         self.views.leader(self.views.catalog().coordinator_partition(name)?).0
     }
 
-    async fn attempt(&self, request: &Request) -> Result<Response, Failed> {
-        let home = self.home(request)?;
-        let leader = self.views.leader(home).0.ok_or(Refusal::LeaderNotReady)?;
-        if Some(leader) == self.views.node() {
-            let response = timeout(COORDINATOR_WAIT, self.coordinate_here(request.clone())).await;
-            return Ok(response.unwrap_or(Err(Refusal::TimedOut))?);
-        }
-        let (context, payload) = (self.for_long_poll(), request.encode_to_vec().into());
-        let mut service = forward::queues(context.relay_channel(leader)?);
-        let call =
-            answered(service.coordinate_queue(self.forward_as_broker(v1::CoordinatorMessage { payload })));
-        let replaced = async {
-            while self.views.leader(home).0.is_none_or(|now| now == leader) {
-                sleep(Duration::from_millis(DEAD_CHECK_MS)).await;
+    async fn attempt(&self, leader: Option<NodeId>, request: &Request) -> Result<Response, Failed> {
+        let response = match leader {
+            None => self.coordinate_here(request.clone()).await.map_err(Failed::Here),
+            Some(leader) => {
+                let message = v1::CoordinatorMessage { payload: request.encode_to_vec().into() };
+                self.call_broker(leader, methods::COORDINATE_QUEUE, message)
+                    .await
+                    .and_then(|it| decode(it.payload))
             }
         };
-        let response = tokio::select! {
-            response = timeout(COORDINATOR_WAIT, Box::pin(call)) => response.map_err(|_| Refusal::TimedOut)?,
-            () = replaced => return Err(Refusal::UnknownOutcome.into()),
-        };
-        match response {
-            Err(Failed::There(status)) if status.code() == tonic::Code::Unimplemented => {
-                Err(Refusal::OldBroker { node: leader }.into())
+        match response.as_ref().map_err(|failed| failed.error().reason()) {
+            // The queue was created while its absence was being confirmed.
+            Ok(response) if response.outdated && request.revision == 0 => Err(Refusal::LeaderNotReady.into()),
+            // The client has not chosen the broker that said this.
+            Err(Reason::NotCoordinator | Reason::NotLeader | Reason::PartitionClosed) => {
+                Err(Refusal::LeaderNotReady.into())
             }
-            response => Ok(Response::decode(response?.payload).map_err(|_| mismatched_reply())?),
+            _ => response,
         }
     }
 

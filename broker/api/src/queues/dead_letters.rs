@@ -143,7 +143,7 @@ impl Mover {
                 data: Some(v1::produce_item::Data::Records(v1::PlainRecords { records })),
             };
             let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
-            let owner = owner.for_long_poll();
+            let owner = owner.clone();
             writing.spawn(async move { (dead, owner.relay_produce(request, PATIENCE).await) });
         }
         for (dead, response) in writing.join_all().await {

@@ -43,7 +43,7 @@ impl Feeders {
             return;
         }
         feeders.insert(queue.to_owned(), Feeding { until_ms, ..Feeding::default() });
-        let (context, queue, filter) = (context.for_long_poll(), queue.to_owned(), Filter::All(Vec::new()));
+        let (context, queue, filter) = (context.clone(), queue.to_owned(), Filter::All(Vec::new()));
         tokio::spawn(Feeder { context, queue, definition: Definition::default(), filter, turn: 0 }.run());
     }
 

@@ -7,8 +7,8 @@ pub(super) use caudal_broker_queues::limits::*;
 /// How long a call is repeated through elections.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long one request to a coordinator may take, including its wait for records.
-pub(super) const COORDINATOR_WAIT: Duration = Duration::from_secs(20);
+/// How long a call to a coordinator may take, including its retries and its wait for records.
+pub(super) const COORDINATOR_WAIT: Duration = Duration::from_secs(30);
 
 /// How long a list or a description waits for another broker, before it leaves that broker's part out.
 pub(super) const DESCRIBE_WAIT: Duration = Duration::from_secs(2);

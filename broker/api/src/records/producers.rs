@@ -1,12 +1,13 @@
 //! Ids of idempotent producers.
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{Reply, Request};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, mismatched_reply};
+use crate::remote::decode;
 
 impl RequestContext {
     /// Gives a producer a new id and epoch, or the next epoch of the id that it has.
@@ -15,11 +16,12 @@ impl RequestContext {
     /// The producer is fenced, no broker decides at the moment, or the leader's answer is lost.
     pub async fn init_producer(&self, continue_from: Option<(i64, i16)>) -> Result<(i64, i16), Failed> {
         let allowed = self.on_producer()?;
-        if let Some(leader) = self.decider_elsewhere()? {
-            let (producer_id, producer_epoch) =
-                continue_from.map(|(id, epoch)| (id, i32::from(epoch))).unzip();
-            let asked = v1::InitProducerRequest { producer_id, producer_epoch };
-            let told = answered(forward::produce(leader).init_producer(self.forward(asked))).await?;
+        let (producer_id, producer_epoch) = continue_from.map(|(id, epoch)| (id, i32::from(epoch))).unzip();
+        let mut call = methods::INIT_PRODUCER.call(v1::InitProducerRequest { producer_id, producer_epoch });
+        // An unused id does no harm.
+        call.is_repeatable = continue_from.is_none();
+        if let Some(response) = self.forward_call(PartitionId::CONTROL, call).await? {
+            let told: v1::InitProducerResponse = decode(response)?;
             let epoch = i16::try_from(told.producer_epoch);
             let why =
                 |_| Refusal::Internal { why: format!("invalid producer epoch {}", told.producer_epoch) };

@@ -1,12 +1,11 @@
 //! Serves fetches, offset lookups and writes for any partition, by calling the partitions' leaders for the caller.
 //!
 //! # Invariants
-//! * This broker checks the caller's permission before each attempt, and the leader checks it again.
+//! * This broker checks the caller's permission first and its login before each attempt. The leader checks the permission again.
 //! * The leader serves only its own partitions, so a request takes one hop.
 //! * A write is repeated only if it is certain that it was not appended.
 
-mod calls;
-mod routing;
+mod items;
 pub(crate) mod split;
 
 use std::collections::BTreeSet;
@@ -15,11 +14,10 @@ use std::time::Duration;
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 use tokio::time::timeout;
 
-use self::calls::{Fetch, ListOffsets, Produce};
-use self::routing::Relay;
+use self::items::{Until, relay};
 use crate::access::Needs;
 use crate::errors::{check_count, invalid};
 use crate::limits::{ITEMS_PER_REQUEST_MAX, RELAY_POLL_MS_MAX};
@@ -43,12 +41,13 @@ impl RequestContext {
             fetch::check(&request)?;
             let context = self.needing(Needs::Topic(Operation::Read));
             let (max_bytes, isolation) = (fetch::at_most(request.max_bytes), request.isolation);
-            let call = Fetch { max_bytes, items: request.items.len(), isolation, wait_ms: 0 };
             // Batches from other brokers are in memory, unlike those of this broker's files.
             if let Some(slot) = self.slot() {
                 slot.builds(max_bytes).await;
             }
-            let mut results = Relay::new(&context, call, patience).run(request.items.clone()).await;
+            let call = Fetch { max_bytes, isolation, wait_ms: 0 };
+            let mut results =
+                in_order(call.relay(&context, request.items.clone(), (Until::Done, patience)).await);
             let batch_bytes =
                 results.iter().flat_map(|result| &result.batches).map(|batch| batch.len()).sum();
             self.slot().inspect(|slot| slot.built(batch_bytes));
@@ -75,10 +74,10 @@ impl RequestContext {
         max_bytes: usize,
         (wait_ms, patience): (u32, Duration),
     ) -> Vec<(usize, v1::FetchResult)> {
-        let call = Fetch { max_bytes, items: items.len(), isolation: isolation.into(), wait_ms };
+        let call = Fetch { max_bytes, isolation: isolation.into(), wait_ms };
         let patience = patience + Duration::from_millis(wait_ms.into());
-        let relay = Relay::new(&self.needing(Needs::Topic(Operation::Read)), call, patience);
-        if wait_ms == 0 { relay.once(items).await } else { relay.first(items).await }
+        let until = if wait_ms == 0 { Until::AllRespond } else { Until::FirstResponds };
+        call.relay(&self.needing(Needs::Topic(Operation::Read)), items, (until, patience)).await
     }
 
     /// [`RequestContext::list_offsets`] for any partitions.
@@ -92,10 +91,18 @@ impl RequestContext {
     ) -> Boxed<'_, Result<v1::ListOffsetsResponse, Refusal>> {
         Box::pin(async move {
             check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-            let context = self.needing(Needs::Topic(Operation::Describe));
-            Ok(v1::ListOffsetsResponse {
-                results: Relay::new(&context, ListOffsets, patience).run(request.items).await,
-            })
+            let context = &self.needing(Needs::Topic(Operation::Describe));
+            let send = |leader, items| async move {
+                let request = v1::ListOffsetsRequest { items };
+                Ok(match leader {
+                    Some(leader) => {
+                        context.call_broker(leader, methods::LIST_OFFSETS, request).await?.results
+                    }
+                    None => context.list_offsets(request).await?.results,
+                })
+            };
+            let results = in_order(relay(context, request.items, (Until::Done, patience), send).await);
+            Ok(v1::ListOffsetsResponse { results })
         })
     }
 
@@ -110,14 +117,60 @@ impl RequestContext {
     ) -> Boxed<'_, Result<v1::ProduceResponse, Refusal>> {
         Box::pin(async move {
             check_count("items", request.items.len(), ITEMS_PER_REQUEST_MAX)?;
-            let context = self.needing(Needs::Topic(Operation::Write));
-            check_distinct(&context, &request.items)?;
+            let context = &self.needing(Needs::Topic(Operation::Write));
+            check_distinct(context, &request.items)?;
             let has_results = convert::acks(request.acks)? != Acks::None;
             // Without an acknowledgement, a batch for a former leader would be lost unnoticed.
             let acks = if has_results { request.acks } else { v1::Acks::Leader.into() };
-            let results = Relay::new(&context, Produce { acks }, patience).run(request.items).await;
+            let send = |leader, items| async move {
+                let request = v1::ProduceRequest { acks, items };
+                Ok(match leader {
+                    Some(leader) => context.call_broker(leader, methods::PRODUCE, request).await?.results,
+                    None => context.produce(request).await?.results,
+                })
+            };
+            let results = in_order(relay(context, request.items, (Until::Done, patience), send).await);
             Ok(v1::ProduceResponse { results: if has_results { results } else { Vec::new() } })
         })
+    }
+}
+
+fn in_order<T>(outcomes: Vec<(usize, T)>) -> Vec<T> {
+    outcomes.into_iter().map(|(_, outcome)| outcome).collect()
+}
+
+/// Always fetches batches: they cross the network compressed, and are decoded within one limit for all leaders.
+#[derive(Clone, Copy)]
+struct Fetch {
+    /// For all items together. A leader gets the share of its items.
+    max_bytes: usize,
+    isolation: i32,
+    wait_ms: u32,
+}
+
+impl Fetch {
+    async fn relay(
+        self,
+        context: &RequestContext,
+        items: Vec<v1::FetchItem>,
+        until: (Until, Duration),
+    ) -> Vec<(usize, v1::FetchResult)> {
+        let count = items.len();
+        let send = |leader, items: Vec<v1::FetchItem>| async move {
+            let request = v1::FetchRequest {
+                max_bytes: u32::try_from(self.max_bytes * items.len() / count).unwrap_or(u32::MAX).max(1),
+                max_wait_ms: self.wait_ms,
+                min_bytes: self.wait_ms.min(1),
+                format: v1::FetchFormat::Batches.into(),
+                isolation: self.isolation,
+                items,
+            };
+            Ok(match leader {
+                Some(leader) => context.call_broker(leader, methods::FETCH, request).await?.results,
+                None => context.fetch(request).await?.results,
+            })
+        };
+        relay(context, items, until, send).await
     }
 }
 
@@ -126,10 +179,10 @@ impl RequestContext {
 async fn long_poll(context: &RequestContext, request: &v1::FetchRequest) -> Vec<(usize, v1::FetchResult)> {
     let wait_ms = request.max_wait_ms.min(RELAY_POLL_MS_MAX);
     let wait = Duration::from_millis(wait_ms.into());
-    let call = Fetch { max_bytes: 1, items: request.items.len(), isolation: request.isolation, wait_ms };
+    let call = Fetch { max_bytes: 1, isolation: request.isolation, wait_ms };
     let polling = async {
         let _permit = context.polling.take(context.caller.address).await;
-        Relay::new(context, call, wait).first(request.items.clone()).await
+        call.relay(context, request.items.clone(), (Until::FirstResponds, wait)).await
     };
     let mut results = tokio::select! {
         results = timeout(wait, polling) => results.unwrap_or_default(),

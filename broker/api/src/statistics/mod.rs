@@ -6,19 +6,15 @@ mod history;
 mod local;
 pub(crate) mod sampler;
 
-use std::time::Duration;
-
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_state::Member;
+use caudal_proto::methods;
 use caudal_proto::v1::{self, Measure};
-use tokio::task::JoinSet;
 
 use crate::RequestContext;
 use crate::access::Needs;
-use crate::cluster::forward::{self, answered};
-use crate::errors::{Failed, invalid};
-use crate::limits::GROUP_PLACES_WAIT_MS;
+use crate::errors::invalid;
 
 const RATES: [Measure; 4] =
     [Measure::ProducedRecords, Measure::ProducedBytes, Measure::FetchedRecords, Measure::FetchedBytes];
@@ -44,39 +40,22 @@ impl RequestContext {
             0 => request.until_ms = self.clock.now().wall_ms,
             _ => {}
         }
-        let mut others = JoinSet::new();
-        for member in self.brokers().into_iter().filter(|member| !request.own && member.id.0 != self.node()) {
-            let (context, request) =
-                (context.clone(), v1::GetStatisticsRequest { own: true, ..request.clone() });
-            others.spawn(async move {
-                let missing = |reason| v1::GetStatisticsResponse {
-                    missing: vec![v1::MissingBroker { node_id: member.id.0, reason }],
-                    ..Default::default()
-                };
-                remote(&context, &member, request).await.unwrap_or_else(missing)
-            });
+        if request.own {
+            return Ok(merge(local::collect(&context, request).await?, Vec::new()));
         }
-        let own = local::collect(&context, request).await?;
-        Ok(merge(own, others.join_all().await))
-    }
-}
-
-/// The share of another broker, or why it is missing.
-async fn remote(
-    context: &RequestContext,
-    member: &Member,
-    request: v1::GetStatisticsRequest,
-) -> Result<v1::GetStatisticsResponse, String> {
-    let silent = || if context.is_up(member.id) { "it does not respond" } else { "it is down" }.to_owned();
-    let mut service = forward::cluster(context.channel(member.id).map_err(|_| silent())?);
-    if member.level < FIRST_LEVEL_WITH_STATISTICS {
-        return Err("its release does not report statistics: upgrade it".to_owned());
-    }
-    let call = answered(service.get_statistics(context.forward(request)));
-    match context.unless_dead(member.id, Duration::from_millis(GROUP_PLACES_WAIT_MS), call).await {
-        Some(Ok(response)) => Ok(response),
-        Some(Err(Failed::There(status))) => Err(status.message().to_owned()),
-        Some(Err(_)) | None => Err(silent()),
+        let share = v1::GetStatisticsRequest { own: true, ..request.clone() };
+        let reports = |member: &Member| member.level >= FIRST_LEVEL_WITH_STATISTICS;
+        let others = context.query_others(methods::GET_STATISTICS, &share, reports);
+        let (mut others, own) = tokio::join!(others, local::collect(&context, request));
+        let old = self.brokers().into_iter().filter(|member| !reports(member) && member.id.0 != self.node());
+        others.extend(old.map(|Member { id, .. }| (id, Err(Refusal::OldBroker { node: id }.into()))));
+        let others = others.into_iter().map(|(node, response)| {
+            response.unwrap_or_else(|failed| v1::GetStatisticsResponse {
+                missing: vec![v1::MissingBroker { node_id: node.0, reason: self.why_missing(node, &failed) }],
+                ..Default::default()
+            })
+        });
+        Ok(merge(own?, others.collect()))
     }
 }
 

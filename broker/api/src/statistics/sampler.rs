@@ -70,8 +70,6 @@ pub(crate) async fn run(context: RequestContext) {
         let now_ms = context.clock.now().wall_ms;
         let next_ms = ((now_ms + step_ms / 2) / step_ms + 1) * step_ms;
         sleep(Duration::from_millis(next_ms.abs_diff(now_ms))).await;
-        // Observes outages, so that the first request during one need not wait for it to be confirmed.
-        context.views.catalog().members().for_each(|member| _ = context.is_dead(member.id));
         let (step, copy) = ((context.clock.now().wall_ms + step_ms / 2) / step_ms, context.clone());
         if let Err(error) = context.readers.run(move || sample(&copy, step)).await {
             tracing::error!("cannot sample the broker's statistics: {error}");

@@ -1,19 +1,19 @@
 //! Creates, deletes and changes topics. The leader of the control partition decides, whichever broker gets the request.
 
-use caudal_broker_base::ids::{NodeId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
     ConfigChange, CreatedTopic, DeletedTopic, GROWTH_CHECKED_LEVEL, NewPartitions, NewTopic,
     PLACEMENT_CHOSEN_LEVEL, Reply, Request as ControlRequest, TopicAlteration, TopicValues,
     resolve_topic_values,
 };
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::{leaders, locate, segment_fit};
 use crate::cluster::control;
-use crate::cluster::forward::{self, answered};
 use crate::errors::reasons::partition_error;
 use crate::errors::{Failed, check_count, mismatched_reply, shown};
+use crate::remote::decode;
 use crate::{Boxed, RequestContext, limits};
 
 fn check_topics(count: usize) -> Result<(), Refusal> {
@@ -47,8 +47,10 @@ impl RequestContext {
                 // An older leader would ignore the placements.
                 self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
             }
-            if let Some(leader) = self.decider_elsewhere()? {
-                return answered(forward::topics(leader).create_topics(self.forward(request))).await;
+            let mut call = methods::CREATE_TOPICS.call(request.clone());
+            call.is_repeatable |= request.if_not_exists;
+            if let Some(response) = self.forward_call(PartitionId::CONTROL, call).await? {
+                return decode(response);
             }
             let topics = request.topics.into_iter().map(|topic| NewTopic {
                 id: TopicId(uuid::Uuid::new_v4()),
@@ -92,8 +94,10 @@ impl RequestContext {
         request: v1::DeleteTopicsRequest,
     ) -> Boxed<'_, Result<v1::DeleteTopicsResponse, Failed>> {
         Box::pin(async move {
-            if let Some(leader) = self.decider_elsewhere()? {
-                return answered(forward::topics(leader).delete_topics(self.forward(request))).await;
+            if let Some(response) =
+                self.forward(PartitionId::CONTROL, methods::DELETE_TOPICS, &request).await?
+            {
+                return Ok(response);
             }
             check_topics(request.names.len())?;
             let asked = |names| ControlRequest::DeleteTopics { names, validate_only: request.validate_only };
@@ -131,8 +135,10 @@ impl RequestContext {
                     segment_fit::alteration(change, &topic.values, &self.about.topic_defaults);
                 }
             }
-            if let Some(leader) = self.decider_elsewhere()? {
-                return answered(forward::topics(leader).alter_topics(self.forward(request))).await;
+            if let Some(response) =
+                self.forward(PartitionId::CONTROL, methods::ALTER_TOPICS, &request).await?
+            {
+                return Ok(response);
             }
             let topics = request.topics.into_iter().map(|topic| TopicAlteration {
                 name: topic.name,
@@ -175,8 +181,10 @@ impl RequestContext {
             if !request.placements.is_empty() {
                 self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
             }
-            if let Some(leader) = self.decider_elsewhere()? {
-                return answered(forward::topics(leader).add_partitions(self.forward(request))).await;
+            if let Some(response) =
+                self.forward(PartitionId::CONTROL, methods::ADD_PARTITIONS, &request).await?
+            {
+                return Ok(response);
             }
             let v1::AddPartitionsRequest { name, count, validate_only, from, placements } = request;
             let chosen = chosen(placements);

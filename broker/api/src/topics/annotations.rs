@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_state::{ANNOTATIONS_LEVEL, AnnotationChange, Annotations, Reply, Request};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::locate;
 use crate::access::Needs;
 use crate::cluster::control;
-use crate::cluster::forward::{self, answered};
 use crate::errors::{Failed, check_count, mismatched_reply};
 use crate::limits::TOPICS_PER_REQUEST_MAX;
+use crate::remote::decode;
 use crate::{Boxed, RequestContext};
 
 impl RequestContext {
@@ -46,8 +47,11 @@ impl RequestContext {
             let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
             let allowed = context.on_topic(&request.name)?;
             context.views.catalog().check_level(ANNOTATIONS_LEVEL)?;
-            if let Some(leader) = context.decider_elsewhere()? {
-                return answered(forward::topics(leader).annotate_topic(context.forward(request))).await;
+            let mut call = methods::ANNOTATE_TOPIC.call(request.clone());
+            // A repeated comparison would fail because of its own change.
+            call.is_repeatable = request.expected.is_empty();
+            if let Some(response) = context.forward_call(PartitionId::CONTROL, call).await? {
+                return decode(response);
             }
             let v1::AnnotateTopicRequest { name, topic_id, set, expected } = request;
             let id = context.topic_by_name(&name)?.id;

@@ -6,8 +6,8 @@ use caudal_broker_base::rights::{Operation, Right};
 
 use crate::RequestContext;
 use crate::access::Allowed;
-use crate::cluster::forward::TOPIC_ID;
 use crate::errors::invalid;
+use crate::remote::headers::TOPIC_ID;
 
 impl RequestContext {
     /// A handle with which deleting, altering, growing or trimming a topic fails unless the topic has this id. The broker that

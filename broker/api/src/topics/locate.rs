@@ -143,6 +143,11 @@ pub fn named(name: &str) -> v1::TopicRef {
     v1::TopicRef { topic: Some(v1::topic_ref::Topic::Name(name.to_owned())) }
 }
 
+/// A reference to a topic by its id.
+pub(crate) fn identified(id: TopicId) -> v1::TopicRef {
+    v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id(id))) }
+}
+
 /// Why there is no topic with this name.
 pub(crate) fn unknown_topic(views: &Views, name: &str) -> Refusal {
     match topic_name(name) {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::Topic;
+use caudal_proto::methods;
 use caudal_proto::v1::{GetMetadataRequest, Reason, TopicMetadata, TopicRef};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::cluster::forward;
-use crate::limits::{CATALOG_WAIT_MS, MEMBERS_TOLD_MS, RELAY_PAUSE_MS};
+use crate::limits::{CATALOG_WAIT_MS, CONFIRM_MISSING_MS, RELAY_PAUSE_MS};
 use crate::{Boxed, RequestContext};
 
 impl RequestContext {
@@ -20,16 +20,33 @@ impl RequestContext {
     /// As [`RequestContext::topic`], but a topic is unknown only if the controller does not know it either.
     pub fn find_topic(&self, topic: TopicRef) -> Boxed<'_, Result<Arc<Topic>, Refusal>> {
         Box::pin(async move {
-            let since = self.clock.micros();
-            loop {
-                let found = self.topic(Some(&topic));
-                match self.confirm_missing(std::slice::from_ref(&found), |_| topic.clone()).await {
-                    Ok(()) => return found,
-                    Err(doubt) if self.clock.micros() - since >= CATALOG_WAIT_MS * 1000 => return Err(doubt),
-                    Err(_) => sleep(Duration::from_millis(RELAY_PAUSE_MS)).await,
+            self.wait_for_topics(&[topic], Duration::from_millis(CATALOG_WAIT_MS)).await.remove(0)
+        })
+    }
+
+    /// As [`RequestContext::find_topic`]. A topic that is still in doubt after `patience` gets a retriable error.
+    pub(crate) async fn wait_for_topics(
+        &self,
+        topics: &[TopicRef],
+        patience: Duration,
+    ) -> Vec<Result<Arc<Topic>, Refusal>> {
+        let since = self.clock.micros();
+        loop {
+            let mut found = self.steps().map(0..topics.len(), |at| self.topic(Some(&topics[at]))).await;
+            if let Err(doubt) = self.confirm_missing(&found, |at| topics[at].clone()).await {
+                for topic in &mut found {
+                    if matches!(topic, Err(Refusal::UnknownTopic { .. } | Refusal::UnknownTopicId { .. })) {
+                        *topic = Err(doubt.clone());
+                    }
                 }
             }
-        })
+            let is_over =
+                !found.iter().any(|it| matches!(it, Err(Refusal::LeaderNotReady | Refusal::CutOff)))
+                    || Duration::from_micros(self.clock.micros() - since) >= patience;
+            if is_over || timeout(Duration::from_millis(RELAY_PAUSE_MS), self.stopping()).await.is_ok() {
+                return found;
+            }
+        }
     }
 
     /// Waits briefly until this broker has applied a change, so that the caller's next request sees it.
@@ -68,18 +85,16 @@ impl RequestContext {
 
 /// The refusal to answer with instead; `None` if the leader does not know any of the topics either.
 async fn check(context: &RequestContext, missing: Vec<TopicRef>) -> Option<Refusal> {
-    if context.views.leads_control() {
-        let replaced = context.shards.not_led([PartitionId::CONTROL].into()).await;
-        return (!replaced.is_empty()).then_some(Refusal::CutOff);
-    }
-    let Ok(Some(leader)) = context.leader_elsewhere(PartitionId::CONTROL) else {
-        return Some(Refusal::CutOff);
-    };
-    let mut leader = forward::metadata(leader);
-    let asked = leader.get_metadata(context.forward_as_broker(GetMetadataRequest { topics: missing }));
-    match timeout(Duration::from_millis(MEMBERS_TOLD_MS), asked).await {
-        Ok(Ok(told)) if told.get_ref().topics.iter().all(is_unknown) => None,
-        // This broker will know it in a moment.
+    let broker = RequestContext { forwarding: context.forwarding.clone(), ..context.as_broker() };
+    let (led, request) = (context.views.leads_control(), GetMetadataRequest { topics: missing });
+    let forwarding = broker.forward(PartitionId::CONTROL, methods::GET_METADATA, &request);
+    match timeout(Duration::from_millis(CONFIRM_MISSING_MS), forwarding).await {
+        Ok(Ok(Some(response))) if response.topics.iter().all(is_unknown) => None,
+        Ok(Ok(None)) if led || request.topics.iter().all(|topic| broker.topic(Some(topic)).is_err()) => {
+            let replaced = context.shards.not_led([PartitionId::CONTROL].into()).await;
+            (!replaced.is_empty()).then_some(Refusal::CutOff)
+        }
+        // This broker knows it by now, or will in a moment.
         Ok(Ok(_)) => Some(Refusal::LeaderNotReady),
         Ok(Err(_)) | Err(_) => Some(Refusal::CutOff),
     }

@@ -5,16 +5,13 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_runtime::partition_view::PartitionView;
-use caudal_proto::v1;
 use caudal_proto::v1::trim_topic_request::Before;
-use tokio::task::JoinSet;
-use tonic::transport::Channel;
+use caudal_proto::{methods, v1};
+use futures_util::future::join_all;
 
 use super::locate;
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
-use crate::errors::invalid;
-use crate::errors::reasons::partition_error;
+use crate::errors::{Failed, invalid};
 use crate::records::PartitionHandle;
 use crate::records::list_offsets::{self, Time, Times};
 
@@ -38,15 +35,13 @@ impl RequestContext {
         };
         let mut results = Vec::with_capacity(partitions.len());
         for some in partitions.chunks(TRIMS_TOGETHER) {
-            let mut together = JoinSet::new();
-            for &id in some {
-                let context = self.clone();
-                let one = v1::TrimTopicRequest { partition: Some(id.partition), ..request.clone() };
-                together.spawn(async move { trim_where_led(&context, id, before, one).await });
+            let trimming = join_all(some.iter().map(|id| trim_one(self, *id, before, &request)));
+            for (result, &PartitionId { partition, .. }) in trimming.await.into_iter().zip(some) {
+                let failed =
+                    |it: Failed| v1::TrimResult { partition, error: Some(it.error()), ..Default::default() };
+                results.push(result.unwrap_or_else(failed));
             }
-            results.extend(together.join_all().await);
         }
-        results.sort_by_key(|result| result.partition);
         Ok(v1::TrimTopicResponse { results })
     }
 
@@ -72,82 +67,28 @@ impl RequestContext {
 }
 
 /// Trims one partition here, or forwards the request to its leader.
-async fn trim_where_led(
-    context: &RequestContext,
-    id: PartitionId,
-    before: Before,
-    request: v1::TrimTopicRequest,
-) -> v1::TrimResult {
-    let here = context.views.leader(id).0.is_none_or(|leader| Some(leader) == context.views.node());
-    if here {
-        return trim_result(context, id, before, request.validate_only).await;
-    }
-    match context.leader_elsewhere(id) {
-        Ok(Some(leader)) => trim_elsewhere(context, leader, id, request).await,
-        // The leadership came to this broker in this moment.
-        Ok(None) => trim_result(context, id, before, request.validate_only).await,
-        Err(refusal) => refused(id, &refusal),
-    }
-}
-
-/// The answer of a partition's leader.
-async fn trim_elsewhere(
-    context: &RequestContext,
-    leader: Channel,
-    id: PartitionId,
-    request: v1::TrimTopicRequest,
-) -> v1::TrimResult {
-    let mut leader = forward::topics(leader);
-    match answered(leader.trim_topic(context.forward(request))).await {
-        Ok(mut answer) => match answer.results.pop() {
-            Some(result) => result,
-            None => refused(id, &Refusal::UnknownOutcome),
-        },
-        Err(failed) => v1::TrimResult {
-            partition: id.partition,
-            error: Some(failed.error()),
-            ..v1::TrimResult::default()
-        },
-    }
-}
-
-fn refused(id: PartitionId, refusal: &Refusal) -> v1::TrimResult {
-    v1::TrimResult {
-        partition: id.partition,
-        error: Some(partition_error(refusal)),
-        ..v1::TrimResult::default()
-    }
-}
-
-async fn trim_result(
-    context: &RequestContext,
-    id: PartitionId,
-    before: Before,
-    validate_only: bool,
-) -> v1::TrimResult {
-    match trim_one(context, id, before, validate_only).await {
-        Ok((start, end)) => v1::TrimResult {
-            partition: id.partition,
-            log_start_before: start.0,
-            log_start_after: end.0,
-            error: None,
-        },
-        Err(refusal) => refused(id, &refusal),
-    }
-}
-
 async fn trim_one(
     context: &RequestContext,
     id: PartitionId,
     before: Before,
-    validate_only: bool,
-) -> Result<(Offset, Offset), Refusal> {
+    request: &v1::TrimTopicRequest,
+) -> Result<v1::TrimResult, Failed> {
+    let request = v1::TrimTopicRequest { partition: Some(id.partition), ..request.clone() };
+    if let Some(mut response) = context.forward(id, methods::TRIM_TOPIC, &request).await? {
+        return Ok(response.results.pop().ok_or(Refusal::UnknownOutcome)?);
+    }
     let view = locate::view(&context.views, id)?;
     let before = match before {
         Before::BeforeOffset(offset) => Offset(offset),
         Before::BeforeTimestampMs(timestamp) => by_time(context, &view, timestamp).await?,
     };
-    context.trim_partition(PartitionHandle(view), before, validate_only).await
+    let (old, new) = context.trim_partition(PartitionHandle(view), before, request.validate_only).await?;
+    Ok(v1::TrimResult {
+        partition: id.partition,
+        log_start_before: old.0,
+        log_start_after: new.0,
+        error: None,
+    })
 }
 
 /// The offset where records at or after a time begin; the log end if there are none.

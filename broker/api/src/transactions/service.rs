@@ -1,22 +1,15 @@
 //! The requests of operators as gRPC messages. Any broker accepts them, and asks the coordinators.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
-use caudal_broker_base::ids::NodeId;
+use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
 use caudal_broker_state::{TransactionDescription, TransactionState};
-use caudal_proto::v1;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
-use tonic::transport::Channel;
+use caudal_proto::{methods, v1};
 
 use crate::RequestContext;
-use crate::cluster::forward::{self, answered};
-use crate::errors::{Failed, partition_error};
+use crate::errors::Failed;
 use crate::groups::{coordinator, responses};
-use crate::limits::GROUP_PLACES_WAIT_MS;
+use crate::remote::{Leaders, Policy};
 
 impl RequestContext {
     /// The transactional ids of all coordinators that the caller may describe, and which coordinators did not respond.
@@ -30,46 +23,33 @@ impl RequestContext {
         if request.local_only {
             return self.list_here(request).await;
         }
-        let homes = coordinator::partitions(&self.views);
-        let leaders: BTreeSet<Option<NodeId>> = homes.iter().map(|home| self.views.leader(*home).0).collect();
-        if leaders.is_empty() {
+        let partitions = &coordinator::partitions(&self.views);
+        if partitions.is_empty() {
             return Err(Refusal::LeaderNotReady);
         }
-        let mut asking = JoinSet::new();
-        for leader in leaders {
-            let context = self.clone();
-            asking.spawn(async move { (leader, context.list_at(leader, request).await) });
-        }
+        let request = v1::ListTransactionsRequest { local_only: true, ..request };
+        let send = |leader, indexes: Vec<usize>| async move {
+            let response = match leader {
+                Some(leader) => self.call_broker(leader, methods::LIST_TRANSACTIONS, request).await?,
+                None => self.list_here(request).await?,
+            };
+            // After an election, the response includes partitions that have been listed already.
+            let mut by_home = vec![Vec::new(); partitions.len()];
+            for one in response.transactions {
+                by_home[self.transaction_home(&one.transactional_id)?.partition as usize].push(one);
+            }
+            Ok(indexes.into_iter().map(|at| std::mem::take(&mut by_home[at])).collect::<Vec<_>>())
+        };
+        let leaders = Leaders { context: self, partitions, policy: Policy::QUERY, send, error: |_| None };
         let mut all = v1::ListTransactionsResponse::default();
-        for (leader, listed) in asking.join_all().await {
+        for (listed, home) in leaders.all().await.into_iter().zip(partitions) {
             match listed {
-                Ok(listed) => all.transactions.extend(listed.transactions),
-                Err(error) => {
-                    let whose = leader.map_or("a coordinator".to_owned(), |node| format!("node {node}"));
-                    let message = format!("the transactions of {whose} are missing: {}", error.message);
-                    all.errors.push(v1::PartitionError { message, ..error });
-                }
+                Ok(listed) => all.transactions.extend(listed),
+                Err(failed) => all.errors.push(coordinator::missing(self, "transactions", *home, &failed)),
             }
         }
         all.transactions.sort_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
         Ok(all)
-    }
-
-    async fn list_at(
-        &self,
-        leader: Option<NodeId>,
-        request: v1::ListTransactionsRequest,
-    ) -> Result<v1::ListTransactionsResponse, v1::PartitionError> {
-        let listing = async {
-            let node = leader.ok_or(Refusal::LeaderNotReady)?;
-            if leader == self.views.node() {
-                return Ok(self.list_here(request).await?);
-            }
-            let request = self.forward(v1::ListTransactionsRequest { local_only: true, ..request });
-            answered(forward::transactions(self.channel(node)?).list_transactions(request)).await
-        };
-        let listed = timeout(Duration::from_millis(GROUP_PLACES_WAIT_MS), listing).await;
-        listed.map_err(|_| partition_error(&Refusal::TimedOut))?.map_err(|failed: Failed| failed.error())
     }
 
     async fn list_here(
@@ -91,9 +71,9 @@ impl RequestContext {
         request: v1::DescribeTransactionRequest,
     ) -> Result<v1::TransactionDescription, Failed> {
         self.on_transactional_id(Operation::Describe, &request.transactional_id)?;
-        if let Some(channel) = self.transaction_elsewhere(&request.transactional_id)? {
-            return answered(forward::transactions(channel).describe_transaction(self.forward(request)))
-                .await;
+        let home = self.transaction_home(&request.transactional_id)?;
+        if let Some(response) = self.forward(home, methods::DESCRIBE_TRANSACTION, &request).await? {
+            return Ok(response);
         }
         Ok(self.description(&self.describe_transaction(&request.transactional_id).await?))
     }
@@ -106,15 +86,15 @@ impl RequestContext {
         &self,
         request: v1::AbortTransactionRequest,
     ) -> Result<v1::TransactionDescription, Failed> {
-        if let Some(channel) = self.transaction_elsewhere(&request.transactional_id)? {
-            return answered(forward::transactions(channel).abort_transaction(self.forward(request))).await;
+        let home = self.transaction_home(&request.transactional_id)?;
+        if let Some(response) = self.forward(home, methods::ABORT_TRANSACTION, &request).await? {
+            return Ok(response);
         }
         Ok(self.description(&self.abort_transaction(&request.transactional_id, request.validate_only).await?))
     }
 
-    fn transaction_elsewhere(&self, id: &str) -> Result<Option<Channel>, Refusal> {
-        let home = self.views.catalog().coordinator_partition(id);
-        self.leader_elsewhere(home.ok_or(Refusal::LeaderNotReady)?)
+    fn transaction_home(&self, id: &str) -> Result<PartitionId, Refusal> {
+        self.views.catalog().coordinator_partition(id).ok_or(Refusal::LeaderNotReady)
     }
 
     fn description(&self, described: &TransactionDescription) -> v1::TransactionDescription {

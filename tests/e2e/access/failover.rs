@@ -1,0 +1,230 @@
+//! Every method that a broker passes to another one, while that one is frozen, killed or merely slow.
+
+mod cases;
+
+use std::collections::BTreeSet;
+
+use caudal_proto::methods;
+use caudal_proto::rpc::{self, Call, Idempotency, Method};
+use caudal_proto::v1::Reason;
+use tokio::task::JoinSet;
+use tonic::metadata::MetadataMap;
+
+use self::cases::Names;
+use super::*;
+
+/// On a busy machine, a call can miss the moment of the failure, or an election can outlast it. It then gets another cluster.
+const CLUSTERS_MAX: usize = 5;
+
+#[derive(Clone)]
+struct Case {
+    call: Call,
+    show: fn(bytes::Bytes) -> String,
+    /// The rejection with which a healthy cluster responds, if any.
+    rejection: Option<Reason>,
+}
+
+fn case<Q: Message + 'static, R: Message + Default + std::fmt::Debug>(
+    method: Method<Q, R>,
+    request: Q,
+) -> Case {
+    let show = |response| format!("{:?}", rpc::decode::<R>(response).unwrap());
+    Case { call: method.call(request), show, rejection: None }
+}
+
+impl Case {
+    fn rejected(self, reason: Reason) -> Case {
+        Case { rejection: Some(reason), ..self }
+    }
+
+    /// For a request that a broker may repeat although its method does not say so.
+    fn repeatable(mut self) -> Case {
+        self.call.is_repeatable = true;
+        self
+    }
+
+    /// Fails unless the first error in the response, or the lack of one, is as expected.
+    async fn expect(self, channel: Channel, expected: Option<Reason>) -> Result<(), String> {
+        let mut headers = MetadataMap::new();
+        headers.insert("caudal-relay", "true".parse().unwrap());
+        let (found, text) = match self.call.send(channel, headers, usize::MAX).await.map(self.show) {
+            Ok(text) => {
+                let error =
+                    text.split_once("PartitionError { reason: ").and_then(|(_, it)| it.split_once(','));
+                (error.map(|(reason, _)| reason.to_owned()), text)
+            }
+            Err(status) => {
+                let reason = Reason::from_str_name(&reason(&status)).unwrap_or_default();
+                (Some(format!("{reason:?}")), status.message().to_owned())
+            }
+        };
+        match found == expected.map(|reason| format!("{reason:?}")) {
+            true => Ok(()),
+            false => Err(format!("{}: expected {expected:?}, got {found:?}: {text}", self.call.method.path)),
+        }
+    }
+}
+
+/// A cluster in which one broker, the target, leads everything that the cases name.
+struct Scene {
+    secured: Secured,
+    names: Names,
+    /// The target's position among the brokers.
+    target: usize,
+    /// A client of another broker.
+    client: Grpc,
+}
+
+impl Scene {
+    async fn start() -> Scene {
+        let secured = Secured::start(3, &[]).await;
+        let target = until(async || describe_cluster(&secured.operator()).await.control_leader).await;
+        let nodes = [target, target % 3 + 1, (target + 1) % 3 + 1];
+        let client = secured.grpc(secured.position(nodes[1]).await, secured.key.client(Role::Operator));
+        for topic in cases::TOPICS {
+            secured.place(topic, &[&nodes]).await;
+        }
+        let mut numbers = 0..;
+        let mut name_on = async |node| loop {
+            let group_id = format!("name{}", numbers.next().unwrap());
+            let request = v1::FindCoordinatorRequest { group_id: group_id.clone() };
+            let found = client.ask::<v1::FindCoordinatorResponse>("FindCoordinator", request).await;
+            if found.is_ok_and(|found| found.node_id == node) {
+                return group_id;
+            }
+        };
+        let finding = async {
+            let (group, queue, new) = (name_on(target).await, name_on(target).await, name_on(target).await);
+            Names { group, queue, new, absent: name_on(target).await, elsewhere: name_on(nodes[1]).await }
+        };
+        let names = caudal_harness::wait::done("both brokers coordinate groups", finding).await;
+        let scene = Scene { target: secured.position(target).await, secured, names, client };
+        for case in cases::setup(&scene.names) {
+            // Some of these are served only by their coordinator.
+            let mut brokers =
+                (0..3).cycle().map(|at| scene.secured.grpc(at, scene.secured.key.client(Role::Operator)));
+            until(async || match case.clone().expect(brokers.next()?.channel, None).await {
+                Err(error) if !error.contains("Exists") => None,
+                _ => Some(()),
+            })
+            .await;
+        }
+        scene
+    }
+
+    /// The numbers that the writes without idempotence increase: records, partitions, and a committed offset.
+    async fn counts(&self) -> Option<[i64; 3]> {
+        let records = self.client.clone().relaying().fetch(cases::WRITTEN).await;
+        let request = v1::GetMetadataRequest { topics: vec![named(cases::GROWN)] };
+        let metadata: v1::GetMetadataResponse = self.client.ask("GetMetadata", request).await.ok()?;
+        let request = v1::DescribeGroupRequest { group_id: self.names.group.clone() };
+        let group: v1::DescribeGroupResponse = self.client.ask("DescribeGroup", request).await.ok()?;
+        let added = metadata.topics[0].partitions.len() as i64 - 1;
+        records.error.is_none().then_some([
+            records.high_watermark,
+            added,
+            group.partitions[0].committed_offset?,
+        ])
+    }
+}
+
+async fn describe_cluster(client: &Grpc) -> v1::DescribeClusterResponse {
+    client.ask("DescribeCluster", ()).await.unwrap()
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Failure {
+    Frozen,
+    Killed,
+}
+
+/// Makes the calls that have not passed yet during one failure. Returns the unexpected responses.
+async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<String> {
+    let mut scene = Scene::start().await;
+    let mut cases = cases::all(&scene.names);
+    if failure == Failure::Killed {
+        // A broker that knows of no controller sends these clients to another broker at once.
+        cases.retain(|case| {
+            case.rejection != Some(Reason::UnknownTopic)
+                || case.call.method.idempotency != Idempotency::NoSideEffects
+        });
+    }
+    // This opens the connections to the target, without which no write could arrive there.
+    assert_eq!(until(async || scene.counts().await).await, [0; 3]);
+    let target = &mut scene.secured.cluster.brokers[scene.target];
+    match failure {
+        Failure::Frozen => target.pause().unwrap(),
+        Failure::Killed => drop(target.kill().unwrap()),
+    }
+    let (mut calls, mut unexpected) = (JoinSet::new(), Vec::new());
+    for (index, case) in cases.into_iter().enumerate().filter(|(index, _)| !passed.contains(index)) {
+        // Had such a write been repeated, the new leader would have responded.
+        let is_lost = failure == Failure::Frozen && !case.call.is_repeatable;
+        let expected = if is_lost { Some(Reason::UnknownOutcome) } else { case.rejection };
+        let response = case.expect(scene.client.channel.clone(), expected);
+        calls.spawn(async move { response.await.map(|()| index) });
+    }
+    for result in calls.join_all().await {
+        unexpected.extend(result.map(|index| passed.insert(index)).err());
+    }
+    if failure == Failure::Frozen {
+        target.go_on().unwrap();
+        until(async || describe_cluster(&scene.client).await.nodes.iter().all(|node| node.up).then_some(()))
+            .await;
+    }
+    let counts = until(async || scene.counts().await).await;
+    assert!(counts.iter().all(|count| *count <= 1), "a write was applied twice: {counts:?}");
+    unexpected
+}
+
+async fn check(failure: Failure) {
+    let mut passed = BTreeSet::new();
+    for _ in 0..CLUSTERS_MAX {
+        let unexpected = call_during(failure, &mut passed).await;
+        if unexpected.is_empty() {
+            return;
+        }
+        eprintln!("{unexpected:#?}");
+    }
+    panic!("some calls got an unexpected response from each of {CLUSTERS_MAX} clusters");
+}
+
+#[test]
+fn every_method_has_a_case_or_is_never_forwarded() {
+    let name = |method: &rpc::MethodInfo| method.path.rsplit('/').next().unwrap();
+    let cases = cases::all(&Names::default());
+    let covered =
+        cases.iter().map(|case| name(&case.call.method)).chain(cases::NEVER_FORWARDED.split_whitespace());
+    assert_eq!(covered.collect::<BTreeSet<_>>(), methods::ALL.iter().map(name).collect());
+}
+
+#[tokio::test]
+async fn reads_outlast_a_frozen_leader_and_writes_are_not_repeated() {
+    check(Failure::Frozen).await;
+}
+
+#[tokio::test]
+async fn every_call_waits_for_the_successor_of_a_killed_leader() {
+    check(Failure::Killed).await;
+}
+
+#[tokio::test]
+async fn a_leader_that_is_briefly_down_fails_no_write() {
+    let secured = Secured::start(3, &[]).await;
+    secured.place(cases::WRITTEN, &[&[2]]).await;
+    let client = secured.grpc(secured.position(1).await, secured.key.client(Role::Operator));
+    let leader = &secured.cluster.brokers[secured.position(2).await];
+    let write =
+        || tokio::spawn(case(methods::PRODUCE, produce(cases::WRITTEN)).expect(client.channel.clone(), None));
+    write().await.unwrap().unwrap();
+    leader.pause().unwrap();
+    let before = write();
+    until(async || describe_cluster(&client).await.nodes.into_iter().find(|it| it.node_id == 2 && !it.up))
+        .await;
+    let during = write();
+    // Long enough for both calls to check on their leader.
+    tokio::time::sleep(std::time::Duration::from_millis(600)).await;
+    leader.go_on().unwrap();
+    assert_eq!([before.await.unwrap(), during.await.unwrap()], [Ok(()), Ok(())]);
+    assert_eq!(client.relaying().fetch(cases::WRITTEN).await.high_watermark, 3);
+}
