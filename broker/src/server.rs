@@ -359,6 +359,8 @@ impl Broker {
         };
         let allowed = secured::check_cluster(&self.config, &self.views.catalog());
         if ready && allowed.is_ok() {
+            let mut format = data_format::DataFormat::new(self.folder.root().to_owned());
+            format.raise(&self.views).await;
             self.life.serve();
             let node = self.views.node().map_or(0, |node| node.0);
             let cluster = self.about.cluster.clone();
@@ -372,7 +374,7 @@ impl Broker {
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
-                () = data_format::watch(root.clone(), &self.views) => {}
+                () = format.watch(&self.views) => {}
                 () = isolation::watch(&self.views) => {}
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}

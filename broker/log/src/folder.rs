@@ -181,15 +181,14 @@ impl Folder {
     }
 }
 
-/// Gives the data directory of a running broker the newest format, durably, so that older releases reject it.
+/// Raises the format of a running broker's data directory, durably, so that older releases reject it.
 ///
 /// # Errors
 /// From the disk.
-pub fn raise_format(root: &Path) -> Result<(), FolderError> {
+pub fn raise_format(root: &Path, format: u32) -> Result<(), FolderError> {
+    assert!(format <= identity::FORMAT, "invariant: a release reads the formats that it writes");
     match Identity::read(root)? {
-        Some(known) if known.format < identity::FORMAT => {
-            Identity { format: identity::FORMAT, ..known }.write(root)
-        }
+        Some(known) if known.format < format => Identity { format, ..known }.write(root),
         _ => Ok(()),
     }
 }

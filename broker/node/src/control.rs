@@ -106,6 +106,8 @@ impl Node {
         let mut takers = control.catalog.takers(|node| !self.shard.down.contains(&node));
         takers.limit = self.options.replica_limit.clone();
         match control.catalog.plan(request, &self.options.defaults, &takers) {
+            // Nothing of it is done, so that the caller can repeat it as a whole.
+            plan if plan.awaits_level() => Err(Refusal::LevelRises),
             Plan::Answer(reply) => Ok(Some(reply)),
             Plan::Propose { command, answered } => {
                 if grows && let Some(partition) = self.partitions.get(&PartitionId::CONTROL) {

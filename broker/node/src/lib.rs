@@ -52,7 +52,7 @@ use caudal_broker_log::Entry;
 use caudal_broker_state::{ReplicaLimit, TopicConfig, TopicDefaults};
 use caudal_proto::peer;
 
-use crate::limits::HAND_OVER_TICKS;
+use crate::limits::{EAGER_ANNOUNCEMENT_TICKS, HAND_OVER_TICKS};
 use control::Control;
 pub use control::Probe;
 pub use election_log::{Cause, Election, Elections, Step};
@@ -333,8 +333,10 @@ impl Node {
             self.partitions.values_mut().for_each(|partition| partition.hold_back(stalled));
             shard.outputs.push_back(Output::DiskStalled(stalled));
         }
-        if shard.is_second() {
+        if shard.is_second() || shard.ticks < EAGER_ANNOUNCEMENT_TICKS {
             self.announce();
+        }
+        if self.shard.is_second() {
             self.look_after_partitions();
             self.tell_reports();
             self.report();

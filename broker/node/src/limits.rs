@@ -42,6 +42,9 @@ pub const EARLY_ANSWER_BYTES_MAX: u64 = PARTITION_UNCOMMITTED_BYTES_MAX / 2;
 /// Ticks in a second.
 pub const SECOND_TICKS: u64 = 10;
 
+/// For this long after its start, a broker announces its address and level with every tick, because requests may wait for them.
+pub const EAGER_ANNOUNCEMENT_TICKS: u64 = 5 * SECOND_TICKS;
+
 /// Bytes of applied entries that a leader keeps in memory for each partition, for followers that are slightly behind.
 pub const RECENT_ENTRIES_BYTES: usize = 2 * 1024 * 1024;
 

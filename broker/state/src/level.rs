@@ -45,9 +45,12 @@ pub const ANNOTATIONS_LEVEL: u32 = 3;
 /// From this level on, users can have keys.
 pub const USER_KEYS_LEVEL: u32 = 3;
 
+/// From this level on, a new cluster starts at the newest level that all its founders support.
+pub(super) const FOUNDING_LEVEL: u32 = 4;
+
 /// The newest level that this release supports, for commands, rounds and snapshots. Each is written with the lowest level that
 /// supports all of it. A higher level than this stops the partition.
-pub const LEVEL: u32 = 3;
+pub const LEVEL: u32 = 4;
 
 #[cfg(test)]
 pub(super) mod fields;

@@ -32,6 +32,11 @@ impl Member {
         !self.draining && !self.removing
     }
 
+    /// Whether its address and level are known. A founder announces them a moment after the cluster is created.
+    pub fn has_announced(&self) -> bool {
+        !self.address.is_empty()
+    }
+
     /// Whether the entry has everything that the broker reports.
     pub fn is(&self, said: &NewMember) -> bool {
         let NewMember { uuid, address, peer_address, rack, level } = said;

@@ -84,6 +84,8 @@ pub enum Request {
         /// Checks the request without changing anything.
         validate_only: bool,
     },
+    /// Activates a format level.
+    UseLevel(u32),
 }
 
 impl Request {
@@ -102,7 +104,8 @@ impl Request {
             | Request::Access(_)
             | Request::CancelMove { .. }
             | Request::Drain { .. }
-            | Request::RemoveNode { .. } => false,
+            | Request::RemoveNode { .. }
+            | Request::UseLevel(_) => false,
         }
     }
 }
@@ -201,6 +204,24 @@ pub enum Plan {
         /// The known part of the answer, which completes the reply of `apply`.
         answered: Answered,
     },
+}
+
+impl Plan {
+    /// Whether a topic of the request was rejected only because a founder has not announced its level yet.
+    pub fn awaits_level(&self) -> bool {
+        fn any<T>(results: &[(String, Result<T, Refusal>)]) -> bool {
+            results.iter().any(|(_, result)| matches!(result, Err(Refusal::LevelRises)))
+        }
+        let known = match self {
+            Plan::Answer(reply) => Some(reply),
+            Plan::Propose { answered, .. } => answered.results.as_ref(),
+        };
+        match known {
+            Some(Reply::CreateTopics(results)) => any(results),
+            Some(Reply::AlterTopics(results)) => any(results),
+            _ => false,
+        }
+    }
 }
 
 /// The part of an answer that is known before the command is applied: refusals, and items that need no change.

@@ -1,7 +1,5 @@
 //! The cleanup policies, changes between them, and what operators see of the cleaning.
 
-use caudal_harness::broker_bin::Broker;
-
 use super::{
     KEPT, TOPIC, describe, read, start, wait_for_cleaning, wait_for_only_copy, wait_until, write,
     write_changes,
@@ -9,13 +7,8 @@ use super::{
 use crate::http::scrape;
 use crate::recover::{done, run};
 
-fn format(broker: &Broker) -> String {
-    let identity = std::fs::read_to_string(broker.data().join("identity")).unwrap();
-    identity.lines().next().unwrap().rsplit(' ').next().unwrap().to_owned()
-}
-
 #[test]
-fn an_existing_topic_can_be_compacted_and_only_then_the_data_format_changes() {
+fn an_existing_topic_can_be_compacted_and_return_to_deletion() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = start(directory.path(), 1, &[("cleanup.policy", "delete")]);
     write_changes(&cluster);
@@ -25,18 +18,16 @@ fn an_existing_topic_can_be_compacted_and_only_then_the_data_format_changes() {
     cluster.brokers[0].restart().unwrap();
     assert_eq!(read(&cluster, &[]).lines().count(), 8);
     assert!(describe(&cluster.brokers[0])["compaction"].is_null());
-    assert_eq!(format(&cluster.brokers[0]), "1");
 
     done(&cluster, &["topic", "alter", TOPIC, "--set", "cleanup.policy=compact"], "");
     wait_for_cleaning(&cluster.brokers[0], 8);
-    assert_eq!(format(&cluster.brokers[0]), "2");
     let kept = format!("{KEPT}7 NULL=keyless\n");
     assert_eq!(read(&cluster, &[]), kept);
 
     done(&cluster, &["topic", "alter", TOPIC, "--set", "cleanup.policy=delete"], "");
     cluster.brokers[0].kill().unwrap();
     cluster.brokers[0].restart().unwrap();
-    assert_eq!((read(&cluster, &[]), format(&cluster.brokers[0])), (kept, "2".to_owned()));
+    assert_eq!(read(&cluster, &[]), kept);
 }
 
 #[test]

@@ -44,6 +44,6 @@ fn acknowledged_users_and_denials_outlive_every_crash() {
     let ann = access.named("ann").expect("a user that was created");
     assert_eq!(["t", "u"].map(|topic| access.decide(ann, None, read(topic)).allows()), [false, true]);
     assert_eq!((access.users().count(), access.rules().all().count()), (1, 2));
-    assert_eq!(catalog.level_in_use(), state::ACCESS_LEVEL, "a release without rules cannot come back");
+    assert_eq!(catalog.level_in_use(), state::LEVEL, "a release without rules cannot come back");
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
 }

@@ -38,7 +38,7 @@ fn a_level_is_used_when_every_broker_knows_it_and_then_no_older_release_takes_pa
     let mut world = three(false);
     world.install(0, NEXT);
     world.install(1, NEXT);
-    assert_eq!(world.level_after_somebody_needs(NEXT), FIRST_LEVEL, "broker 2 does not know it");
+    assert_eq!(world.level_after_somebody_needs(NEXT), LEVEL, "broker 2 does not know it");
     world.install(2, NEXT);
     assert_eq!(catalog(&world.hosts).expect("a leader").level(), NEXT);
     world.install(2, LEVEL);

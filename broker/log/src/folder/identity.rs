@@ -13,8 +13,8 @@ use crate::paths;
 /// The format of a new data directory, which every release reads.
 pub(super) const FIRST_FORMAT: u32 = 1;
 
-/// The format of a data directory that may contain clean files. Releases before 0.3.0 would not see the records in them.
-pub(super) const FORMAT: u32 = 2;
+/// The newest format that this release reads.
+pub(super) const FORMAT: u32 = 3;
 
 /// The largest identity file that is read.
 const BYTES_MAX: u64 = 64 * 1024;

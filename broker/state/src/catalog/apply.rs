@@ -36,7 +36,10 @@ impl Catalog {
                 Reply::InitProducer(Ok((before, 0)))
             }
             Command::Found { members } => {
-                self.found(members, &mut deltas);
+                if self.members.is_empty() {
+                    self.found(members, &mut deltas);
+                    self.founder_announced(&mut deltas);
+                }
                 Reply::Done(Ok(()))
             }
             Command::RegisterNode(member) => match self.check_release(member.level) {
@@ -71,7 +74,7 @@ impl Catalog {
             }
             Command::UseLevel(level) => {
                 self.use_level(level, &mut deltas);
-                Reply::Done(Ok(()))
+                Reply::Done(self.check_level(level))
             }
         };
         if !deltas.is_empty() || self.next_producer != before {

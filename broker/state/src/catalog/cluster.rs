@@ -19,13 +19,11 @@ const CONTROL: &str = "__control";
 
 impl Catalog {
     /// Adds the founders of a cluster. Their positions in the list, from 1, give their numbers and their replicas of the
-    /// control partition. Has no effect if there is a broker already.
+    /// control partition. The catalog has no broker yet.
     pub(super) fn found(&mut self, members: Vec<NewMember>, deltas: &mut Vec<Delta>) {
-        if self.members.is_empty() {
-            self.next_replica = FIRST_CONTROL_REPLICA;
-            for member in members {
-                self.register(member, deltas);
-            }
+        self.next_replica = FIRST_CONTROL_REPLICA;
+        for member in members {
+            self.register(member, deltas);
         }
     }
 
@@ -40,6 +38,7 @@ impl Catalog {
             None => (self.next_node, self.next_replica),
         };
         let (draining, removing) = known.map_or((false, false), |known| (known.draining, known.removing));
+        let is_first_announcement = known.is_some_and(|known| !known.has_announced());
         let NewMember { uuid, address, peer_address, rack, level } = said;
         let member = Member { id, uuid, address, peer_address, rack, level, control, draining, removing };
         if id == self.next_node {
@@ -47,6 +46,9 @@ impl Catalog {
             self.next_replica = ReplicaId(control.0 + 1);
         }
         self.put_member(member, deltas);
+        if is_first_announcement {
+            self.founder_announced(deltas);
+        }
         Registered { node: id, replica: control }
     }
 

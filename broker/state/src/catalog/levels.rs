@@ -3,6 +3,7 @@
 use caudal_broker_base::refusal::Refusal;
 
 use super::{Catalog, Delta};
+use crate::level::FOUNDING_LEVEL;
 use crate::topic_config::{self, ConfigSource, ConfigValue};
 
 impl Catalog {
@@ -19,11 +20,19 @@ impl Catalog {
 
     /// Refuses what needs a higher level than some broker supports, and names that broker.
     pub fn check_level(&self, needed: u32) -> Result<(), Refusal> {
-        match self.members.values().find(|member| member.level < needed) {
-            // A founder announces its level together with its address, a moment after the cluster is created.
-            Some(founder) if founder.address.is_empty() => Err(Refusal::LevelRises),
-            Some(old) => Err(Refusal::OldBroker { node: old.id }),
+        let older = self.members.values().filter(|member| member.level < needed);
+        match older.min_by_key(|member| !member.has_announced()) {
+            Some(old) if old.has_announced() => Err(Refusal::OldBroker { node: old.id }),
+            Some(_) => Err(Refusal::LevelRises),
             None => Ok(()),
+        }
+    }
+
+    /// Called when a founder's level has become known. Until then a founder counts as one of the first level, so this has an
+    /// effect only for the last of them, and only if no broker runs a release that would apply the command without it.
+    pub(super) fn founder_announced(&mut self, deltas: &mut Vec<Delta>) {
+        if self.level() >= FOUNDING_LEVEL {
+            self.use_level(self.level(), deltas);
         }
     }
 

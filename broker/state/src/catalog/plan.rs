@@ -70,6 +70,10 @@ impl Catalog {
                     Err(refusal) => refuse(refusal),
                 }
             }
+            Request::UseLevel(level) if level <= self.level_in_use() => done(),
+            Request::UseLevel(level) => {
+                self.check_level(level).map_or_else(refuse, |()| propose(Command::UseLevel(level)))
+            }
         }
     }
 

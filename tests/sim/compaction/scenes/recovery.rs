@@ -52,8 +52,8 @@ fn a_broker_that_lost_its_meta_log_keeps_its_clean_files() {
 fn a_broker_that_rebuilt_its_catalog_reads_clean_files_and_stops_cleaning() {
     let mut cluster = cluster(1, &[]);
     let [_, newest] = ["key", "key"].map(|key| cluster.put(key));
-    // Enough entries for a snapshot of the catalog that says `compact`.
-    for ms in 1000..1020 {
+    // Enough entries for a snapshot of the catalog that says `compact`, and one after it, which will be lost.
+    for ms in 1000..1021 {
         cluster.alter(&[("delete.retention.ms", &ms.to_string())]);
         cluster.pulses(2);
     }

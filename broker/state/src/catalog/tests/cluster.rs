@@ -41,7 +41,7 @@ fn founders_are_numbered_by_their_places_and_only_once() {
     let mut catalog = Catalog::default();
     let members = vec![said(8, "b:7171"), said(7, "a:7171")];
     let (_, deltas) = catalog.apply(Command::Found { members: members.clone() });
-    assert_eq!(deltas.len(), 2);
+    assert!(matches!(deltas[..], [Delta::Registered(_), Delta::Registered(_), Delta::LevelInUse(LEVEL)]));
     let known: Vec<_> = catalog.members().map(|m| (m.id.0, m.control.0, m.uuid.as_u128())).collect();
     assert_eq!(known, [(1, 1, 8), (2, 2, 7)]);
     let before = catalog.clone();

@@ -115,3 +115,53 @@ fn a_founder_is_not_called_old_before_it_announces_its_level() {
     catalog.apply(Command::RegisterNode(founder("h:7171")));
     assert_eq!(catalog.check_level(2), Err(Refusal::OldBroker { node: NodeId(1) }));
 }
+
+/// A cluster of three, whose first founders have announced these levels.
+fn founded(levels: &[u32]) -> Control {
+    let silent = |uuid| NewMember { address: String::new(), ..known(uuid, 1) };
+    let mut control = Control::with_brokers(0);
+    control.catalog.apply(Command::Found { members: vec![known(1, levels[0]), silent(2), silent(3)] });
+    for (uuid, level) in (2..).zip(&levels[1..]) {
+        control.ask(Request::RegisterNode(known(uuid, *level)));
+    }
+    control
+}
+
+#[test]
+fn a_new_cluster_starts_at_the_newest_level_only_if_every_founder_supports_it() {
+    assert_eq!(founded(&[LEVEL, LEVEL, LEVEL]).catalog.level_in_use(), LEVEL);
+    assert_eq!(founded(&[LEVEL, LEVEL]).catalog.level_in_use(), 1, "the third is not known");
+    for levels in [[3, LEVEL, LEVEL], [LEVEL, 3, LEVEL], [LEVEL, LEVEL, 3], [3, 3, 3]] {
+        assert_eq!(founded(&levels).catalog.level_in_use(), 1, "{levels:?}");
+    }
+}
+
+#[test]
+fn an_upgraded_cluster_activates_the_newest_level_only_on_request() {
+    let mut control = founded(&[3, 3, 3]);
+    for uuid in 1..=3 {
+        let old = Refusal::OldBroker { node: NodeId(uuid as i32) };
+        assert_eq!(control.ask_in_vain(Request::UseLevel(LEVEL)), Reply::Done(Err(old.clone())));
+        assert_eq!(control.catalog.apply(Command::UseLevel(LEVEL)), (Reply::Done(Err(old)), Vec::new()));
+        control.ask(Request::RegisterNode(known(uuid, LEVEL)));
+    }
+    control.ask(Request::RegisterNode(known(4, LEVEL)));
+    control.catalog.apply(Command::Found { members: vec![known(1, LEVEL)] });
+    assert_eq!(control.catalog.level_in_use(), 1);
+    assert_eq!(control.ask(Request::UseLevel(LEVEL)), (Reply::Done(Ok(())), vec![Delta::LevelInUse(LEVEL)]));
+    assert_eq!(control.ask_in_vain(Request::UseLevel(LEVEL)), Reply::Done(Ok(())));
+}
+
+#[test]
+fn a_request_waits_for_a_silent_founder_if_one_of_its_topics_needs_a_level() {
+    let compact = [("cleanup.policy", "compact")];
+    for (second, waits) in [(LEVEL, true), (2, false)] {
+        let mut control = founded(&[LEVEL, second]);
+        let plain = control.new_topic("plain");
+        let compacted = NewTopic { configs: configs(&compact), ..control.new_topic("compacted") };
+        assert!(!control.plan(create(vec![plain.clone()])).awaits_level());
+        assert_eq!(control.plan(create(vec![plain.clone(), compacted])).awaits_level(), waits);
+        control.ask(create(vec![plain]));
+        assert_eq!(control.plan(alter("plain", &compact, &[])).awaits_level(), waits);
+    }
+}
