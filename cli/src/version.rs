@@ -2,6 +2,13 @@
 
 use jiff::Timestamp;
 
+/// What `serve` and `bench` report in a development build, so that nobody takes its speed for the product's.
+pub(crate) fn unoptimised() -> Option<&'static str> {
+    cfg!(debug_assertions).then_some(
+        "this binary is unoptimised; for production and benchmarks, build it with `cargo build --release -p caudal`",
+    )
+}
+
 /// `TIME.SOURCE`. It is valid in the version of a Debian package, where a later build sorts higher.
 pub(crate) fn build((seconds, source): (i64, &str)) -> String {
     let time = Timestamp::from_second(seconds).unwrap_or_default();

@@ -35,7 +35,7 @@ fn the_shell_examples_of_every_guide_succeed() {
 #[test]
 fn the_readme_and_getting_started_work_in_order_and_build_a_cluster_of_three() {
     let readme = fs::read_to_string(in_repository("README.md")).unwrap();
-    let readme = readme.replace("cargo run --release --bin caudal --", "caudal");
+    let readme = readme.replace("cargo run --bin caudal --", "caudal");
     let readme: Vec<_> = readme.lines().filter(|line| !line.starts_with("cargo test")).collect();
     let guide = fs::read_to_string(in_repository("docs/guides").join(GETTING_STARTED)).unwrap();
     let checks = r#"```sh

@@ -54,5 +54,9 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Latency(args) => latency::run(context, args).await,
         Verb::Group(args) => group::run(context, args).await,
         Verb::Queue(args) => queue::run(context, args).await,
+    }?;
+    if let Some(notice) = crate::version::unoptimised() {
+        context.note(&format!("warning: {notice}"));
     }
+    Ok(())
 }

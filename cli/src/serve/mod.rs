@@ -74,6 +74,9 @@ pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Fa
     let log = logging::start(config.log_level, args.log_format.unwrap_or_else(|| config.log_format.into()))?;
     let _flushed = FlushAtEnd(log.clone());
     let stop = signals::listen(log)?;
+    if let Some(notice) = crate::version::unoptimised() {
+        tracing::warn!("{notice}");
+    }
     caudal_broker::api::server::set_build(build);
     let stopped = server::run(config, stop, |ready| {
         // The program that started the broker may not read its stdout. That is no reason to stop.

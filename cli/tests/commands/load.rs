@@ -39,6 +39,8 @@ fn a_named_topic_stays_and_its_own_records_are_no_trouble() {
     assert_eq!((&read["records"], &read["verified"]), (&102.into(), &serde_json::Value::Null));
     let missing = broker.run(&["bench", "produce", "--topic", "nowhere"], b"");
     assert_eq!(missing.code, 1, "{}", missing.stderr);
+    let ran = broker.run(&["bench", "consume", "--topic", "t"], b"");
+    assert_eq!(ran.stderr.matches("unoptimised").count(), usize::from(cfg!(debug_assertions)));
 }
 
 #[test]

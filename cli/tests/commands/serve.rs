@@ -44,6 +44,8 @@ fn a_first_start_and_a_first_topic_are_told_in_three_lines() {
     while told.last().is_none_or(|line: &String| !line.contains("greetings:")) {
         told.push(log.next().expect("a line of the new topic"));
     }
+    let notices = told.iter().filter(|line| line.contains("unoptimised")).count();
+    assert_eq!(notices, usize::from(cfg!(debug_assertions)), "{told:#?}");
     // Warnings about the machine: a low limit for open files, or little free disk space.
     told.retain(|line| !line.contains(" WARN "));
     assert_eq!(told.len(), 3, "{told:#?}");
