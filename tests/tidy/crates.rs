@@ -7,7 +7,7 @@ use crate::source::Source;
 /// The broker's layers, from the bottom: each may depend on those before it.
 const LAYERS: [&str; 8] = ["base", "fs", "log", "queues", "state", "node", "runtime", "api"];
 
-/// The largest crate, in lines of Rust: an edit compiles all of it again.
+/// The largest crate, in lines of Rust without tests: an edit compiles all of it again.
 const CRATE_LINES_MAX: usize = 20_000;
 
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
@@ -65,7 +65,7 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
             }
         }
         let own = sources.iter().filter(|s| s.is_rust() && s.path.starts_with(&format!("{folder}/src/")));
-        let lines: usize = own.map(|s| s.text.lines().count()).sum();
+        let lines: usize = own.map(product_lines).sum();
         if lines > CRATE_LINES_MAX {
             found.push(format!(
                 "{folder}: {lines} lines are more than the {CRATE_LINES_MAX} of one crate: split it"
@@ -82,6 +82,14 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
         }
     }
     found
+}
+
+/// The lines of a file before its module of tests; 0 if it has only tests.
+fn product_lines(source: &Source) -> usize {
+    if source.path.contains("/tests/") || source.path.ends_with("tests.rs") {
+        return 0;
+    }
+    source.text.split("#[cfg(test)]\nmod tests {").next().map_or(0, |product| product.lines().count())
 }
 
 /// The workspace crates in a manifest's tables of dependencies, each with whether only tests use it.
@@ -115,8 +123,16 @@ fn the_rules_can_be_broken() {
     assert_eq!(broken(state, "[dependencies]\ncaudal-broker-log.workspace = true"), 0);
     assert_eq!(broken(state, "[dev-dependencies]\ncaudal-broker-node.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);
-    let large = Source::new("broker/state/src/a.rs", &"\n".repeat(CRATE_LINES_MAX + 1));
-    assert_eq!(breaches(&[Source::new(state, ""), large]).len(), 1);
+    for (file, start, found) in [
+        ("a.rs", "#[cfg(test)]\nmod tests;", 1),
+        ("a.rs", "#[cfg(test)]\nmod tests {", 0),
+        ("a/tests.rs", "", 0),
+        ("tests/a.rs", "", 0),
+    ] {
+        let text = start.to_owned() + &"\n".repeat(CRATE_LINES_MAX + 1);
+        let large = Source::new(&format!("broker/state/src/{file}"), &text);
+        assert_eq!(breaches(&[Source::new(state, ""), large]).len(), found, "{file}");
+    }
     assert_eq!(broken("lake/table/Cargo.toml", "[dev-dependencies]\ncaudal-broker.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-lake-table = { path = \"x\" }"), 1);
     assert_eq!(broken("spare/Cargo.toml", "[package]"), 1);
