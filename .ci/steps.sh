@@ -6,8 +6,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 DEBIAN_FRONTEND=noninteractive PYTHONDONTWRITEBYTECODE=1
 # The same cases of property tests each time: a change is judged by itself.
 export PROPTEST_RNG_SEED=1
-# Without backtraces a failed test's message stands near the end of the output, and line tables are not needed.
-export RUST_BACKTRACE=0 CARGO_PROFILE_DEV_DEBUG=0
+# Without backtraces a failed test's message stands near the end of the output.
+export RUST_BACKTRACE=0
 # Most of the slow tests wait for elections and timeouts, so twice as many run at once as there are cores.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 export PATH="${CARGO_HOME:-$HOME/.cargo}/bin:$PATH"
