@@ -18,7 +18,7 @@ pub(crate) fn missing_paths(sources: &[Source]) -> Vec<String> {
     // The frozen files of releases name pages where they were then.
     let is_exempt = |path: &str| path.starts_with("tests/tidy") || path.starts_with("tests/compat/releases/");
     for source in sources.iter().filter(|s| !is_exempt(&s.path)) {
-        let document = source.path == "README.md" || source.path == "CHANGELOG.md" || in_docs(source);
+        let document = (source.path.ends_with(".md") && !source.path.contains('/')) || in_docs(source);
         for (at, line) in source.text.lines().enumerate() {
             let mut names = if document { ticked(line) } else { Vec::new() };
             names.extend(if document { linked(line) } else { pages(line) });
