@@ -6,6 +6,7 @@ mod annotations;
 mod cluster;
 mod credentials;
 mod export;
+mod format_level;
 mod group_state;
 mod group_wire;
 mod groups;
@@ -28,6 +29,7 @@ pub use cluster::{
 };
 pub use credentials::Credential;
 pub use export::{ExportedBatches, TopicExport};
+pub use format_level::FormatLevel;
 pub use group_state::{
     CommittedOffset, DeletedGroup, GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember,
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,

@@ -67,7 +67,7 @@ pub use admin::{
     TransactionState, User, UserBuilder, UserKey,
 };
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use admin::{ExportedBatches, TopicExport};
+pub use admin::{ExportedBatches, FormatLevel, TopicExport};
 pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
     QueueList, QueueOffset, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,

@@ -46,8 +46,11 @@ pub const FETCH_WAIT_MS_MAX: u32 = 60_000;
 /// How long the creation of a topic waits for the leaders of its partitions.
 pub const CREATE_WAIT_MS: u64 = 5_000;
 
-/// How long a change of topics waits for the cluster to use the command level that it needs.
-pub const LEVEL_WAIT_MS: u64 = 1_000;
+/// How long a request waits for the cluster to activate the format level that it needs.
+pub const LEVEL_WAIT_MS: u64 = 10_000;
+
+/// The pause between the attempts of such a request.
+pub const LEVEL_CHECK_MS: u64 = 25;
 
 /// A response names at most one more invalid record for this many bytes of a batch, so that a small compressed batch cannot cause
 /// a large response.

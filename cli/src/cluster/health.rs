@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_client::{Admin, ClusterState, ErrorKind, PartitionState, ReplicaState};
+use caudal_client::{Admin, ClusterState, ErrorKind, FormatLevel, PartitionState, ReplicaState};
 use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
 use caudal_proto::v1;
@@ -16,6 +16,9 @@ use crate::table::Table;
 
 /// The time between two checks. Only problems that both have found are reported.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+
+/// The first format level that `caudal cluster upgrade` can activate.
+const UPGRADE_LEVEL: u32 = 4;
 
 const EXAMPLES: &str = "Examples:
   caudal cluster health
@@ -44,7 +47,8 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         (cluster, partitions, problems) = look(&admin).await?;
         keep_lasting(&before, &mut problems);
     }
-    let (warnings, problems) = without_harm(problems);
+    let (mut warnings, problems) = without_harm(problems);
+    warnings.extend(admin.format_level().await?.and_then(inactive_level));
     let count = problems.len() as u64;
     for Problem { kind, subject, text } in warnings.iter().filter(|_| !context.json) {
         context.note(&format!("warning: {kind}: {subject}: {text}"));
@@ -69,6 +73,16 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         0 => Ok(()),
         _ => Err(Failure::refused(format!("the cluster is unhealthy: {}", counted(count, "problem")))),
     }
+}
+
+/// Brokers do not report this, because the CLI of an older release would take an unknown kind for a problem.
+fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<Problem> {
+    let text = format!(
+        "it uses format level {active}, and every broker supports {supported}: once you no longer need to \
+         downgrade, run `caudal cluster upgrade`"
+    );
+    (active < supported && supported >= UPGRADE_LEVEL)
+        .then(|| health::problem("format-level", "the cluster".to_owned(), text))
 }
 
 /// Keeps only problems that were also found before. There may be thousands while a large topic gets its leaders.

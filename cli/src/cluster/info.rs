@@ -23,6 +23,7 @@ struct Document {
     nodes_up: usize,
     partitions: usize,
     answered_by: i32,
+    format_level: Option<u32>,
 }
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
@@ -36,6 +37,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         control_leader: state.control_leader,
         partitions,
         answered_by: state.node_id,
+        format_level: admin.format_level().await?.map(|level| level.active),
     };
     if context.json {
         return context.print_json(&document);
@@ -46,6 +48,9 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     table.row(["controller".to_owned(), leader]);
     table.row(["nodes".to_owned(), format!("{} ({} up)", document.nodes, document.nodes_up)]);
     table.row(["partitions".to_owned(), document.partitions.to_string()]);
+    if let Some(level) = document.format_level {
+        table.row(["format level".to_owned(), level.to_string()]);
+    }
     table.row(["reported by node".to_owned(), document.answered_by.to_string()]);
     context.print_table(&table)
 }

@@ -11,6 +11,7 @@ mod recover;
 mod recover_all;
 mod scrub;
 mod topic_partition;
+mod upgrade;
 
 use clap::Subcommand;
 
@@ -59,6 +60,7 @@ enum Verb {
     Recover(recover::Args),
     Rebuild(rebuild::Args),
     Scrub(scrub::Args),
+    Upgrade(upgrade::Args),
 }
 
 /// Runs one of the commands.
@@ -80,5 +82,6 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::Recover(args) => recover::run(context, args).await,
         Verb::Rebuild(args) => rebuild::run(context, args),
         Verb::Scrub(args) => scrub::run(context, args).await,
+        Verb::Upgrade(args) => upgrade::run(context, args).await,
     }
 }

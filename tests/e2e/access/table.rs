@@ -186,7 +186,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let looks =
         "ListProblems Scrub ListUsers ListUserKeys ListRules ExplainAccess DescribeSecurity".split(' ');
     let changes =
-        "DrainNode RemoveNode CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
+        "DrainNode RemoveNode UpgradeCluster CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
             .split(' ');
     let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![

@@ -36,8 +36,8 @@ impl RequestContext {
         &self,
         request: v1::CreateUserKeyRequest,
     ) -> Result<v1::CreateUserKeyResponse, Failed> {
-        let allowed = check_change(self)?;
-        self.views.catalog().check_level(USER_KEYS_LEVEL)?;
+        let allowed = check_change(self).await?;
+        self.require_level(USER_KEYS_LEVEL).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER_KEY, &request).await?
         {
             return Ok(response);
@@ -83,8 +83,8 @@ impl RequestContext {
         &self,
         request: v1::RevokeUserKeyRequest,
     ) -> Result<v1::RevokeUserKeyResponse, Failed> {
-        let allowed = check_change(self)?;
-        self.views.catalog().check_level(USER_KEYS_LEVEL)?;
+        let allowed = check_change(self).await?;
+        self.require_level(USER_KEYS_LEVEL).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::REVOKE_USER_KEY, &request).await?
         {
             return Ok(response);

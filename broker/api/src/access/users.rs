@@ -63,7 +63,7 @@ impl RequestContext {
         &self,
         mut request: v1::CreateUserRequest,
     ) -> Result<v1::CreateUserResponse, Failed> {
-        let allowed = check_change(self)?;
+        let allowed = check_change(self).await?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::CREATE_USER, &request).await? {
             return Ok(response);
@@ -86,7 +86,7 @@ impl RequestContext {
         &self,
         mut request: v1::AlterUserRequest,
     ) -> Result<v1::AlterUserResponse, Failed> {
-        let allowed = check_change(self)?;
+        let allowed = check_change(self).await?;
         derive(self, &request.name, request.change.get_or_insert_default()).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::ALTER_USER, &request).await? {
             return Ok(response);
@@ -102,7 +102,7 @@ impl RequestContext {
         &self,
         request: v1::DeleteUserRequest,
     ) -> Result<v1::DeleteUserResponse, Failed> {
-        let allowed = check_change(self)?;
+        let allowed = check_change(self).await?;
         if let Some(response) = self.forward(PartitionId::CONTROL, methods::DELETE_USER, &request).await? {
             return Ok(response);
         }
@@ -137,9 +137,9 @@ fn check(context: &RequestContext) -> Result<Allowed, Refusal> {
 }
 
 /// As [`RequestContext::users_and_acls`] for a change, which every broker must understand.
-pub(super) fn check_change(context: &RequestContext) -> Result<Allowed, Refusal> {
+pub(super) async fn check_change(context: &RequestContext) -> Result<Allowed, Refusal> {
     let allowed = check(context)?;
-    context.views.catalog().check_level(ACCESS_LEVEL).map(|()| allowed)
+    context.require_level(ACCESS_LEVEL).await.map(|()| allowed)
 }
 
 /// Commits a change, and waits for the brokers that are up: what a client does next meets it on each of them.

@@ -1,6 +1,5 @@
 //! Sends requests to the control partition, which this broker leads, and records what they changed in the audit trail.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::NodeId;
@@ -12,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::RequestContext;
 use crate::access::check::Allowed;
-use crate::limits::{ACCESS_APPLIED_WAIT_MS, LEVEL_WAIT_MS};
+use crate::limits::ACCESS_APPLIED_WAIT_MS;
 
 /// The pause before a broker is asked again whether it has applied a change.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
@@ -28,28 +27,10 @@ pub(crate) async fn decide(
     asked: Request,
 ) -> Result<Reply, Refusal> {
     let deciding = context.audited(|context| async move {
-        let reply = at_its_level(&context, allowed, &asked).await?;
+        let reply = context.call_controller(allowed, &asked).await?;
         Ok((changes(&asked, &reply), reply))
     });
     deciding.await
-}
-
-async fn at_its_level(context: &RequestContext, allowed: Allowed, asked: &Request) -> Result<Reply, Refusal> {
-    let (clock, mut changes) = (context.clock, context.views.changes());
-    let until_us = clock.micros() + 1000 * LEVEL_WAIT_MS;
-    loop {
-        let before = context.views.catalog();
-        let answer = context.shards.with(allowed).control(asked.clone()).await;
-        let left = Duration::from_micros(until_us.saturating_sub(clock.micros()));
-        if answer != Err(Refusal::LevelRises) || left.is_zero() {
-            return answer;
-        }
-        // While another command of the leader's own is under way, the level is brought into use by the next try.
-        let applied = changes.wait_for(|_| !Arc::ptr_eq(&context.views.catalog(), &before));
-        if !timeout(left, applied).await.is_ok_and(|applied| applied.is_ok()) {
-            return answer;
-        }
-    }
 }
 
 /// Waits until the live brokers have applied this revision of the catalog, so that a client sees its change on each of them.
@@ -111,6 +92,7 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
         (Request::RemoveNode { node, validate_only: false }, Reply::Done(Ok(()))) => {
             vec![format!("removed node {node}")]
         }
+        (Request::UseLevel(level), Reply::Done(Ok(()))) => vec![format!("activated format level {level}")],
         (Request::Access(change), Reply::Access(Ok(_))) => match &**change {
             AccessChange::CreateUser { name, change, .. } => {
                 vec![format!("created user {name:?}: {}", of_user(change))]

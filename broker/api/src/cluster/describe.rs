@@ -43,6 +43,8 @@ impl RequestContext {
             control_leader: self.views.leader(PartitionId::CONTROL).0.map(|node| node.0),
             node_id: self.node(),
             nodes: self.views.catalog().members().map(|member| node(self, member)).collect(),
+            format_level: self.views.catalog().level_in_use(),
+            supported_format_level: self.views.catalog().level(),
         }
     }
 

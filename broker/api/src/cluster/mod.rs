@@ -2,6 +2,7 @@
 
 pub(crate) mod control;
 mod describe;
+mod levels;
 mod lost_offsets;
 pub(crate) mod members;
 mod moves;

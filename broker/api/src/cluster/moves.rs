@@ -15,7 +15,7 @@ use crate::topics::locate;
 ///
 /// # Errors
 /// What it refuses.
-async fn decide(context: &RequestContext, request: ControlRequest) -> Result<(), Refusal> {
+pub(super) async fn decide(context: &RequestContext, request: ControlRequest) -> Result<(), Refusal> {
     match control::decide(context, context.on_cluster()?, request).await? {
         Reply::Done(done) => done,
         _ => Err(mismatched_reply()),
@@ -29,7 +29,7 @@ impl RequestContext {
     /// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
     pub async fn move_partition(&self, request: v1::MovePartitionRequest) -> Result<(), Failed> {
         if request.bytes_per_second.is_some() {
-            self.views.catalog().check_level(MOVE_RATE_LEVEL)?;
+            self.require_level(MOVE_RATE_LEVEL).await?;
         }
         if self.forward(PartitionId::CONTROL, methods::MOVE_PARTITION, &request).await?.is_some() {
             return Ok(());

@@ -53,11 +53,11 @@ impl RequestContext {
             Some(change) => {
                 let change = [format!("{change} group {:?}", group.as_str())];
                 Box::pin(self.audited(|context| async move {
-                    Ok((change, context.shards.with(allowed).group(home, request).await?))
+                    Ok((change, context.call_coordinator(allowed, home, request).await?))
                 }))
                 .await
             }
-            None => self.shards.with(allowed).group(home, request).await,
+            None => self.call_coordinator(allowed, home, request).await,
         };
         let mut reply = reply.map_err(|refusal| locate::addressed(&self.views, refusal))?;
         if reads_offsets && let GroupReply::Offsets(offsets) = &mut reply {

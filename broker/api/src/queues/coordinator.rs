@@ -155,7 +155,7 @@ impl RequestContext {
         if is_lease(&request) {
             self.queues.feeders.keep_feeding(self, &request.queue);
         }
-        let reply = self.shards.with(allowed).group(home, GroupRequest::Queue(Box::new(request))).await?;
+        let reply = self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await?;
         let GroupReply::Queue(mut response) = reply else { return Err(mismatched_reply()) };
         for status in &mut response.statuses {
             self.queues.feeders.report(status);

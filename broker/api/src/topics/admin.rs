@@ -45,7 +45,7 @@ impl RequestContext {
             }
             if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
                 // An older leader would ignore the placements.
-                self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
+                self.require_level(PLACEMENT_CHOSEN_LEVEL).await?;
             }
             let mut call = methods::CREATE_TOPICS.call(request.clone());
             call.is_repeatable |= request.if_not_exists;
@@ -176,10 +176,10 @@ impl RequestContext {
         Box::pin(async move {
             if request.from.is_some() {
                 // An older leader would ignore it.
-                self.views.catalog().check_level(GROWTH_CHECKED_LEVEL)?;
+                self.require_level(GROWTH_CHECKED_LEVEL).await?;
             }
             if !request.placements.is_empty() {
-                self.views.catalog().check_level(PLACEMENT_CHOSEN_LEVEL)?;
+                self.require_level(PLACEMENT_CHOSEN_LEVEL).await?;
             }
             if let Some(response) =
                 self.forward(PartitionId::CONTROL, methods::ADD_PARTITIONS, &request).await?

@@ -46,7 +46,7 @@ impl RequestContext {
         Box::pin(async move {
             let context = &self.needing(Needs::Topic(Operation::AlterConfigs));
             let allowed = context.on_topic(&request.name)?;
-            context.views.catalog().check_level(ANNOTATIONS_LEVEL)?;
+            context.require_level(ANNOTATIONS_LEVEL).await?;
             let mut call = methods::ANNOTATE_TOPIC.call(request.clone());
             // A repeated comparison would fail because of its own change.
             call.is_repeatable = request.expected.is_empty();

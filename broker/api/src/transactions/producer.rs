@@ -206,7 +206,7 @@ impl RequestContext {
         request: TransactionRequest,
     ) -> Result<TransactionReply, Refusal> {
         let home = self.coordinator_partition(name)?;
-        match self.shards.with(allowed).group(home, GroupRequest::Transaction(request)).await {
+        match self.call_coordinator(allowed, home, GroupRequest::Transaction(request)).await {
             Ok(GroupReply::Transaction(reply)) => Ok(reply),
             Ok(_) => Err(mismatched_reply()),
             Err(refusal) => Err(locate::addressed(&self.views, refusal)),

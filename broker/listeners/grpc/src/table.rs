@@ -91,6 +91,7 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(SKIP_LOST_OFFSETS, Cluster(Alter), async |api, it| api.skip_lost_offsets(it).await),
         unary(DRAIN_NODE, Cluster(Alter), async |api, it| api.drain_node(it).await.map(empty)),
         unary(REMOVE_NODE, Cluster(Alter), async |api, it| api.remove_node(it).await.map(empty)),
+        unary(UPGRADE_CLUSTER, Cluster(Alter), async |api, it| api.upgrade_cluster(it).await),
         // Users and ACLs.
         stream(AUTHENTICATE, Nothing, access::authenticate),
         unary(CREATE_USER, Access(Alter), async |api, it| api.create_user(it).await),

@@ -105,6 +105,7 @@ fn on_the_cluster() -> Vec<Case> {
             .rejected(Reason::UnknownNode),
         case(CANCEL_MOVE, with!(v1::CancelMoveRequest { topic: READ })).rejected(Reason::NoMove),
         case(TRANSFER_LEADER, transfer).rejected(Reason::InvalidArgument),
+        case(UPGRADE_CLUSTER, Default::default()),
         case(DRAIN_NODE, with!(v1::DrainNodeRequest { node_id: 1 })),
         case(REMOVE_NODE, with!(v1::RemoveNodeRequest { node_id: 9 })).rejected(Reason::UnknownNode),
         case(RECOVER_PARTITION, recovery).rejected(Reason::UnknownTopic),

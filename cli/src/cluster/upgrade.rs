@@ -1,0 +1,56 @@
+//! `caudal cluster upgrade`.
+
+use caudal_client::FormatLevel;
+use serde::Serialize;
+
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::table::Table;
+
+const EXAMPLES: &str = "Examples:
+  caudal cluster upgrade --dry-run
+  caudal cluster upgrade --yes";
+
+/// Activate the newest format level after all brokers have been upgraded; this rules out a downgrade
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// Only check that every broker supports the level
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Serialize)]
+struct Document {
+    previous_format_level: u32,
+    format_level: u32,
+    dry_run: bool,
+}
+
+pub(super) async fn run(context: &Context, Args { dry_run, yes }: Args) -> Result<(), Failure> {
+    let admin = context.connect().await?.admin();
+    let FormatLevel { active, supported, .. } = admin.upgrade_cluster(true).await?;
+    let outcome = if active == supported {
+        format!("format level {active} is already active")
+    } else if dry_run {
+        format!("would raise the format level from {active} to {supported}")
+    } else {
+        confirm(&format!("activate format level {supported}, after which no broker can be downgraded"), yes)?;
+        admin.upgrade_cluster(false).await?;
+        format!("raised the format level from {active} to {supported}")
+    };
+    if context.json {
+        return context.print_json(&Document {
+            previous_format_level: active,
+            format_level: supported,
+            dry_run,
+        });
+    }
+    let mut table = Table::facts();
+    table.row([outcome]);
+    context.print_table(&table)
+}

@@ -1,0 +1,39 @@
+//! The format level: the version of the metadata that brokers replicate.
+
+use caudal_proto::{methods, v1 as wire};
+
+use crate::admin::Admin;
+use crate::error::Error;
+
+/// The format level of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FormatLevel {
+    /// The level in use. Brokers cannot be downgraded to a release without it.
+    pub active: u32,
+    /// The newest level that every broker supports.
+    pub supported: u32,
+}
+
+impl Admin {
+    /// The cluster's format level; `None` if the broker that responds is older than release 0.4.0.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn format_level(&self) -> Result<Option<FormatLevel>, Error> {
+        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
+        let (active, supported) = (cluster.format_level, cluster.supported_format_level);
+        Ok((active > 0).then_some(FormatLevel { active, supported }))
+    }
+
+    /// Activates the supported format level, which cannot be undone, and returns the levels as they were before. With
+    /// `validate_only`, only checks whether that is possible.
+    ///
+    /// # Errors
+    /// `Unsupported` while a broker runs an older release; or the call failed.
+    pub async fn upgrade_cluster(&self, validate_only: bool) -> Result<FormatLevel, Error> {
+        let request = wire::UpgradeClusterRequest { validate_only };
+        let response = self.client().call(methods::UPGRADE_CLUSTER, request).await?;
+        Ok(FormatLevel { active: response.previous_format_level, supported: response.format_level })
+    }
+}
