@@ -96,3 +96,25 @@ async fn an_upgraded_cluster_activates_the_newest_level_only_by_command() {
         assert!(level(&brokers.all[0]) == 4 && !is_reminded(&brokers.all[0]));
     }
 }
+
+#[tokio::test]
+async fn the_command_is_rejected_while_a_broker_is_down_and_may_be_rolling_back() {
+    let directory = tempfile::tempdir().unwrap();
+    releases::all()[0].unpack(directory.path(), Kind::Three.name());
+    let mut brokers = Brokers::start(directory.path(), Kind::Three, &[]);
+    let address = brokers.all[0].address().to_owned();
+    let upgrade = |flag| caudal(&address, &["cluster", "upgrade", flag], b"").unwrap();
+    until("every broker supports the level", || upgrade("--dry-run").status.success()).await;
+
+    brokers.all[2].kill().unwrap();
+    until("the rejection names the broker", || {
+        let output = upgrade("--yes");
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stderr).contains("node 3: cannot confirm its release")
+    })
+    .await;
+
+    brokers.all[2].restart().unwrap();
+    until("the command succeeds", || upgrade("--yes").status.success()).await;
+    until("every broker uses the level", || brokers.all.iter().all(has_newest_format)).await;
+}

@@ -48,7 +48,9 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         keep_lasting(&before, &mut problems);
     }
     let (mut warnings, problems) = without_harm(problems);
-    warnings.extend(admin.format_level().await?.and_then(inactive_level));
+    if cluster.nodes.iter().all(|node| node.up) {
+        warnings.extend(admin.format_level().await?.and_then(inactive_level));
+    }
     let count = problems.len() as u64;
     for Problem { kind, subject, text } in warnings.iter().filter(|_| !context.json) {
         context.note(&format!("warning: {kind}: {subject}: {text}"));
@@ -78,11 +80,11 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
 /// Brokers do not report this, because the CLI of an older release would take an unknown kind for a problem.
 fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<Problem> {
     let text = format!(
-        "it uses format level {active}, and every broker supports {supported}: once you no longer need to \
+        "level {active} is active, and every broker supports {supported}: once you no longer need to \
          downgrade, run `caudal cluster upgrade`"
     );
     (active < supported && supported >= UPGRADE_LEVEL)
-        .then(|| health::problem("format-level", "the cluster".to_owned(), text))
+        .then(|| health::problem("format-level", "cluster".to_owned(), text))
 }
 
 /// Keeps only problems that were also found before. There may be thousands while a large topic gets its leaders.

@@ -7,7 +7,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_runtime::process::{self, DiskReading};
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{Member, PartitionPlacement, Topic};
+use caudal_broker_state::{LEVEL, Member, PartitionPlacement, Topic};
 use caudal_proto::peer::{PartitionStatus, Voters};
 use caudal_proto::v1;
 
@@ -44,7 +44,7 @@ impl RequestContext {
             node_id: self.node(),
             nodes: self.views.catalog().members().map(|member| node(self, member)).collect(),
             format_level: self.views.catalog().level_in_use(),
-            supported_format_level: self.views.catalog().level(),
+            supported_format_level: self.views.catalog().level().min(LEVEL),
         }
     }
 

@@ -19,7 +19,7 @@ impl RequestContext {
     /// Activates the newest format level of this release, and waits until the live brokers use it.
     ///
     /// # Errors
-    /// A broker runs an older release, or there is no controller.
+    /// A broker runs an older release or does not respond, or there is no controller.
     pub async fn upgrade_cluster(
         &self,
         request: v1::UpgradeClusterRequest,
@@ -31,12 +31,36 @@ impl RequestContext {
             return Ok(response);
         }
         let previous_format_level = self.views.catalog().level_in_use();
+        if previous_format_level < LEVEL {
+            self.confirm_releases().await?;
+        }
         if !request.validate_only && previous_format_level < LEVEL {
             moves::decide(self, Request::UseLevel(LEVEL)).await?;
             self.wait_for_level(|| self.views.catalog().level_in_use() >= LEVEL).await?;
             control::wait_for_brokers(self, self.views.catalog().revision()).await;
         }
         Ok(v1::UpgradeClusterResponse { previous_format_level, format_level: LEVEL })
+    }
+
+    /// Asks each broker, because the catalog learns of a downgrade only after the broker has started.
+    async fn confirm_releases(&self) -> Result<(), Refusal> {
+        let request = v1::DescribeClusterRequest {};
+        for (node, response) in
+            self.query_others(methods::DESCRIBE_CLUSTER, &request, |it| !it.removing).await
+        {
+            let unknown = |failed| Refusal::InvalidArgument {
+                field: format!("node {node}"),
+                why: format!(
+                    "cannot confirm its release, because {}: try again when it runs, or remove it with \
+                     `caudal cluster remove {node}` if it will not return",
+                    self.why_missing(node, &failed)
+                ),
+            };
+            if response.map_err(unknown)?.supported_format_level < LEVEL {
+                return Err(Refusal::OldBroker { node });
+            }
+        }
+        Ok(())
     }
 
     /// Checks that every broker supports a level. Call it before forwarding a request whose fields an older leader would ignore.
