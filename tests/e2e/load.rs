@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use caudal_harness::broker_bin::{binary, caudal};
 use caudal_harness::history_text::TextHistory;
+use caudal_harness::suite::size;
 
 /// The topic that is written to.
 pub(crate) const TOPIC: &str = "kills";
@@ -65,6 +66,7 @@ impl Writer {
         let stdout = child.stdout.take().expect("stdout is piped");
         let feed = std::thread::spawn({
             let (stop, history) = (stop.clone(), history.clone());
+            let burst = size(5, 20);
             move || {
                 for place in 0_u64.. {
                     if stop.load(Ordering::Relaxed) {
@@ -78,7 +80,7 @@ impl Writer {
                     if writeln!(stdin, "{value}").is_err() {
                         return;
                     }
-                    if place % 20 == 0 {
+                    if place % burst == 0 {
                         pause(2);
                     }
                 }
