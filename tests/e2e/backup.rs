@@ -1,7 +1,11 @@
 //! `caudal backup` with real processes: what is restored equals what was backed up.
 
 mod bad_input;
+mod conflicts;
 mod incremental;
+mod model;
+mod point_in_time;
+mod positions;
 mod queues;
 mod users;
 
@@ -11,7 +15,7 @@ use std::time::Duration;
 
 use caudal_client::{Client, NewRecord, TransactionalProducer};
 use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::PATIENCE;
+use caudal_harness::wait::{PATIENCE, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -53,6 +57,21 @@ impl Site {
     #[track_caller]
     fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()
+    }
+
+    /// The warnings of a command that succeeds, one per line.
+    #[track_caller]
+    fn warnings(&self, line: &str) -> String {
+        let warnings = self.json(line)["warnings"].take();
+        Vec::from_iter(warnings.as_array().unwrap().iter().map(|it| it.as_str().unwrap())).join("\n")
+    }
+
+    /// The broker's time. Everything that happens afterwards has a later one.
+    async fn now_ms(&self) -> i64 {
+        let probe = self.client().await.admin().new_queue("clock").share_group(true).validate_only(true);
+        let now_ms = probe.create().await.unwrap().created_ms;
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        now_ms
     }
 
     #[track_caller]
@@ -125,6 +144,33 @@ impl Directory {
 
     fn path(&self) -> PathBuf {
         self.0.path().join("backup")
+    }
+
+    /// Removes the fields that release 0.3 did not write from all manifests.
+    fn rewrite_as_release_0_3(&self) {
+        fn strip(value: &mut Value) {
+            let added = [
+                "all_topics",
+                "positions",
+                "warnings",
+                "high_watermarks",
+                "committed_ms",
+                "push_url_omitted",
+            ];
+            if let Some(object) = value.as_object_mut() {
+                object.retain(|key, _| !added.contains(&key.as_str()));
+                object.values_mut().for_each(strip);
+            }
+            value.as_array_mut().into_iter().flatten().for_each(strip);
+        }
+        for path in crate::compaction::files(&self.path().join("manifests"), "json") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            let mut manifest = serde_json::from_str(text.lines().nth(1).unwrap()).unwrap();
+            strip(&mut manifest);
+            let body = format!("{manifest}\n");
+            let seal = json!({"format": 1, "crc32c": caudal_proto::checksum::crc32c(body.as_bytes())});
+            std::fs::write(path, format!("{seal}\n{body}")).unwrap();
+        }
     }
 }
 

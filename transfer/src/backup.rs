@@ -4,14 +4,19 @@
 //! partition. The files are the only record of progress; a run's manifest names the copy of each partition, and its end.
 
 mod access;
+mod boundary;
 mod create;
 mod cursor;
 mod directory;
 mod error;
+mod extent;
 mod files;
+mod groups;
+mod history;
 mod limits;
 mod manifest;
 mod partition;
+mod positions;
 mod queues;
 mod reader;
 mod replay;
@@ -20,9 +25,10 @@ mod rewind;
 mod verify;
 mod writer;
 
-pub use create::{CreateOptions, Created, Users, create};
+pub use create::{CreateOptions, Created, create};
 pub use directory::Backup;
 pub use error::{Damage, Error};
+pub use history::{History, Until};
 pub use manifest::{Manifest, Partition, Topic};
 pub use restore::{Queues, Restore, RestoreOptions, RestoredTopic, Summary};
 pub use verify::{Verified, verify};

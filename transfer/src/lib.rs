@@ -4,3 +4,4 @@ pub mod backup;
 pub mod import;
 pub mod migrate;
 mod tasks;
+mod transactions;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use caudal_transfer::backup::{self, CreateOptions, Created, Users};
+use caudal_transfer::backup::{self, CreateOptions, Created};
 use serde::Serialize;
 
 use super::list::{Run, table};
@@ -36,9 +36,12 @@ pub(crate) struct Args {
     /// Omit users and ACLs
     #[arg(long)]
     no_users: bool,
-    /// Omit the users' password hashes and keys
+    /// Omit the users' password hashes and keys, and the URLs of push subscriptions
     #[arg(long)]
     no_credentials: bool,
+    /// Copy all records again, so that pruning the earlier runs frees what compaction has removed
+    #[arg(long)]
+    full: bool,
     /// How long to wait for transactions that are open when the run begins
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
     wait: Duration,
@@ -59,11 +62,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         |pattern| Failure::refused(format!("no topic matches {pattern:?}: see `caudal topic list`"));
     let options = CreateOptions {
         topics: args.selection.apply(names).map_err(unmatched)?,
-        users: match (args.no_users, args.no_credentials) {
-            (true, _) => Users::None,
-            (false, true) => Users::WithoutCredentials,
-            (false, false) => Users::All,
-        },
+        users: !args.no_users,
+        credentials: !args.no_credentials,
+        full: args.full,
         groups: !args.no_groups,
         wait: args.wait,
         now_ms: clock::wall_ms(),

@@ -1,16 +1,18 @@
 //! `caudal backup restore`.
 
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use caudal_transfer::backup::{Backup, Manifest, Queues, Restore, RestoreOptions, Summary};
+use caudal_transfer::backup::{Backup, History, Queues, Restore, RestoreOptions, Summary, Until};
 use serde::Serialize;
 
 use super::{Selection, warn};
 use crate::bench::Progress;
-use crate::context::Context;
+use crate::confirm::confirm;
+use crate::context::{Context, tell};
 use crate::counted::counted;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -40,7 +42,7 @@ pub(crate) struct Args {
     /// Restore this run [default: the latest]
     #[arg(long, value_name = "N")]
     run: Option<u64>,
-    /// End each partition before its first record with a later timestamp
+    /// Restore the records, settings and positions of this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<Time>,
     /// The replication factor [default: the original one, if the cluster has enough brokers]
@@ -61,6 +63,9 @@ pub(crate) struct Args {
     /// Show what would be restored without changing anything
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask before bringing back deleted users and ACLs
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Serialize)]
@@ -74,10 +79,11 @@ struct Document<'a> {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let backup = Backup::open(&args.directory)?;
-    let manifest = backup.manifest(args.run)?;
+    let now_ms = clock::wall_ms();
+    let until = args.until.map(|time| Until { time_ms: time.resolve(now_ms), now_ms });
+    let history = History::read(&backup, args.run, until)?;
     let options = RestoreOptions {
-        topics: topics(&backup, &manifest, &args)?,
-        until_ms: args.until.map(|time| time.resolve(clock::wall_ms())),
+        topics: topics(&backup, &history, &args)?,
         replicas: args.replicas,
         queues: match (args.no_queues, args.selection.topics.is_empty()) {
             (true, _) => Queues::None,
@@ -89,16 +95,23 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         skip_offsets: args.skip_offsets,
     };
     let client = context.connect().await?;
-    let restore = Restore::plan(&client, &backup, &manifest, &options).await?;
+    let restore = Restore::plan(&client, &backup, &history, &options).await?;
     let (summary, records) = (restore.summary(), Arc::new(AtomicU64::new(0)));
     warn(context, &summary.warnings);
+    if context.quiet {
+        restore.revived().iter().for_each(|warning| tell(&format!("warning: {warning}")));
+    }
     if !args.dry_run {
+        // Scripts get only the warnings.
+        if !restore.revived().is_empty() && io::stdin().is_terminal() && io::stderr().is_terminal() {
+            confirm("bring back these users and ACLs", args.yes)?;
+        }
         let _progress = Progress::start(context, "restored", Arc::clone(&records));
         let unfinished =
             |error| Failure::from(error).about("the restore is unfinished; run it again to resume");
         restore.run(&records).await.map_err(unfinished)?;
     }
-    let (dry_run, run, restored_records) = (args.dry_run, manifest.run, records.load(Ordering::Relaxed));
+    let (dry_run, run, restored_records) = (args.dry_run, history.run(), records.load(Ordering::Relaxed));
     if context.json {
         return context.print_json(&Document { dry_run, run, summary, restored_records });
     }
@@ -121,9 +134,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 }
 
 /// The selected topics, with their new names.
-fn topics(backup: &Backup, manifest: &Manifest, args: &Args) -> Result<BTreeMap<String, String>, Failure> {
-    let names = manifest.topics.iter().map(|topic| topic.name.clone()).collect();
-    let mut names = args.selection.apply(names).map_err(|pattern| {
+fn topics(backup: &Backup, history: &History, args: &Args) -> Result<BTreeMap<String, String>, Failure> {
+    let mut names = args.selection.apply(history.topic_names()).map_err(|pattern| {
         // The topic may have been deleted before this run.
         let runs = backup.runs().unwrap_or_default().into_iter().rev();
         let mut manifests = runs.filter_map(|run| backup.manifest(Some(run)).ok());
@@ -131,7 +143,7 @@ fn topics(backup: &Backup, manifest: &Manifest, args: &Args) -> Result<BTreeMap<
         let advice = other.map_or("--dry-run without --topic lists them".to_owned(), |it| {
             format!("pass --run {}, the latest run that has one", it.run)
         });
-        Failure::refused(format!("no topic of run {} matches {pattern:?}: {advice}", manifest.run))
+        Failure::refused(format!("no topic of run {} matches {pattern:?}: {advice}", history.run()))
     })?;
     names.retain(|name| name != AUDIT_TOPIC || !args.selection.topics.is_empty());
     if args.new_name.is_some() && names.len() != 1 {

@@ -113,7 +113,7 @@ fn a_run_that_runs_out_of_space_leaves_the_earlier_ones_intact() {
 }
 
 /// Runs a command again and again, and kills it a little later each time, until it succeeds.
-fn kill_until_done(site: &Site, line: &str) {
+pub(super) fn kill_until_done(site: &Site, line: &str) {
     let mut was_killed = false;
     for millis in std::iter::successors(Some(0), |millis| Some(millis + 1 + millis / 3)) {
         let mut child = Command::new(binary())

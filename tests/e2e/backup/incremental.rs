@@ -64,5 +64,5 @@ async fn a_run_ends_before_a_transaction_that_stays_open_and_the_next_one_copies
     site.ok(&format!("backup restore {backup} --topic t --as second"));
     assert_eq!(site.values("first"), "0:k=before;");
     assert_eq!(site.values("second"), "0:k=before;1:k=open;2:k=after;");
-    assert_eq!(site.offsets("g")[0], ("first".to_owned(), 0, 1));
+    assert_eq!(site.offsets("g")[0], ("first".to_owned(), 0, 0), "it may have written `after` itself");
 }

@@ -144,3 +144,28 @@ async fn dead_letters_are_redriven_again_only_if_their_copies_may_be_missing() {
         assert_eq!(redriven.records, records, "{flags}");
     }
 }
+
+#[tokio::test]
+async fn a_run_without_credentials_has_no_push_url() {
+    let source = Site::start(1, &[]);
+    source.ok("topic create t");
+    let (name, url) = ("pubsub.push.endpoint", "http://127.0.0.1:1/secret?token=secret");
+    source.client().await.admin().new_queue("hook").topic("t").annotation(name, url).create().await.unwrap();
+    // A run that holds positions back stores its queues twice.
+    let mut producer = source.transactional_producer().await;
+    write(&mut producer, "t", "open").await;
+    for (flags, is_kept) in
+        [("--no-users", true), ("--no-credentials", false), ("--no-users --no-credentials", false)]
+    {
+        let (target, backup) = (Site::start(1, &[]), Directory::new());
+        source.ok(&format!("backup create {backup} --wait 0s {flags}"));
+        let manifest = std::fs::read_to_string(backup.path().join("manifests/000001.json")).unwrap();
+        assert_eq!(manifest.contains("secret"), is_kept, "{flags}");
+        assert_eq!(
+            target.warnings(&format!("backup restore {backup}")).contains("pull subscription"),
+            !is_kept
+        );
+        let queue = target.client().await.admin().describe_queue("hook").await.unwrap().queue;
+        assert_eq!(queue.annotations.get(name).map(String::as_str), is_kept.then_some(url));
+    }
+}

@@ -31,6 +31,12 @@ impl Secured {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    fn stderr(&self, line: &str) -> String {
+        let words: Vec<&str> = line.split(' ').chain(["--timeout", "100s"]).collect();
+        String::from_utf8(self.key.caudal(&self.site.cluster.addresses(), &words, b"").unwrap().stderr)
+            .unwrap()
+    }
+
     /// The stderr of a command that fails.
     fn error_as_ann(&self, password: &str, line: &str) -> Option<String> {
         let (brokers, authority) = (self.site.cluster.addresses(), self.ok("security authority", ""));
@@ -99,4 +105,32 @@ fn users_keep_their_passwords_quotas_and_acls_in_a_cluster_with_another_key() {
     open.fails(&format!("backup restore {backup}"), "--no-users");
     open.ok(&format!("backup restore {backup} --no-users"));
     assert!(!open.ok("topic list").contains("__audit"));
+}
+
+#[test]
+fn removed_users_and_acls_return_only_with_a_warning_and_not_with_the_advised_command() {
+    let (source, successor, backup) = (Secured::start(), Secured::start(), Directory::new());
+    source.ok("topic create t kept", "");
+    source.ok("user create ann --admin --password-stdin", "first-password");
+    source.ok("user create bob --no-password", "");
+    source.ok("access allow bob read t", "");
+    source.ok(&format!("backup create {backup}"), "");
+    let restore = format!("backup restore {backup}");
+    assert!(!successor.stderr(&restore).contains("brings back"));
+    for site in [source, successor] {
+        let original = site.users_and_acls();
+        site.ok("user delete ann --yes", "");
+        site.ok("access revoke bob read t", "");
+        site.ok("topic delete t --yes", "");
+        let (revoked, error) = (site.users_and_acls(), site.stderr(&restore));
+        site.ok(&format!("{restore} {}", error.trim().rsplit_once("or pass ").unwrap().1), "");
+        site.ok("topic describe t", "");
+        assert_eq!(site.users_and_acls(), revoked);
+
+        let warnings = site.stderr(&format!("{restore} --skip-existing --quiet"));
+        for text in [r#"administrator "ann" with its old"#, r#"allows user "bob" read on topic "t""#] {
+            assert!(warnings.contains(text), "{warnings}");
+        }
+        assert_eq!(site.users_and_acls(), original);
+    }
 }

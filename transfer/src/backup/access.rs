@@ -9,7 +9,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::limits::ITEMS_PER_REQUEST;
-use super::{Error, Users};
+use super::{CreateOptions, Error};
 
 const RESOURCES: [Resource; 4] =
     [Resource::Topic, Resource::Group, Resource::Cluster, Resource::TransactionalId];
@@ -115,9 +115,9 @@ fn failed(cause: caudal_client::Error) -> Error {
 /// Reads the users and ACLs of a cluster, and the password hashes. A cluster that is not secured has none.
 pub(super) async fn export(
     admin: &Admin,
-    wanted: Users,
+    options: &CreateOptions,
 ) -> Result<(Option<Access>, Option<Vec<Password>>), Error> {
-    if wanted == Users::None {
+    if !options.users {
         return Ok((None, None));
     }
     let users: Vec<User> = match admin.list_users().await {
@@ -128,7 +128,7 @@ pub(super) async fn export(
     let names: BTreeSet<&str> = users.iter().map(|user| user.name.as_str()).chain(["*"]).collect();
     let rules = admin.list_rules(None).await.map_err(failed)?;
     let acls = rules.into_iter().filter(|rule| names.contains(rule.user.as_str())).map(Acl).collect();
-    let mut access = Access { users, acls, credentials: wanted == Users::All };
+    let mut access = Access { users, acls, credentials: options.credentials };
     if !access.credentials {
         return Ok((Some(access), None));
     }
@@ -171,6 +171,8 @@ fn user(user: caudal_client::User) -> User {
 pub(super) struct Missing {
     pub(super) users: Vec<User>,
     pub(super) acls: Vec<Rule>,
+    /// Whether the cluster has other users of the backup.
+    pub(super) has_others: bool,
     passwords: BTreeMap<String, Vec<Credential>>,
 }
 
@@ -188,6 +190,12 @@ impl Missing {
         let users = admin.list_users().await.map_err(failed)?;
         let users: BTreeSet<String> = users.into_iter().map(|user| user.name).collect();
         missing.users.extend(access.users.iter().filter(|user| !users.contains(&user.name)).cloned());
+        missing.has_others = missing.users.len() < access.users.len();
+        if !access.credentials && !missing.users.is_empty() {
+            warnings.push(
+                "the run has no credentials, so users are restored without passwords and keys".to_owned(),
+            );
+        }
         // An existing user gains no keys, because they may have been revoked since.
         let keys: BTreeSet<String> =
             admin.list_user_keys().await.map_err(failed)?.into_iter().map(|key| key.id).collect();
@@ -207,6 +215,31 @@ impl Missing {
             credentials.push(Credential { user, mechanism, iterations, salt, stored_key, server_key });
         }
         Ok(missing)
+    }
+
+    /// One warning for each user and ACL, for a cluster from which they may have been removed on purpose.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let users = self.users.iter().map(|user| {
+            let kind = if user.admin { "administrator" } else { "user" };
+            let has_credentials = self.passwords.contains_key(&user.name) || !user.keys.is_empty();
+            format!(
+                "{kind} {:?}{}",
+                user.name,
+                if has_credentials { " with its old credentials" } else { "" }
+            )
+        });
+        let acls =
+            self.acls.iter().map(|Rule { user, resource, name, prefixed, operation, deny, host, .. }| {
+                let (verb, prefix) =
+                    (if *deny { "denies" } else { "allows" }, if *prefixed { " prefix" } else { "" });
+                let host = host.as_ref().map(|host| format!(" from {host}")).unwrap_or_default();
+                let (operation, resource) = (operation.name(), resource.name());
+                format!("the ACL that {verb} user {user:?} {operation} on {resource}{prefix} {name:?}{host}")
+            });
+        users
+            .chain(acls)
+            .map(|it| format!("the restore brings back {it}, unless you pass --no-users"))
+            .collect()
     }
 
     pub(super) async fn restore(&self, admin: &Admin) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! Adds a run to a backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -10,31 +10,30 @@ use caudal_client::{Admin, Client, ConfigSource, ErrorKind, IMPORT_SOURCE, Offse
 use tokio::sync::watch;
 
 use super::directory::Backup;
-use super::limits::{ITEMS_PER_REQUEST, POLL, READ_PARTITIONS};
-use super::manifest::{GroupOffset, Manifest, Topic};
+use super::groups::{self, with_retries};
+use super::limits::{ITEMS_PER_REQUEST, READ_PARTITIONS};
+use super::manifest::{Manifest, Topic};
 use super::partition::Job;
-use super::queues::{self, Queue};
-use super::{Error, access};
+use super::positions::{self, Blocked, Positions};
+use super::restore::SOURCE_PREFIX;
+use super::{Error, access, queues};
 use crate::tasks::concurrently;
+use crate::transactions::OpenTransactions;
 
-/// What a run copies about users.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Users {
-    /// Users, their password hashes, and ACLs.
-    All,
-    /// Users and ACLs.
-    WithoutCredentials,
-    /// Nothing.
-    None,
-}
+/// The prefix of the annotations in which a migration keeps its progress.
+const MIGRATION_STATE: &str = "caudal.migrate.";
 
 /// What a run copies.
 #[derive(Debug, Clone)]
 pub struct CreateOptions {
     /// The names of the topics.
     pub topics: Vec<String>,
-    /// What is copied about users.
-    pub users: Users,
+    /// Whether users and ACLs are copied.
+    pub users: bool,
+    /// Whether password hashes, public keys and push URLs are copied.
+    pub credentials: bool,
+    /// Whether all records are copied again, so that the run shares no files with earlier ones.
+    pub full: bool,
     /// Whether group offsets and queues are copied.
     pub groups: bool,
     /// How long transactions that are open at the beginning may take.
@@ -57,7 +56,8 @@ struct Source {
     id: TopicId,
     entry: Topic,
     partitions: Vec<i32>,
-    ends: Vec<i64>,
+    /// Empty unless it is in import mode.
+    import_source: String,
 }
 
 /// Copies what the directory lacks, and writes a manifest. `records` counts the records that are copied.
@@ -72,7 +72,7 @@ pub async fn create(
 ) -> Result<Created, Error> {
     let admin = client.admin();
     let cluster_id = admin.describe_cluster().await?.cluster_id;
-    let (access, passwords) = access::export(&admin, options.users).await?;
+    let (access, passwords) = access::export(&admin, options).await?;
     let (backup, _lock) = Backup::lock(directory)?;
     let previous = match backup.manifest(None) {
         Err(Error::NoRun { .. }) => None,
@@ -81,27 +81,106 @@ pub async fn create(
         }
         manifest => Some(manifest?),
     };
-    let run = previous.as_ref().map_or(1, |manifest| manifest.run + 1);
-    let mut defaults = BTreeMap::new();
-    let mut sources = describe(&admin, &options.topics, &mut defaults).await?;
-    // Progress is read before the ends, so that the backup has every record that was processed, and every dead letter.
-    let queues = match options.groups {
-        true => read_progress(client, &mut sources).await.map_err(|cause| Error::Groups { cause })?,
-        false => BTreeMap::new(),
+    let mut manifest = Manifest {
+        run: previous.as_ref().map_or(1, |manifest| manifest.run + 1),
+        time_ms: options.now_ms,
+        cluster_id,
+        defaults: BTreeMap::new(),
+        topics: Vec::new(),
+        queues: BTreeMap::new(),
+        access,
+        all_topics: false,
+        positions: if options.groups { Positions::Current } else { Positions::Omitted },
+        warnings: Vec::new(),
     };
-    add_ends(&admin, &mut sources).await?;
+    let sources = read_sources(client, options, &mut manifest).await?;
+    let (restoring, mut sources): (Vec<_>, Vec<_>) =
+        sources.into_iter().partition(|it| it.import_source.starts_with(SOURCE_PREFIX));
+    for Source { entry, import_source, .. } in sources.iter().filter(|it| !it.import_source.is_empty()) {
+        let name = &entry.name;
+        manifest
+            .warnings
+            .push(format!("topic {name:?} has only the records imported so far from {import_source}"));
+    }
+    add_high_watermarks(&admin, &mut sources).await?;
+    let open = OpenTransactions::list(&admin).await;
 
     let (waiting, waits) = watch::channel(true);
-    let copy = copy(&admin, &backup, previous.as_ref(), sources, &waits, records);
+    let copy = copy(&admin, &backup, previous.as_ref(), sources, options.full, &waits, records);
     let end_wait = async {
         tokio::time::sleep(options.wait).await;
         waiting.send_replace(false);
         std::future::pending().await
     };
-    let (topics, warnings) = tokio::select! { copied = copy => copied?, never = end_wait => never };
-    let manifest = Manifest { run, time_ms: options.now_ms, cluster_id, defaults, topics, queues, access };
+    let (topics, mut warnings) = tokio::select! { copied = copy => copied?, never = end_wait => never };
+    manifest.topics = topics;
+    let blocked = Blocked::all(&manifest);
+    if !blocked.is_empty() {
+        let open = open.locate(&admin).await;
+        manifest.warnings.extend(blocked.iter().map(|partition| partition.warning(&open)));
+        if manifest.groups() + manifest.queues() > 0 {
+            positions::hold_back(&backup, &mut manifest, &blocked, &open)?;
+        }
+    }
+    for source in restoring {
+        keep_previous(&mut manifest, previous.as_ref(), &source.entry);
+    }
+    manifest.topics.sort_by(|a, b| a.name.cmp(&b.name));
+    if !options.credentials {
+        manifest.queues.values_mut().for_each(queues::Queue::omit_push_url);
+    }
     backup.commit(&manifest, passwords.as_deref())?;
+    warnings.extend_from_slice(&manifest.warnings);
     Ok(Created { manifest, warnings })
+}
+
+/// Reads the positions, and then the topics: a consumer may have written its results to a partition that was just added.
+async fn read_sources(
+    client: &Client,
+    options: &CreateOptions,
+    manifest: &mut Manifest,
+) -> Result<Vec<Source>, Error> {
+    let (admin, names) = (client.admin(), BTreeSet::from_iter(&options.topics));
+    let listed = admin.list_topics(false).await?;
+    let ids: BTreeSet<_> = listed.iter().filter(|it| names.contains(&it.name)).map(|it| it.id).collect();
+    manifest.all_topics = ids.len() == listed.len();
+    let mut offsets = BTreeMap::new();
+    if options.groups {
+        let failed = |cause| Error::Groups { cause };
+        offsets = with_retries(client, || groups::export(&admin)).await.map_err(failed)?;
+        (manifest.queues, manifest.warnings) =
+            with_retries(client, || queues::export(&admin, &ids)).await.map_err(failed)?;
+    }
+    let mut sources = describe(&admin, &options.topics, &mut manifest.defaults).await?;
+    for Source { id, entry, partitions, .. } in &mut sources {
+        entry.groups = offsets.remove(id).unwrap_or_default();
+        for offsets in entry.groups.values_mut() {
+            offsets.retain(|partition, _| partitions.binary_search(partition).is_ok());
+        }
+    }
+    Ok(sources)
+}
+
+/// Gives a run the previous run's topic in place of one that is partly restored.
+fn keep_previous(manifest: &mut Manifest, previous: Option<&Manifest>, partial: &Topic) {
+    let name = &partial.name;
+    let found = previous.and_then(|run| Some((run, run.topics.iter().find(|it| it.name == *name)?)));
+    let Some((previous, topic)) = found else {
+        manifest.all_topics = false;
+        return manifest
+            .warnings
+            .push(format!("topic {name:?} is left out, because its restore is unfinished"));
+    };
+    let mut topic = topic.clone();
+    match manifest.positions {
+        Positions::Omitted => topic.groups.clear(),
+        _ => queues::keep_previous(&mut manifest.queues, &previous.queues, &topic.id, &partial.id),
+    }
+    manifest.topics.push(topic);
+    let run = previous.run;
+    manifest
+        .warnings
+        .push(format!("topic {name:?} is kept as in run {run}, because its restore is unfinished"));
 }
 
 /// `None` if a topic or a group has been deleted since it was listed.
@@ -124,6 +203,8 @@ async fn describe(
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         for (_, described) in admin.describe_topics(&names).await? {
             let Some(topic) = unless_deleted(described)? else { continue };
+            let import_source = topic.configs.iter().find(|config| config.key == IMPORT_SOURCE);
+            let import_source = import_source.map(|config| config.value.clone()).unwrap_or_default();
             let mut settings = BTreeMap::new();
             for config in topic.configs.into_iter().filter(|config| config.key != IMPORT_SOURCE) {
                 let is_default = config.source == ConfigSource::Default
@@ -133,71 +214,29 @@ async fn describe(
                     settings.insert(config.key, config.value);
                 }
             }
+            let mut annotations = annotations.remove(&topic.name).unwrap_or_default();
+            annotations.retain(|name, _| !name.starts_with(MIGRATION_STATE));
             let entry = Topic {
-                annotations: annotations.remove(&topic.name).unwrap_or_default(),
+                annotations,
                 name: topic.name,
                 id: topic.id.to_string(),
                 replicas: topic.replicas,
                 settings,
                 partitions: Vec::new(),
+                high_watermarks: Vec::new(),
                 groups: BTreeMap::new(),
             };
             let partitions = (0..).take(topic.partitions.len()).collect();
-            sources.push(Source { id: topic.id, entry, partitions, ends: Vec::new() });
+            sources.push(Source { id: topic.id, entry, partitions, import_source });
         }
     }
-    sources.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
     Ok(sources)
 }
 
-/// Adds the group offsets, and returns the queues. Waits for coordinators that are being elected, within the request timeout.
-async fn read_progress(
-    client: &Client,
-    sources: &mut [Source],
-) -> Result<BTreeMap<String, Queue>, caudal_client::Error> {
-    use ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
-    let mut timeout = std::pin::pin!(tokio::time::sleep(client.config().request_timeout));
-    let (admin, ids) = (client.admin(), sources.iter().map(|source| source.id).collect());
-    loop {
-        let attempt = async {
-            try_add_groups(&admin, sources).await?;
-            queues::export(&admin, &ids).await
-        };
-        match attempt.await {
-            Err(error) if matches!(error.kind(), Busy | TimedOut | UnknownOutcome | Unreachable) => {
-                if tokio::time::timeout(POLL, &mut timeout).await.is_ok() {
-                    return Err(error);
-                }
-            }
-            result => return result,
-        }
-    }
-}
-
-async fn try_add_groups(admin: &Admin, sources: &mut [Source]) -> Result<(), caudal_client::Error> {
-    let mut list = admin.list_groups().await?;
-    if let Some(error) = list.errors.pop() {
-        return Err(error);
-    }
-    let mut by_id: BTreeMap<TopicId, &mut Source> = sources.iter_mut().map(|it| (it.id, it)).collect();
-    for group in list.groups {
-        let Some(described) = unless_deleted(admin.describe_group(&group.name).await)? else { continue };
-        for partition in described.partitions {
-            if let Some(source) = by_id.get_mut(&partition.topic_id)
-                && source.partitions.binary_search(&partition.partition).is_ok()
-                && let Some(offset) = partition.committed.filter(|offset| *offset >= 0)
-            {
-                let offsets = source.entry.groups.entry(group.name.clone()).or_default();
-                offsets.insert(partition.partition, GroupOffset { offset, metadata: partition.metadata });
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Lists the high watermarks. A deleted topic gets zeros here, and is left out when it is fetched.
-async fn add_ends(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> {
-    for Source { entry, partitions, ends, .. } in sources {
+/// A deleted topic gets zeros here, and is left out when it is fetched.
+async fn add_high_watermarks(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> {
+    for Source { entry, partitions, .. } in sources {
+        let ends = &mut entry.high_watermarks;
         let listed = unless_deleted(admin.list_offsets(&entry.name, partitions, OffsetSpec::End).await)?;
         for (partition, end) in listed.into_iter().flatten() {
             let failed = |cause| Error::Fetch { topic: entry.name.clone(), partition, cause };
@@ -214,22 +253,24 @@ async fn copy(
     backup: &Backup,
     previous: Option<&Manifest>,
     sources: Vec<Source>,
+    full: bool,
     waits: &watch::Receiver<bool>,
     records: &Arc<AtomicU64>,
 ) -> Result<(Vec<Topic>, Vec<String>), Error> {
     let previous = previous.map(Manifest::by_id).unwrap_or_default();
     let mut jobs = Vec::new();
-    for Source { id, entry, ends, .. } in &sources {
+    for Source { id, entry, .. } in &sources {
         let export = admin.export_from(&entry.name, *id);
         let mut before = previous.get(entry.id.as_str()).into_iter().flat_map(|topic| &topic.partitions);
-        jobs.extend((0..).zip(ends).map(|(partition, target)| Job {
+        jobs.extend((0..).zip(&entry.high_watermarks).map(|(partition, target)| Job {
             export: export.clone(),
             topic: entry.name.clone(),
             partition,
             directory: backup.partition(&entry.id, partition),
             previous: before.next().copied(),
             target: *target,
-            is_compacted: entry.settings.get("cleanup.policy").is_some_and(|it| it.contains("compact")),
+            is_compacted: entry.is_compacted(),
+            full,
             waits: waits.clone(),
             records: Arc::clone(records),
         }));
@@ -242,9 +283,9 @@ async fn copy(
     });
     let mut results = concurrently(READ_PARTITIONS, tasks).await?.into_iter();
     let (mut topics, mut warnings) = (Vec::new(), Vec::new());
-    for Source { mut entry, ends, .. } in sources {
-        let copied: Vec<_> = results.by_ref().take(ends.len()).flatten().collect();
-        if copied.len() < ends.len() {
+    for Source { mut entry, partitions, .. } in sources {
+        let copied: Vec<_> = results.by_ref().take(partitions.len()).flatten().collect();
+        if copied.len() < partitions.len() {
             warnings
                 .push(format!("topic {:?} was deleted during the run, and is not part of it", entry.name));
             continue;

@@ -21,7 +21,7 @@ pub(super) struct Cursor {
     /// The offsets that the copy covers.
     pub(super) copied: Range<i64>,
     /// The high watermark at the beginning of the run.
-    pub(super) target: i64,
+    target: i64,
     is_compacted: bool,
     /// The tombstones below this offset had done their work before the copy began: it holds no record that they delete.
     harmless_to: i64,

@@ -61,9 +61,18 @@ pub enum Error {
     CorruptResponse { path: PathBuf, cause: caudal_proto::batch::Error },
     #[error(
         "topic {topic:?} already exists, and a restore never overwrites a topic: delete it, choose another name with \
-         --as, or pass --skip-existing"
+         --as, or pass --skip-existing --no-users"
     )]
     Exists { topic: String },
+    #[error(
+        "consumers of group {groups} are running, and would not continue at the restored offsets: stop them until the \
+         restore is done"
+    )]
+    Consuming { groups: String },
+    #[error(
+        "an earlier attempt began topic {topic:?} at a later offset than this restore: delete the topic first"
+    )]
+    OtherStart { topic: String },
     #[error(
         "topic {topic:?} holds an unfinished import of {theirs}, not of {ours}: resume it with the same --run and \
          --until, or delete the topic"

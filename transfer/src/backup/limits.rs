@@ -24,6 +24,12 @@ pub(super) const BATCH_BYTES_MAX: usize = RESTORE_BYTES as usize;
 /// Topics, group offsets or ACLs in one request; the lowest of the broker's limits.
 pub(super) const ITEMS_PER_REQUEST: usize = 1_000;
 
+/// Records after the end of a restore to a point in time that are searched for earlier timestamps, for a warning.
+pub(super) const LOOKAHEAD_RECORDS: u32 = 10_000;
+
+/// Concurrent producers interleave their timestamps by this much, which needs no warning.
+pub(super) const DISORDER_MS: i64 = 1_000;
+
 /// The pause before a request is repeated.
 pub(super) const POLL: Duration = Duration::from_millis(20);
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::Access;
 use super::error::{Damage, Error};
+use super::positions::Positions;
 use super::queues::Queue;
 
 /// The version of the format. It rises with every change that an older release would misread.
@@ -33,6 +34,14 @@ pub struct Manifest {
     pub(super) queues: BTreeMap<String, Queue>,
     /// `None` if users were omitted, or the cluster is not secured.
     pub(super) access: Option<Access>,
+    /// Whether the run is known to have every topic that the cluster listed.
+    #[serde(default)]
+    pub(super) all_topics: bool,
+    #[serde(default)]
+    pub(super) positions: Positions,
+    /// What the run lacks. A restore repeats these.
+    #[serde(default)]
+    pub(super) warnings: Vec<String>,
 }
 
 /// A topic in a run.
@@ -50,8 +59,19 @@ pub struct Topic {
     pub(super) annotations: BTreeMap<String, String>,
     /// In the order of their numbers.
     pub partitions: Vec<Partition>,
-    /// Committed offsets by group and partition.
-    pub(super) groups: BTreeMap<String, BTreeMap<i32, GroupOffset>>,
+    /// By partition, read after the positions at the beginning of the run. Empty in the runs of release 0.3.
+    #[serde(default)]
+    pub(super) high_watermarks: Vec<i64>,
+    pub(super) groups: Groups,
+}
+
+/// Committed offsets by group and partition.
+pub(super) type Groups = BTreeMap<String, BTreeMap<i32, GroupOffset>>;
+
+impl Topic {
+    pub(super) fn is_compacted(&self) -> bool {
+        self.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
 }
 
 /// The part of a copy that belongs to a run.
@@ -73,6 +93,13 @@ pub struct Partition {
 pub(super) struct GroupOffset {
     pub(super) offset: i64,
     pub(super) metadata: String,
+    pub(super) committed_ms: Option<i64>,
+}
+
+impl GroupOffset {
+    pub(super) fn at(offset: i64) -> GroupOffset {
+        GroupOffset { offset, metadata: String::new(), committed_ms: None }
+    }
 }
 
 impl Manifest {

@@ -26,6 +26,8 @@ pub(super) struct Job {
     /// Its high watermark at the beginning of the run.
     pub(super) target: i64,
     pub(super) is_compacted: bool,
+    /// Whether the copy of the previous run is not continued.
+    pub(super) full: bool,
     /// Whether the run still waits for open transactions.
     pub(super) waits: watch::Receiver<bool>,
     /// The records that the run has copied.
@@ -43,6 +45,9 @@ impl Job {
         let (directory, previous) = (self.directory.clone(), self.previous);
         let (mut writer, damage) = blocking(move || Writer::open(directory, previous)).await?;
         let mut warnings: Vec<String> = damage.iter().map(|damage| self.recopied(damage)).collect();
+        if self.full && previous.is_some_and(|entry| entry.copy == writer.files().copy) {
+            writer = blocking(move || writer.restart().map(|()| writer)).await?;
+        }
         let files = writer.files();
         let known = previous.filter(|entry| entry.copy == files.copy).map(|entry| entry.end);
         let end = files.end().or(known);
@@ -87,11 +92,6 @@ impl Job {
             };
         }
         let end = cursor.copied.end;
-        if end < cursor.target {
-            warnings.push(
-                self.warning(format!("the backup ends at offset {end}, where an open transaction begins")),
-            );
-        }
         let entry = blocking(move || writer.flush().map(|()| writer.files().entry(read.log_start, end)));
         Ok(Copied { entry: entry.await?, warnings })
     }

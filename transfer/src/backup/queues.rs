@@ -9,6 +9,14 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use self::restore::{PlannedQueue, plan};
 use super::create::unless_deleted;
+use super::manifest::Manifest;
+
+/// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
+const REDRIVE: &str = "caudal.redrive";
+
+/// The annotations with the URL of a push subscription, in an ordinary cluster and in a standby.
+const PUSH_URLS: [&str; 2] = ["pubsub.push.endpoint", "caudal.migrate.push.endpoint"];
+const PUSH_NO_WRAPPER: &str = "pubsub.push.no_wrapper";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Queue {
@@ -19,6 +27,97 @@ pub(super) struct Queue {
     annotations: BTreeMap<String, String>,
     /// By topic id and partition. A partition that is missing has no finished records.
     topics: BTreeMap<String, BTreeMap<i32, Progress>>,
+    #[serde(default)]
+    push_url_omitted: bool,
+}
+
+impl Queue {
+    /// Any part of a URL can be its secret.
+    pub(super) fn omit_push_url(&mut self) {
+        for name in PUSH_URLS {
+            self.push_url_omitted |= self.annotations.remove(name).is_some();
+        }
+        self.annotations.remove(PUSH_NO_WRAPPER);
+    }
+
+    /// What [`Queue::hold_back`] needs of an earlier state.
+    pub(super) fn progress_only(&self) -> Queue {
+        let mut queue = Queue { settings: BTreeMap::new(), ..self.clone() };
+        queue.annotations.retain(|name, _| name == REDRIVE);
+        queue
+    }
+
+    /// Keeps only the progress that the queue had already made in an earlier state.
+    pub(super) fn hold_back(&mut self, earlier: Option<&Queue>) {
+        let (earlier, none) = (earlier.filter(|it| it.created_ms == self.created_ms), Progress::default());
+        for (id, partitions) in &mut self.topics {
+            for (partition, progress) in partitions {
+                let before = earlier.and_then(|it| it.topics.get(id)?.get(partition));
+                *progress = progress.intersection(before.unwrap_or(&none));
+            }
+        }
+        self.annotations.remove(REDRIVE);
+        let redriven = earlier.and_then(|it| it.annotations.get(REDRIVE));
+        self.annotations.extend(redriven.map(|offsets| (REDRIVE.to_owned(), offsets.clone())));
+    }
+}
+
+/// Replaces the progress in the topic `partial` with that of the previous run in the topic `id`.
+pub(super) fn keep_previous(
+    queues: &mut BTreeMap<String, Queue>,
+    previous: &BTreeMap<String, Queue>,
+    id: &str,
+    partial: &str,
+) {
+    for (name, earlier) in previous {
+        let Some(progress) = earlier.topics.get(id) else { continue };
+        let queue = queues
+            .entry(name.clone())
+            .or_insert_with(|| Queue { topics: BTreeMap::new(), ..earlier.clone() });
+        queue.topics.remove(partial);
+        queue.topics.insert(id.to_owned(), progress.clone());
+    }
+}
+
+/// The queues at a time, from runs in ascending order. `allows_later` says for the id of each restored topic whether progress
+/// from after the time may be used. Queues that lose such progress are added to `reset`.
+pub(super) fn at_time<'a>(
+    runs: impl Iterator<Item = &'a Manifest>,
+    time_ms: i64,
+    allows_later: &BTreeMap<String, bool>,
+    reset: &mut BTreeSet<String>,
+) -> BTreeMap<String, Queue> {
+    let mut queues: BTreeMap<String, Queue> = BTreeMap::new();
+    for run in runs {
+        if run.time_ms <= time_ms {
+            queues.extend(run.queues.clone());
+            continue;
+        }
+        for (name, later) in &run.queues {
+            let known = queues.get(name).map(|it| it.created_ms);
+            let is_new = known != Some(later.created_ms);
+            if is_new && known.is_some() && later.created_ms > time_ms {
+                continue;
+            }
+            if is_new {
+                queues.remove(name);
+            }
+            let queue = queues.entry(name.clone()).or_insert_with(|| later.clone());
+            for (id, progress) in &later.topics {
+                let Some(allowed) = allows_later.get(id) else { continue };
+                if is_new || !queue.topics.contains_key(id) {
+                    let is_reset = !allowed && progress.values().any(|it| *it != Progress::default());
+                    reset.extend(is_reset.then(|| format!("queue {name:?}")));
+                    queue
+                        .topics
+                        .insert(id.clone(), if is_reset { BTreeMap::new() } else { progress.clone() });
+                }
+            }
+        }
+    }
+    // The restore may cut off the redriven copies.
+    queues.values_mut().for_each(|queue| drop(queue.annotations.remove(REDRIVE)));
+    queues
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +129,21 @@ struct Progress {
 }
 
 impl Progress {
+    /// What is finished in both. A seek may have moved a queue backwards.
+    fn intersection(&self, other: &Progress) -> Progress {
+        let spans = |it: &Progress| [&[(0, it.offset - 1)], &it.finished[..]].concat().into_iter().peekable();
+        let (mut ours, mut theirs) = (spans(self), spans(other));
+        let mut both = Progress { offset: self.offset.min(other.offset), finished: Vec::new() };
+        while let (Some(&a), Some(&b)) = (ours.peek(), theirs.peek()) {
+            let (first, last) = (a.0.max(b.0), a.1.min(b.1));
+            if both.offset <= first && first <= last {
+                both.finished.push((first, last));
+            }
+            (if a.1 < b.1 { &mut ours } else { &mut theirs }).next();
+        }
+        both
+    }
+
     /// The position in a partition that was restored up to `end`. Later offsets will belong to new records.
     fn position(&self, topic: &str, partition: i32, end: i64) -> QueueOffset {
         let spans = self.finished.iter().filter(|(first, _)| *first < end);
@@ -39,7 +153,7 @@ impl Progress {
 }
 
 /// All queues that the user may describe. Releases before 0.3.0 have none.
-async fn list(admin: &Admin) -> Result<Vec<caudal_client::Queue>, caudal_client::Error> {
+pub(super) async fn list(admin: &Admin) -> Result<Vec<caudal_client::Queue>, caudal_client::Error> {
     let mut list = match admin.list_queues(false).await {
         Err(error) if error.kind() == ErrorKind::Unsupported => return Ok(Vec::new()),
         list => list?,
@@ -47,22 +161,24 @@ async fn list(admin: &Admin) -> Result<Vec<caudal_client::Queue>, caudal_client:
     list.errors.pop().map_or(Ok(list.queues.into_iter().map(|it| it.queue).collect()), Err)
 }
 
-/// Reads the queues of these topics, and the share groups that have only settings so far.
+/// Reads the queues of these topics, and the share groups that have only settings so far. Also returns warnings.
 pub(super) async fn export(
     admin: &Admin,
     selected: &BTreeSet<TopicId>,
-) -> Result<BTreeMap<String, Queue>, caudal_client::Error> {
-    let mut queues = BTreeMap::new();
+) -> Result<(BTreeMap<String, Queue>, Vec<String>), caudal_client::Error> {
+    let (mut queues, mut warnings) = (BTreeMap::new(), Vec::new());
     for listed in list(admin).await? {
         let is_wanted = listed.topics.iter().any(|topic| selected.contains(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted
             && let Some(description) = unless_deleted(admin.describe_queue_with_finished(&listed.name).await)?
         {
+            let inexact = description.findings.iter().filter(|it| it.kind == "inexact_position");
+            warnings.extend(inexact.map(|it| format!("queue {:?}: {}", listed.name, it.message)));
             queues.insert(listed.name, entry(description));
         }
     }
-    Ok(queues)
+    Ok((queues, warnings))
 }
 
 fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue {
@@ -79,7 +195,7 @@ fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue 
         }
     }
     let caudal_client::Queue { created_ms, share_group, settings, annotations, .. } = queue;
-    Queue { created_ms, share_group, settings, annotations, topics }
+    Queue { created_ms, share_group, settings, annotations, topics, push_url_omitted: false }
 }
 
 #[test]
@@ -92,5 +208,18 @@ fn exactly_the_finished_offsets_below_the_end_stay_finished() {
             (0..position.offset).chain(position.finished.into_iter().flatten()).collect();
         let expected: Vec<i64> = [0, 1, 3, 4, 5, 7].into_iter().filter(|offset| *offset < end).collect();
         assert_eq!(finished, expected, "end {end}");
+    }
+}
+
+#[test]
+fn an_intersection_has_the_offsets_that_are_finished_in_both() {
+    let progress = |bits: u8| {
+        let offset = i64::from(bits.trailing_ones());
+        let finished: Vec<i64> = (offset..8).filter(|at| (bits >> at) & 1 == 1).collect();
+        let spans = finished.chunk_by(|a, b| a + 1 == *b).map(|span| (span[0], span[span.len() - 1]));
+        Progress { offset, finished: spans.collect() }
+    };
+    for (a, b) in (0..64).flat_map(|a| (0..64).map(move |b| (a, b))) {
+        assert_eq!(progress(a).intersection(&progress(b)), progress(a & b), "{a:b} {b:b}");
     }
 }

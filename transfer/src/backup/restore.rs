@@ -4,22 +4,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use caudal_client::{Client, ConfigSource, NewOffset, NewTopic, Reason, TopicAlteration};
+use caudal_client::{Client, ConfigSource, NewTopic, TopicAlteration};
 use tokio::sync::Semaphore;
 
 use super::Error;
 use super::access::Missing;
 use super::directory::Backup;
-use super::files::Files;
-use super::limits::{ITEMS_PER_REQUEST, RESTORE_BYTES, RESTORE_PARTITIONS};
-use super::manifest::{Manifest, Topic};
+use super::extent::Extent;
+use super::groups::{self, PlannedGroup};
+use super::history::History;
+use super::limits::{RESTORE_BYTES, RESTORE_PARTITIONS};
 use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
-use super::rewind::TopicState;
+use super::rewind::{self, TopicState};
 use crate::import::{self, Target, TargetSpec, TargetState};
 use crate::tasks::concurrently;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// How the `import.source` of a topic begins while it is being restored.
+pub(super) const SOURCE_PREFIX: &str = "backup=";
 
 /// Which queues are restored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -38,8 +42,6 @@ pub enum Queues {
 pub struct RestoreOptions {
     /// The topics: for each name in the backup, its name in the cluster.
     pub topics: BTreeMap<String, String>,
-    /// Ends each partition before its first record with a later timestamp.
-    pub until_ms: Option<i64>,
     /// The replication factor; by default the original one, as far as the cluster has brokers.
     pub replicas: Option<i32>,
     /// Which queues to restore.
@@ -82,87 +84,104 @@ pub struct RestoredTopic {
     pub bytes: u64,
 }
 
+impl RestoredTopic {
+    fn new(spec: &TargetSpec, state: &TopicState) -> RestoredTopic {
+        RestoredTopic {
+            name: spec.name.clone(),
+            partitions: spec.partitions,
+            replicas: spec.replicas.unwrap_or(state.topic().replicas),
+            groups: state.groups.len(),
+            bytes: state.partitions.iter().map(Extent::bytes).sum(),
+        }
+    }
+}
+
 /// A restore that has been checked, and has not changed anything yet.
 pub struct Restore<'a> {
     client: &'a Client,
     backup: &'a Backup,
-    manifest: &'a Manifest,
     options: &'a RestoreOptions,
-    topics: Vec<Planned<'a>>,
-    queues: Vec<PlannedQueue<'a>>,
+    specs: Vec<TargetSpec>,
+    /// By their names in the cluster.
+    topics: BTreeMap<String, TopicState>,
+    groups: Vec<PlannedGroup>,
+    queues: Vec<PlannedQueue>,
     missing: Missing,
+    revived: Vec<String>,
     summary: Summary,
 }
 
-struct Planned<'a> {
-    topic: &'a Topic,
-    spec: TargetSpec,
-    state: TopicState,
-}
-
 impl<'a> Restore<'a> {
-    /// Checks that the run's files exist with the right sizes, and that the topics can be created or resumed.
+    /// Checks that the files exist with the right sizes, that the topics can be created or resumed, and that their consumers
+    /// are stopped.
     ///
     /// # Errors
-    /// Either check fails, or the cluster cannot be read.
+    /// A check fails, or the cluster cannot be read.
     pub async fn plan(
         client: &'a Client,
         backup: &'a Backup,
-        manifest: &'a Manifest,
+        history: &History,
         options: &'a RestoreOptions,
     ) -> Result<Restore<'a>, Error> {
-        let admin = client.admin();
-        let brokers = admin.describe_cluster().await?.brokers.len();
-        let earlier = options.until_ms.map(|ms| TopicState::run_before(backup, manifest, ms)).transpose()?;
-        let earlier_topics = earlier.as_ref().map(Manifest::by_id);
-        let (mut topics, mut summary) = (Vec::new(), Summary::default());
-        for topic in &manifest.topics {
-            let Some(name) = options.topics.get(&topic.name) else { continue };
+        let (admin, latest) = (client.admin(), &history.latest);
+        let cluster = admin.describe_cluster().await?;
+        let (mut specs, mut topics, mut warnings) = (Vec::new(), BTreeMap::new(), history.warnings.clone());
+        for (original, name) in &options.topics {
+            let unfinished = match import::state(client, name).await? {
+                TargetState::Missing => None,
+                TargetState::Importing { source, .. } => Some(source),
+                TargetState::Writable if options.skip_existing => {
+                    warnings.push(format!("topic {name:?} already exists, and is left as it is"));
+                    continue;
+                }
+                TargetState::Writable => return Err(Error::Exists { topic: name.clone() }),
+            };
+            let Some(state) = TopicState::find(backup, history, original, &mut warnings).await? else {
+                continue;
+            };
             let mut spec = TargetSpec {
                 name: name.clone(),
-                source: source(manifest, topic, options),
-                partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+                source: source(history, &state),
+                partitions: i32::try_from(state.partitions.len()).unwrap_or(i32::MAX),
                 replicas: options.replicas,
-                config: topic.settings.clone(),
+                config: state.topic().settings.clone(),
             };
-            if !is_wanted(client, &spec, options.skip_existing).await? {
-                summary.warnings.push(format!("topic {name:?} already exists, and is left as it is"));
-                continue;
+            if let Some(theirs) = unfinished.filter(|source| *source != spec.source) {
+                return Err(Error::OtherImport { topic: spec.name, theirs, ours: spec.source });
             }
-            for (partition, entry) in (0..).zip(&topic.partitions) {
-                Files::of(&backup.partition(&topic.id, partition), entry)?;
-            }
-            let replicas = fit(&mut spec, topic.replicas, brokers, &mut summary.warnings);
+            fit(&mut spec, state.topic().replicas, cluster.brokers.len(), &mut warnings);
             validate(client, &spec).await?;
-            let state = match earlier.as_ref().zip(earlier_topics.as_ref()) {
-                Some((run, topics)) => TopicState::rewound(
-                    topic,
-                    run.run,
-                    topics.get(topic.id.as_str()).copied(),
-                    &mut summary.warnings,
-                ),
-                None => TopicState::latest(topic),
-            };
-            summary.topics.push(RestoredTopic {
-                name: name.clone(),
-                partitions: spec.partitions,
-                replicas,
-                groups: state.groups.len(),
-                bytes: topic.partitions.iter().map(|partition| partition.bytes).sum(),
-            });
-            topics.push(Planned { topic, spec, state });
+            specs.push(spec);
+            topics.insert(name.clone(), state);
         }
-        let names = topics.iter().map(|it| (&*it.topic.id, &*options.topics[&it.topic.name])).collect();
-        let warnings = &mut summary.warnings;
-        let queues =
-            queues::plan(&admin, manifest, earlier.as_ref(), &names, options.queues, warnings).await?;
-        summary.queues = queues.iter().map(|queue| queue.name.to_owned()).collect();
-        let missing = match manifest.access.as_ref().filter(|_| options.users) {
-            Some(access) => Missing::find(&admin, access, backup.passwords(manifest)?, warnings).await?,
+        let saved = rewind::positions(history, &mut topics, &mut warnings);
+        let groups = groups::plan(client, &topics, &mut warnings).await?;
+        let names = topics.iter().map(|(name, state)| (state.topic().id.as_str(), name.as_str())).collect();
+        let originals = history.names_by_id();
+        let queues = queues::plan(client, saved, &originals, &names, options.queues, &mut warnings).await?;
+        let missing = match latest.access.as_ref().filter(|_| options.users) {
+            Some(access) => Missing::find(&admin, access, backup.passwords(latest)?, &mut warnings).await?,
             None => Missing::default(),
         };
-        (summary.users, summary.acls) = (missing.users.len(), missing.acls.len());
-        Ok(Restore { client, backup, manifest, options, topics, queues, missing, summary })
+        // A cluster that was restored from this backup has another id, but some of its users or topics.
+        let is_own = cluster.cluster_id == latest.cluster_id
+            || missing.has_others
+            || topics.len() < options.topics.len();
+        let revived = if is_own { missing.warnings() } else { Vec::new() };
+        warnings.extend_from_slice(&revived);
+        let summary = Summary {
+            topics: specs.iter().map(|spec| RestoredTopic::new(spec, &topics[&spec.name])).collect(),
+            queues: queues.iter().map(|queue| queue.name.clone()).collect(),
+            users: missing.users.len(),
+            acls: missing.acls.len(),
+            warnings,
+        };
+        Ok(Restore { client, backup, options, specs, topics, groups, queues, missing, revived, summary })
+    }
+
+    /// The warnings that name a user or an ACL which may have been removed from this cluster on purpose.
+    pub fn revived(&self) -> &[String] {
+        &self.revived
     }
 
     /// What [`Restore::run`] will do.
@@ -173,25 +192,25 @@ impl<'a> Restore<'a> {
     /// Restores. The topics reject producers until everything is restored. `records` counts the imported records.
     ///
     /// # Errors
-    /// A file is damaged, or the cluster rejects a request. The same restore continues where this one stopped.
+    /// A file is damaged, a consumer has started, or the cluster rejects a request. The same restore continues where this
+    /// one stopped.
     pub async fn run(&self, records: &Arc<AtomicU64>) -> Result<(), Error> {
         let memory = Arc::new(Semaphore::new(RESTORE_BYTES as usize));
         let mut tasks = Vec::new();
-        for Planned { topic, spec, state } in &self.topics {
-            let target = Target::open(self.client, spec).await?;
+        for spec in &self.specs {
+            let (target, state) = (Target::open(self.client, spec).await?, &self.topics[&spec.name]);
             self.undo_broker_defaults(spec).await?;
-            if !topic.annotations.is_empty() {
-                self.client.admin().annotate_topic(&spec.name, &topic.annotations).await?;
+            if !state.annotations.is_empty() {
+                self.client.admin().annotate_topic(&spec.name, &state.annotations).await?;
             }
             let importers = target.importers(0..spec.partitions).await?;
-            for ((importer, &entry), &start) in
-                importers.into_iter().zip(&topic.partitions).zip(&state.starts)
-            {
+            for (importer, extent) in importers.into_iter().zip(&state.partitions) {
+                // Release 0.3 chose other records for the same run and time.
+                if importer.start() > extent.start {
+                    return Err(Error::OtherStart { topic: spec.name.clone() });
+                }
                 let replay = Replay {
-                    directory: self.backup.partition(&topic.id, importer.partition()),
-                    entry,
-                    start,
-                    until_ms: self.options.until_ms,
+                    extent: extent.clone(),
                     skip: self.options.skip_offsets.into(),
                     memory: Arc::clone(&memory),
                     records: Arc::clone(records),
@@ -200,18 +219,15 @@ impl<'a> Restore<'a> {
             }
         }
         let tasks = tasks.into_iter().map(|(replay, importer)| replay.run(importer));
-        let ends = concurrently(RESTORE_PARTITIONS, tasks).await?;
-        let (mut rest, mut by_topic) = (&ends[..], BTreeMap::new());
-        for Planned { topic, spec, .. } in &self.topics {
-            by_topic.insert(spec.name.as_str(), &rest[..topic.partitions.len()]);
-            rest = &rest[topic.partitions.len()..];
+        concurrently(RESTORE_PARTITIONS, tasks).await?;
+        for group in &self.groups {
+            group.restore(self.client).await?;
         }
-        self.commit_offsets(&by_topic).await?;
         for queue in &self.queues {
-            queue.restore(&self.client.admin(), &by_topic).await?;
+            queue.restore(&self.client.admin(), &self.topics).await?;
         }
         self.missing.restore(&self.client.admin()).await?;
-        let names: Vec<&str> = self.topics.iter().map(|planned| planned.spec.name.as_str()).collect();
+        let names: Vec<&str> = self.topics.keys().map(String::as_str).collect();
         Ok(import::finish(self.client, &names).await?)
     }
 
@@ -224,7 +240,7 @@ impl<'a> Restore<'a> {
                 described?.configs.into_iter().filter(|config| config.source == ConfigSource::Broker)
             {
                 if let Some(original) =
-                    self.manifest.defaults.get(&config.key).filter(|it| **it != config.value)
+                    self.topics[&spec.name].defaults().get(&config.key).filter(|it| **it != config.value)
                 {
                     alteration.set.insert(config.key, original.clone());
                 }
@@ -239,54 +255,12 @@ impl<'a> Restore<'a> {
         }
         Ok(())
     }
-
-    /// No group continues beyond the restored records.
-    async fn commit_offsets(&self, ends: &BTreeMap<&str, &[i64]>) -> Result<(), Error> {
-        let mut groups: BTreeMap<&str, Vec<NewOffset>> = BTreeMap::new();
-        for Planned { spec, state, .. } in &self.topics {
-            let ends = ends[spec.name.as_str()];
-            for (group, offsets) in &state.groups {
-                groups.entry(group).or_default().extend(offsets.iter().map(|(&partition, committed)| {
-                    let offset = committed.offset.min(ends[partition.unsigned_abs() as usize]);
-                    NewOffset {
-                        metadata: committed.metadata.clone(),
-                        ..NewOffset::new(&spec.name, partition, offset)
-                    }
-                }));
-            }
-        }
-        for (group, offsets) in groups {
-            for offsets in offsets.chunks(ITEMS_PER_REQUEST) {
-                let rejected = self.client.admin().import_offsets(group, offsets.to_vec()).await?;
-                // A consumer that already reads the restored topic keeps its own position.
-                let mut errors = rejected.into_iter().map(|rejected| rejected.error);
-                if let Some(error) = errors.find(|error| error.reason() != Some(Reason::OffsetCommitted)) {
-                    return Err(error.into());
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
 /// The value of `import.source`. It names everything that decides the restored records, so that two restores never mix.
-fn source(manifest: &Manifest, topic: &Topic, options: &RestoreOptions) -> String {
-    let until = options.until_ms.map(|ms| format!(",until={ms}")).unwrap_or_default();
-    format!("backup={},run={}{until}", topic.id, manifest.run)
-}
-
-/// Whether the topic is created or resumed.
-async fn is_wanted(client: &Client, spec: &TargetSpec, skip_existing: bool) -> Result<bool, Error> {
-    let topic = spec.name.clone();
-    match import::state(client, &topic).await? {
-        TargetState::Missing => Ok(true),
-        TargetState::Importing { source, .. } if source == spec.source => Ok(true),
-        TargetState::Importing { source, .. } => {
-            Err(Error::OtherImport { topic, theirs: source, ours: spec.source.clone() })
-        }
-        TargetState::Writable if skip_existing => Ok(false),
-        TargetState::Writable => Err(Error::Exists { topic }),
-    }
+fn source(history: &History, state: &TopicState) -> String {
+    let until = history.until.map(|it| format!(",until={}", it.time_ms)).unwrap_or_default();
+    format!("{SOURCE_PREFIX}{},run={}{until}", state.topic().id, history.run())
 }
 
 /// Asks the cluster whether it accepts the topic's name, replication factor and settings.
@@ -298,8 +272,8 @@ async fn validate(client: &Client, spec: &TargetSpec) -> Result<(), caudal_clien
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
 
-/// Fits a topic to the size of the cluster, and returns its replication factor.
-fn fit(spec: &mut TargetSpec, original: i32, brokers: usize, warnings: &mut Vec<String>) -> i32 {
+/// Fits a topic to the size of the cluster.
+fn fit(spec: &mut TargetSpec, original: i32, brokers: usize, warnings: &mut Vec<String>) {
     let name = &spec.name;
     let replicas = *spec.replicas.get_or_insert_with(|| {
         let fitting = [5, 3].into_iter().find(|&it| it <= original && it as usize <= brokers).unwrap_or(1);
@@ -317,5 +291,4 @@ fn fit(spec: &mut TargetSpec, original: i32, brokers: usize, warnings: &mut Vec<
             "topic {name:?}: {MIN_INSYNC_REPLICAS} is omitted, because it needs more replicas"
         ));
     }
-    replicas
 }

@@ -1,63 +1,167 @@
-//! The log start offsets and group offsets of a topic at the time to which it is restored.
+//! The state of topics at the time to which they are restored: their identity, settings, records and positions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Error;
 use super::directory::Backup;
-use super::manifest::{GroupOffset, Manifest, Topic};
+use super::extent::Extent;
+use super::history::{History, Version};
+use super::limits::READ_PARTITIONS;
+use super::manifest::{GroupOffset, Groups, Topic};
+use super::queues::{self, Queue};
+use crate::tasks::{blocking, concurrently};
 
-/// The state of a topic, apart from its records.
+/// A topic as it is restored.
 pub(super) struct TopicState {
-    /// By partition; `None` for the first offset of the copy.
-    pub(super) starts: Vec<Option<i64>>,
-    pub(super) groups: BTreeMap<String, BTreeMap<i32, GroupOffset>>,
+    versions: Vec<Version>,
+    pub(super) annotations: BTreeMap<String, String>,
+    pub(super) partitions: Vec<Extent>,
+    /// Set by [`positions`].
+    pub(super) groups: Groups,
+    /// Whether the latest run has records under this name that are not restored.
+    is_rewound: bool,
 }
 
 impl TopicState {
-    /// The last run up to `restored` that began by this time, or else the first run.
-    pub(super) fn run_before(backup: &Backup, restored: &Manifest, time_ms: i64) -> Result<Manifest, Error> {
-        let mut manifest = restored.clone();
-        for run in backup.runs()?.into_iter().rev().filter(|run| *run < restored.run) {
-            if manifest.time_ms <= time_ms {
-                break;
-            }
-            manifest = backup.manifest(Some(run))?;
-        }
-        Ok(manifest)
-    }
-
-    /// The state in the topic's own run.
-    pub(super) fn latest(topic: &Topic) -> TopicState {
-        let starts = topic.partitions.iter().map(|entry| Some(entry.start)).collect();
-        TopicState { starts, groups: topic.groups.clone() }
-    }
-
-    /// The state in an earlier run. Offsets that it lacks stay as they are: a consumer without one might skip to the end.
-    pub(super) fn rewound(
-        topic: &Topic,
-        run: u64,
-        earlier: Option<&Topic>,
+    /// `None` if no run has a topic of this name.
+    pub(super) async fn find(
+        backup: &Backup,
+        history: &History,
+        name: &str,
         warnings: &mut Vec<String>,
-    ) -> TopicState {
-        let mut state =
-            TopicState { starts: vec![None; topic.partitions.len()], groups: topic.groups.clone() };
-        let Some(earlier) = earlier.filter(|it| it.partitions.len() <= topic.partitions.len()) else {
-            return state;
-        };
-        for (partition, (before, entry)) in earlier.partitions.iter().zip(&topic.partitions).enumerate() {
-            if before.copy == entry.copy {
-                state.starts[partition] = Some(before.start);
-            } else {
+    ) -> Result<Option<TopicState>, Error> {
+        let state = match history.named(name)[..] {
+            [] => return Ok(None),
+            [old @ [last], new, ..] if !history.is_later(&last.run) => {
+                // Older timestamps prove nothing, because a restore or a replay keeps them.
+                let successor = TopicState::read(backup, history, new).await?;
+                let existed = successor.partitions.iter().any(|it| it.newest_ms > Some(last.run.time_ms));
+                let (before, after) = (last.run.run, new[0].run.run);
+                let choice = match existed {
+                    true => format!(
+                        "has records of that time and is restored; --run {before} restores the old one"
+                    ),
+                    false => "has no records of that time, so the old one is restored as it was last copied"
+                        .to_owned(),
+                };
                 warnings.push(format!(
-                    "partition {partition} of topic {:?} was copied again after run {run}, so records that had been \
-                     deleted by then are missing; --run {run} restores the earlier copy",
-                    topic.name
+                    "topic {name:?} was recreated between runs {before} and {after}: the new topic {choice}"
                 ));
+                if existed { successor } else { TopicState::read(backup, history, old).await? }
+            }
+            [versions, ..] => {
+                let state = TopicState::read(backup, history, versions).await?;
+                warnings.extend(uncertainty(history, versions).map(|text| format!("topic {name:?}: {text}")));
+                state
+            }
+        };
+        for (partition, extent) in state.partitions.iter().enumerate() {
+            warnings.extend(
+                extent.warnings.iter().map(|it| format!("partition {partition} of topic {name:?}: {it}")),
+            );
+        }
+        Ok(Some(state))
+    }
+
+    async fn read(backup: &Backup, history: &History, versions: &[Version]) -> Result<TopicState, Error> {
+        let last = &versions[versions.len() - 1];
+        let tasks = (0..).take(last.topic().partitions.len()).map(|partition| {
+            let (backup, versions, until) = (backup.clone(), versions.to_vec(), history.until);
+            blocking(move || Extent::find(&backup, &versions, partition, until))
+        });
+        let mut partitions = concurrently(READ_PARTITIONS, tasks).await?;
+        let is_rewound = last.run.run < history.run() || partitions.iter().any(|it| it.end < it.last_end);
+        // Added partitions count only if one has records of that time. Annotations can describe the partitions.
+        let used = partitions.iter().rposition(|it| it.newest_ms.is_some()).map_or(0, |index| index + 1);
+        let layout = versions.iter().find(|it| it.topic().partitions.len() >= used).unwrap_or(last).topic();
+        partitions.truncate(layout.partitions.len());
+        let (versions, annotations) = (versions.to_vec(), layout.annotations.clone());
+        Ok(TopicState { versions, annotations, partitions, groups: Groups::new(), is_rewound })
+    }
+
+    /// The entry that provides the settings.
+    pub(super) fn topic(&self) -> &Topic {
+        self.versions[0].topic()
+    }
+
+    /// The values of the settings that the entry does not list.
+    pub(super) fn defaults(&self) -> &BTreeMap<String, String> {
+        &self.versions[0].run.defaults
+    }
+
+    /// Takes each offset from the oldest run that has one, and returns the groups that are reset instead.
+    fn set_groups(&mut self, history: &History, allows_later: bool) -> BTreeSet<String> {
+        let mut reset = BTreeSet::new();
+        for version in &self.versions {
+            for (group, offsets) in &version.topic().groups {
+                for (&partition, committed) in offsets {
+                    let Some(extent) = self.partitions.get(partition.unsigned_abs() as usize) else {
+                        continue;
+                    };
+                    let committed_ms = committed.committed_ms.unwrap_or(i64::MAX).min(version.run.time_ms);
+                    let is_later = history.until.is_some_and(|until| committed_ms > until.time_ms);
+                    // Later offsets will belong to new records.
+                    let offset = committed.offset.min(extent.end);
+                    self.groups.entry(group.clone()).or_default().entry(partition).or_insert_with(|| {
+                        if is_later && !allows_later && offset > extent.start {
+                            reset.insert(format!("group {group:?}"));
+                            return GroupOffset::at(extent.start);
+                        }
+                        GroupOffset { offset, ..committed.clone() }
+                    });
+                }
             }
         }
-        for (group, offsets) in &earlier.groups {
-            state.groups.entry(group.clone()).or_default().extend(offsets.clone());
-        }
-        state
+        reset
     }
+}
+
+/// What the runs around the time leave open about a topic.
+fn uncertainty(history: &History, versions: &[Version]) -> Option<String> {
+    let (first, run) = (versions[0].topic(), versions[0].run.run);
+    if history.is_later(&versions[0].run) {
+        return Some(format!(
+            "no run from before that time has it, so it gets the settings of run {run}, and lacks any records that \
+             were deleted before that run"
+        ));
+    }
+    let Some(next) = versions.get(1) else {
+        return (run < history.run())
+            .then(|| format!("run {run} is the last one that has it, so later records are missing"));
+    };
+    let (before, after) = (&first.settings, &next.topic().settings);
+    let keys = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
+    let changed = Vec::from_iter(keys.map(String::as_str).collect::<BTreeSet<_>>()).join(", ");
+    (!changed.is_empty()).then(|| {
+        format!(
+            "{changed} changed between runs {run} and {}; it gets the settings of run {run}",
+            next.run.run
+        )
+    })
+}
+
+/// Sets the group offsets of the topics, and returns their queues.
+///
+/// A position from after the time is used only if no other topic is rewound, since that one may lose the consumer's results.
+pub(super) fn positions(
+    history: &History,
+    topics: &mut BTreeMap<String, TopicState>,
+    warnings: &mut Vec<String>,
+) -> BTreeMap<String, Queue> {
+    let rewound = topics.values().filter(|state| state.is_rewound).count();
+    let (mut reset, mut allows_later) = (BTreeSet::new(), BTreeMap::new());
+    for state in topics.values_mut() {
+        let allowed = rewound == usize::from(state.is_rewound);
+        reset.extend(state.set_groups(history, allowed));
+        allows_later.insert(state.topic().id.clone(), allowed);
+    }
+    let Some(until) = history.until else { return history.latest.queues.clone() };
+    let runs = topics.values().flat_map(|state| &state.versions).map(|version| &version.run);
+    let runs: BTreeMap<_, _> =
+        runs.chain([&history.base, &history.latest]).map(|it| (it.run, &**it)).collect();
+    let queues = queues::at_time(runs.into_values(), until.time_ms, &allows_later, &mut reset);
+    warnings.extend(reset.iter().map(|name| {
+        format!("{name} begins at the log start in partitions for which no run has its position of that time")
+    }));
+    queues
 }

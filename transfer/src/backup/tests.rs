@@ -174,15 +174,11 @@ fn a_manifest_is_read_unless_it_leads_out_of_its_directory_or_its_partitions() {
 }
 
 #[test]
-fn a_partition_is_cut_at_its_first_later_record_that_is_not_trimmed() {
-    let kept = |start, until_ms| {
+fn batches_are_cut_at_any_offset() {
+    for end in 0..7 {
         let chunk = [batch(0, &[90, 10], 1), batch(2, &[20, 40, 30], 1), batch(5, &[10], 1)];
         let chunk = chunk.into_iter().map(|bytes| (Header::parse(&bytes).unwrap(), bytes)).collect();
-        let (batches, cut) = cut(chunk, start, until_ms).unwrap();
-        (batches.iter().map(|bytes| Header::parse(bytes).unwrap().count).sum::<i32>(), cut)
-    };
-    assert_eq!(
-        [kept(0, 30), kept(1, 30), kept(1, 19), kept(1, 40)],
-        [(0, Some(0)), (3, Some(3)), (2, Some(2)), (6, None)]
-    );
+        let kept = cut(chunk, end.into()).unwrap();
+        assert_eq!(kept.iter().map(|bytes| Header::parse(bytes).unwrap().count).sum::<i32>(), end);
+    }
 }

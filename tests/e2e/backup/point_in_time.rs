@@ -1,0 +1,83 @@
+//! `--until` restores what a topic was at a time, from the runs that hold it.
+
+use super::*;
+
+#[tokio::test]
+async fn a_mistake_after_the_time_changes_neither_records_nor_settings_nor_queues() {
+    let (site, backup) = (Site::start(1, &[]), Directory::new());
+    let topics = ["recreated", "deleted", "trimmed", "mistyped", "grown"];
+    site.ok(&format!("topic create {} -c retention.ms=30d", topics.join(" ")));
+    for topic in topics {
+        site.feed(&format!("produce {topic}"), &"good\n".repeat(100));
+        site.ok(&format!("group seek g --topic {topic} --to 10 --execute"));
+    }
+    site.ok("queue create jobs --topic trimmed");
+    site.ok(&format!("backup create {backup}"));
+    site.ok(&format!("backup create {backup} --topic deleted"));
+    site.feed("produce mistyped", "between the runs\n");
+    let (expected, offsets, time) = (site.everything().await, site.offsets("g"), site.now_ms().await);
+
+    site.ok("topic delete recreated deleted --yes");
+    site.ok("topic create recreated -p 2");
+    site.ok("queue delete jobs --yes");
+    site.ok("topic add-partitions grown -n 1");
+    for topic in ["recreated", "trimmed", "mistyped", "grown -p 1"] {
+        site.feed(&format!("produce {topic}"), "late\n");
+    }
+    site.ok("topic trim trimmed --before-offset 101 --yes");
+    site.ok("topic alter mistyped --set retention.ms=30m");
+    for _ in 0..3 {
+        site.ok(&format!("backup create {backup}"));
+    }
+    for release in ["this one", "0.3"] {
+        let target = Site::start(1, &[]);
+        let warnings = target.warnings(&format!("backup restore {backup} --until {time}"));
+        assert_eq!(target.everything().await, expected, "{release}");
+        assert_eq!(target.offsets("g"), offsets);
+        assert_eq!(target.client().await.admin().describe_queue("jobs").await.unwrap().lag, Some(100));
+        for text in ["was recreated", "run 2 is the last", "offsets 100 to 100", "retention.ms changed"] {
+            assert!(warnings.contains(text), "{release}: {warnings}");
+        }
+        backup.rewrite_as_release_0_3();
+    }
+}
+
+#[tokio::test]
+async fn a_topic_or_partition_that_was_created_between_a_run_and_the_time_is_restored() {
+    let (site, target, backup) = (Site::start(1, &[]), Site::start(1, &[]), Directory::new());
+    site.ok("topic create recreated grown");
+    site.feed("produce recreated", "old\n");
+    site.feed("produce grown", "old\n");
+    site.ok(&format!("backup create {backup}"));
+    site.ok("topic delete recreated --yes");
+    site.ok("topic create recreated new");
+    site.ok("topic add-partitions grown -n 1");
+    for topic in ["recreated", "new", "grown -p 0", "grown -p 1"] {
+        site.feed(&format!("produce {topic}"), "good\n");
+    }
+    let (expected, time) = (site.everything().await, site.now_ms().await);
+    site.feed("produce recreated", "late\n");
+    assert_eq!(site.json(&format!("backup create {backup} --full"))["copied_records"], 6);
+    site.ok("topic delete new --yes");
+    site.ok(&format!("backup create {backup}"));
+    target.ok(&format!("backup restore {backup} --until {time}"));
+    assert_eq!(target.everything().await, expected);
+}
+
+#[tokio::test]
+async fn a_timestamp_in_the_future_hides_no_records() {
+    let (site, backup) = (Site::start(1, &[]), Directory::new());
+    site.ok("topic create t");
+    let time = site.now_ms().await;
+    let line = |offset| format!("{},v\n", if offset == 1 { time + 30 * 60_000 } else { time });
+    site.feed(r"produce t -f %d,%v\n", &(0..100).map(line).collect::<String>());
+    site.ok(&format!("backup create {backup}"));
+    for release in ["new", "old"] {
+        for until in ["now".to_owned(), time.to_string()] {
+            let restored =
+                site.json(&format!("backup restore {backup} -t t --as {release}-{until} --until {until}"));
+            assert_eq!(restored["restored_records"], 100, "{restored}");
+        }
+        backup.rewrite_as_release_0_3();
+    }
+}
