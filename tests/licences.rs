@@ -41,7 +41,7 @@ const BANS: &[Ban] = &[
     Ban { name: "async-std", only_below: &[], reason: "a second async runtime" },
     Ban {
         name: "rand",
-        only_below: &["proptest", "rand_xorshift", "raft", "tower", "tempfile"],
+        only_below: &["object_store", "proptest", "rand_xorshift", "raft", "tower", "tempfile"],
         reason: "randomness is an argument; ids are drawn with getrandom in the shell",
     },
     Ban {

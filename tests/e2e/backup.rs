@@ -7,6 +7,7 @@ mod model;
 mod point_in_time;
 mod positions;
 mod queues;
+mod storage;
 mod users;
 
 use std::path::PathBuf;

@@ -17,7 +17,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
         "proto" | "proto/kafka" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => false,
-        "client" | "display" => other == "caudal-proto",
+        "client" | "display" | "store" => other == "caudal-proto",
         "cli" => matches!(
             other,
             "caudal-proto"
@@ -25,9 +25,12 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-client"
                 | "caudal-broker"
                 | "caudal-stamp"
+                | "caudal-store"
                 | "caudal-transfer"
         ),
-        "transfer" => is_protocol || matches!(other, "caudal-client" | "caudal-transfer-kafka"),
+        "transfer" => {
+            is_protocol || matches!(other, "caudal-client" | "caudal-store" | "caudal-transfer-kafka")
+        }
         "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(other, "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-stamp")

@@ -1,4 +1,5 @@
-//! Backups in a directory: [`create`] adds a run, [`verify`] checks all runs, and [`Restore`] imports one into a cluster.
+//! Backups in a directory or a bucket: [`create`] adds a run, [`verify`] checks all runs, [`prune()`] removes old ones, and
+//! [`Restore`] imports one into a cluster.
 //!
 //! `docs/guides/backup.md` defines the format. A *copy* is a sequence of data files that covers consecutive offsets of one
 //! partition. The files are the only record of progress; a run's manifest names the copy of each partition, and its end.
@@ -14,9 +15,11 @@ mod files;
 mod groups;
 mod history;
 mod limits;
+mod listing;
 mod manifest;
 mod partition;
 mod positions;
+mod prune;
 mod queues;
 mod reader;
 mod replay;
@@ -25,11 +28,13 @@ mod rewind;
 mod verify;
 mod writer;
 
+pub use caudal_store::Location;
 pub use create::{CreateOptions, Created, create};
 pub use directory::Backup;
 pub use error::{Damage, Error};
 pub use history::{History, Until};
 pub use manifest::{Manifest, Partition, Topic};
+pub use prune::{PruneOptions, Pruned, prune};
 pub use restore::{Queues, Restore, RestoreOptions, RestoredTopic, Summary};
 pub use verify::{Verified, verify};
 

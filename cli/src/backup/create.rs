@@ -25,7 +25,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A new or empty directory, or an earlier backup of this cluster
+    /// A new or empty directory or s3://, gs:// or az:// URL, or an earlier backup of this cluster
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     #[command(flatten)]
@@ -56,6 +56,7 @@ struct Document<'a> {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let location = super::locate(context, &args.directory)?;
     let client = context.connect().await?;
     let names = client.admin().list_topics(false).await?.into_iter().map(|topic| topic.name).collect();
     let unmatched =
@@ -71,7 +72,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     };
     let records = Arc::new(AtomicU64::new(0));
     let progress = Progress::start(context, "copied", Arc::clone(&records));
-    let Created { manifest, warnings } = backup::create(&client, &args.directory, &options, &records).await?;
+    let Created { manifest, warnings } = backup::create(&client, &location, &options, &records).await?;
     drop(progress);
     warn(context, &warnings);
     let (run, copied_records) = (Run::of(&manifest), records.load(Ordering::Relaxed));

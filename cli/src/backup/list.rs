@@ -1,8 +1,9 @@
 //! `caudal backup list`.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use caudal_transfer::backup::{Backup, Manifest};
+use caudal_transfer::backup::{Backup, Error, Manifest};
 use serde::Serialize;
 
 use crate::context::Context;
@@ -17,7 +18,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The backup
+    /// The backup: a directory, or an s3://, gs:// or az:// URL
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
@@ -56,12 +57,17 @@ impl Run {
 }
 
 pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
-    let backup = Backup::open(&args.directory)?;
+    let backup = Backup::open(&super::locate(context, &args.directory)?)?;
     // A damaged manifest must not hide the runs that can still be restored.
     let (mut runs, mut outcome) = (Vec::new(), Ok(()));
     for run in backup.runs()? {
         match backup.manifest(Some(run)) {
             Ok(manifest) => runs.push(Run::of(&manifest)),
+            // It has been pruned since the listing.
+            Err(Error::UnknownRun { .. }) => {}
+            Err(Error::Read { path, cause }) if cause.kind() == ErrorKind::NotConnected => {
+                return Err(Error::Read { path, cause }.into());
+            }
             Err(error) => outcome = Err(error.into()),
         }
     }

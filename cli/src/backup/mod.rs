@@ -1,10 +1,15 @@
-//! `caudal backup`: create, list, verify, restore.
+//! `caudal backup`: create, list, verify, restore, prune.
 
 mod create;
 mod list;
+mod prune;
 mod restore;
 mod verify;
 
+use std::io::ErrorKind;
+use std::path::Path;
+
+use caudal_store::{Location, Settings};
 use caudal_transfer::backup::Error;
 use caudal_transfer::import;
 use clap::Subcommand;
@@ -16,10 +21,11 @@ use crate::glob;
 const EXAMPLES: &str = "Examples:
   caudal backup create /backups/prod
   caudal backup verify /backups/prod
+  caudal backup prune /backups/prod --older-than 30d
   caudal backup restore /backups/prod
   caudal backup restore /backups/prod --topic orders --as orders-old --until 2026-11-01T12:00:00Z";
 
-/// Back up a running cluster to a directory, and restore it
+/// Back up a running cluster to a directory or a bucket, and restore it
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -34,6 +40,7 @@ enum Command {
     List(list::Args),
     Verify(verify::Args),
     Restore(restore::Args),
+    Prune(prune::Args),
 }
 
 /// Runs one of the commands.
@@ -43,7 +50,14 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Command::List(args) => list::run(context, &args),
         Command::Verify(args) => verify::run(context, args).await,
         Command::Restore(args) => restore::run(context, args).await,
+        Command::Prune(args) => prune::run(context, &args),
     }
+}
+
+/// The directory or the bucket that an argument names.
+fn locate(context: &Context, argument: &Path) -> Result<Location, Failure> {
+    let settings = Settings::from_environment(context.config.request_timeout);
+    Location::open(argument, &settings).map_err(|error| Failure::refused(error.to_string()))
 }
 
 /// The topics that a command applies to.
@@ -81,6 +95,11 @@ impl From<Error> for Failure {
             | Error::Queue { cause, .. }
             | Error::Users { cause }
             | Error::Credentials { cause } => code_of(cause),
+            Error::Read { cause, .. } | Error::Write { cause, .. } | Error::Prune { cause, .. }
+                if cause.kind() == ErrorKind::NotConnected =>
+            {
+                Code::Unreachable
+            }
             _ => Code::Refused,
         };
         let advice = match error {

@@ -31,7 +31,7 @@ const AUDIT_TOPIC: &str = "__audit";
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The backup
+    /// The backup: a directory, or an s3://, gs:// or az:// URL
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     #[command(flatten)]
@@ -78,7 +78,7 @@ struct Document<'a> {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let backup = Backup::open(&args.directory)?;
+    let backup = Backup::open(&super::locate(context, &args.directory)?)?;
     let now_ms = clock::wall_ms();
     let until = args.until.map(|time| Until { time_ms: time.resolve(now_ms), now_ms });
     let history = History::read(&backup, args.run, until)?;

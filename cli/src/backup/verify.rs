@@ -21,7 +21,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// The backup
+    /// The backup: a directory, or an s3://, gs:// or az:// URL
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Check only the files of this run [default: all runs]
@@ -39,7 +39,8 @@ struct Document<'a> {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let (backup, records) = (Backup::open(&args.directory)?, Arc::new(AtomicU64::new(0)));
+    let (backup, records) =
+        (Backup::open(&super::locate(context, &args.directory)?)?, Arc::new(AtomicU64::new(0)));
     let progress = Progress::start(context, "verified", Arc::clone(&records));
     let Verified { runs, files, bytes, problems } = backup::verify(&backup, args.run, &records).await?;
     drop(progress);

@@ -8,6 +8,7 @@ use caudal_broker::ids::PartitionId;
 use caudal_broker::log::{DiskFs, MetaLog, PartitionMeta, paths};
 
 use crate::failure::Failure;
+use crate::values::require_local;
 
 /// The number of folders between a data folder and its segments: `topics`, the topic, the partition, the generation.
 const DEPTH: usize = 4;
@@ -50,6 +51,7 @@ pub(super) struct FoundLogs {
 
 /// Finds the files for a file, a partition's folder, or a data folder.
 pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
+    require_local("PATH", path)?;
     let (mut meta, mut required) = (BTreeMap::new(), BTreeMap::new());
     if let Some(root) = data_folder(path) {
         meta = MetaLog::peek(&DiskFs, &root).map_err(|error| failure(&root, error))?;

@@ -19,6 +19,7 @@ use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
+use crate::values::require_local;
 use crate::{clock, private_file};
 
 /// The largest report or plan that is read. A partition takes less than 200 bytes in either.
@@ -90,6 +91,9 @@ struct Applied {
 }
 
 pub(crate) fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    if let Step::Inspect { data_dir, .. } | Step::Apply { data_dir, .. } = &args.step {
+        require_local("the data directory", data_dir)?;
+    }
     match args.step {
         Step::Inspect { data_dir, out } => inspect(context, &data_dir, &out),
         Step::Plan { reports, out } => plan(context, &reports, out.as_deref()),

@@ -14,7 +14,7 @@ use rustix::fs::Mode;
 
 use crate::context::{Context, print};
 use crate::failure::{Code, Failure};
-use crate::values::Pair;
+use crate::values::{Pair, require_local};
 use log_lines::FlushAtEnd;
 use logging::LogFormat;
 
@@ -65,6 +65,7 @@ pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Fa
         let wrong = |why| Failure::refused(format!("--data-dir {}: {why}", dir.display()));
         config.data_dir = config::folder(dir).map_err(wrong)?;
     }
+    require_local("the data directory", &config.data_dir)?;
     if args.check {
         return check::show(context, &args, &config, settings);
     }

@@ -4,6 +4,7 @@
 
 mod address;
 mod offset;
+mod path;
 mod rate;
 
 pub(crate) use address::with_port;
@@ -14,4 +15,5 @@ pub(crate) use caudal_display::size::show_size;
 pub(crate) use caudal_display::time::{Time, show_time};
 pub(crate) use caudal_display::units::{parse_duration, parse_size};
 pub(crate) use offset::{Begin, OffsetRange, Until};
+pub(crate) use path::require_local;
 pub(crate) use rate::Rate;

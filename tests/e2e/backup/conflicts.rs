@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_client::{GroupConfig, Subscription};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::join_group;
-use caudal_transfer::backup::{Backup, Error, History, Restore, RestoreOptions};
+use caudal_transfer::backup::{Backup, Error, History, Location, Restore, RestoreOptions};
 
 use super::*;
 use crate::compaction::files;
@@ -62,7 +62,7 @@ async fn a_restore_does_not_begin_while_a_group_waits_for_the_topic() {
 async fn a_consumer_that_starts_during_a_restore_fails_it_and_gets_its_offset_in_the_next_attempt() {
     let (site, directory) = deleted_topic();
     let (client, backup) =
-        (site.client().await, Backup::open(&directory.path()).unwrap());
+        (site.client().await, Backup::open(&Location::directory(directory.path())).unwrap());
     let history = History::read(&backup, None, None).unwrap();
     let options = RestoreOptions { topics: [("t".to_owned(), "t".to_owned())].into(), ..Default::default() };
     let restore = Restore::plan(&client, &backup, &history, &options).await.unwrap();

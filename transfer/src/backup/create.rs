@@ -1,12 +1,12 @@
 //! Adds a run to a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use caudal_client::{Admin, Client, ConfigSource, ErrorKind, IMPORT_SOURCE, OffsetSpec, TopicId};
+use caudal_store::Location;
 use tokio::sync::watch;
 
 use super::directory::Backup;
@@ -17,7 +17,7 @@ use super::partition::Job;
 use super::positions::{self, Blocked, Positions};
 use super::restore::SOURCE_PREFIX;
 use super::{Error, access, queues};
-use crate::tasks::concurrently;
+use crate::tasks::{blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
 /// The prefix of the annotations in which a migration keeps its progress.
@@ -66,18 +66,19 @@ struct Source {
 /// The directory cannot be used or written, or the cluster cannot be read. Complete data files are kept for the next attempt.
 pub async fn create(
     client: &Client,
-    directory: &Path,
+    directory: &Location,
     options: &CreateOptions,
     records: &Arc<AtomicU64>,
 ) -> Result<Created, Error> {
     let admin = client.admin();
     let cluster_id = admin.describe_cluster().await?.cluster_id;
     let (access, passwords) = access::export(&admin, options).await?;
-    let (backup, _lock) = Backup::lock(directory)?;
+    let root = directory.clone();
+    let backup = blocking(move || Backup::lock(&root)).await?;
     let previous = match backup.manifest(None) {
         Err(Error::NoRun { .. }) => None,
         Ok(Manifest { cluster_id: theirs, .. }) if theirs != cluster_id => {
-            return Err(Error::OtherCluster { path: directory.to_owned(), theirs, ours: cluster_id });
+            return Err(Error::OtherCluster { path: directory.path().to_owned(), theirs, ours: cluster_id });
         }
         manifest => Some(manifest?),
     };

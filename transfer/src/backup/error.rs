@@ -32,6 +32,12 @@ pub enum Error {
     Read { path: PathBuf, cause: io::Error },
     #[error("cannot write {}: {cause}; earlier runs are intact, and the same command resumes this one", path.display())]
     Write { path: PathBuf, cause: io::Error },
+    #[error("cannot prune {}: {cause}; the remaining runs are intact, and the same command resumes", path.display())]
+    Prune { path: PathBuf, cause: io::Error },
+    #[error(
+        "nothing was pruned, because {cause}; replace the file, or add a run and keep only intact ones with --keep-runs"
+    )]
+    NotPruned { cause: Box<Error> },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: Damage },
     #[error("{} has format version {format}, and this release reads version {FORMAT}: upgrade caudal", path.display())]
@@ -44,7 +50,7 @@ pub enum Error {
     NoRun { path: PathBuf },
     #[error("{} has no run {run}: `caudal backup list` shows its runs", path.display())]
     UnknownRun { path: PathBuf, run: u64 },
-    #[error("another `caudal backup create` is writing to {}: wait until it exits", path.display())]
+    #[error("another `caudal backup create` or `prune` is writing to {}: wait until it exits", path.display())]
     Locked { path: PathBuf },
     #[error("{} is a backup of cluster {theirs}, not of cluster {ours}: choose a new directory", path.display())]
     OtherCluster { path: PathBuf, theirs: String, ours: String },

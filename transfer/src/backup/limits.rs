@@ -6,6 +6,15 @@ use std::time::Duration;
 /// the page cache when a restore reads it for the second time.
 pub(super) const FILE_BYTES: u64 = 64 * 1024 * 1024;
 
+/// The same in a bucket, where a file is held in memory while it is written or read. Two full fetches exceed it.
+pub(super) const BUCKET_FILE_BYTES: u64 = 6 * 1024 * 1024;
+
+/// The files that are tried as the first of a copy. A writer that loses its lock adds at most one stray file to a copy.
+pub(super) const FIRST_FILES_MAX: usize = 16;
+
+/// Bounds the search for a run's files. Each stray file at most doubles the steps, and a prune deletes stray files.
+pub(super) const SEARCH_STEPS_PER_FILE: usize = 4_096;
+
 /// One fetch, or one read of a data file, unless a single batch is larger.
 pub(super) const CHUNK_BYTES: u32 = 4 * 1024 * 1024;
 
@@ -14,6 +23,9 @@ pub(super) const READ_PARTITIONS: usize = 8;
 
 /// Partitions that are restored at a time. Most of them wait for a commit.
 pub(super) const RESTORE_PARTITIONS: usize = 32;
+
+/// The same from a bucket, where each holds a file in memory.
+pub(super) const BUCKET_RESTORE_PARTITIONS: usize = 10;
 
 /// The chunks that a restore holds. Preparing and encoding them can triple this.
 pub(super) const RESTORE_BYTES: u32 = 24 * 1024 * 1024;

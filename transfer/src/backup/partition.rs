@@ -1,11 +1,11 @@
 //! Backs up one partition.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use caudal_client::{ExportedBatches, TopicExport};
+use caudal_store::Location;
 use tokio::sync::watch;
 
 use super::Error;
@@ -20,7 +20,7 @@ pub(super) struct Job {
     pub(super) export: TopicExport,
     pub(super) topic: String,
     pub(super) partition: i32,
-    pub(super) directory: PathBuf,
+    pub(super) directory: Location,
     /// Its entry in the previous run.
     pub(super) previous: Option<Partition>,
     /// Its high watermark at the beginning of the run.

@@ -1,13 +1,11 @@
 //! Reads and checks the batches of a data file, in chunks.
 
-use std::fs::File;
-use std::io::Read;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use caudal_proto::batch::{HEADER_BYTES, Header};
 use caudal_proto::checksum;
+use caudal_store::{Location, OpenFile};
 
 use super::error::{Damage, Error, unreadable};
 use super::files::DataFile;
@@ -17,7 +15,7 @@ use super::limits::{BATCH_BYTES_MAX, CHUNK_BYTES};
 #[derive(Debug)]
 pub(super) struct Reader {
     path: PathBuf,
-    handle: File,
+    handle: OpenFile,
     file: DataFile,
     position: u64,
     /// The first offset after the batches that have been read.
@@ -28,15 +26,10 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Reads the whole file once, so that no batch of a damaged file is returned.
-    pub(super) fn open(path: PathBuf, file: DataFile) -> Result<Reader, Error> {
-        let mut handle = File::open(&path).map_err(unreadable(&path))?;
-        let (mut buffer, mut crc) = (vec![0; 128 * 1024], 0);
-        loop {
-            match handle.read(&mut buffer).map_err(unreadable(&path))? {
-                0 => break,
-                count => crc = checksum::crc32c_append(crc, &buffer[..count]),
-            }
-        }
+    pub(super) fn open(location: Location, file: DataFile) -> Result<Reader, Error> {
+        let (path, mut crc) = (location.path().to_owned(), 0);
+        let handle = OpenFile::open(&location, file.bytes).map_err(unreadable(&path))?;
+        handle.scan(|part| crc = checksum::crc32c_append(crc, part)).map_err(unreadable(&path))?;
         if crc != file.crc32c {
             return Err(Damage::Checksum.of(&path));
         }
@@ -56,7 +49,7 @@ impl Reader {
 
     /// Fills a [`Reader::buffer`], and returns its whole batches. There are none if the next batch needs a larger chunk.
     pub(super) fn chunk(&mut self, mut buffer: Vec<u8>) -> Result<Vec<(Header, Bytes)>, Error> {
-        self.handle.read_exact_at(&mut buffer, self.position).map_err(unreadable(&self.path))?;
+        self.handle.read_at(&mut buffer, self.position).map_err(unreadable(&self.path))?;
         let (mut rest, mut batches) = (Bytes::from(buffer), Vec::new());
         self.next_batch = 0;
         while rest.len() >= HEADER_BYTES || batches.is_empty() {

@@ -13,7 +13,7 @@ use super::directory::Backup;
 use super::extent::Extent;
 use super::groups::{self, PlannedGroup};
 use super::history::History;
-use super::limits::{RESTORE_BYTES, RESTORE_PARTITIONS};
+use super::limits::RESTORE_BYTES;
 use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
 use super::rewind::{self, TopicState};
@@ -219,7 +219,7 @@ impl<'a> Restore<'a> {
             }
         }
         let tasks = tasks.into_iter().map(|(replay, importer)| replay.run(importer));
-        concurrently(RESTORE_PARTITIONS, tasks).await?;
+        concurrently(self.backup.restore_partitions(), tasks).await?;
         for group in &self.groups {
             group.restore(self.client).await?;
         }

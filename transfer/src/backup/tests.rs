@@ -27,7 +27,7 @@ fn batch(offset: i64, timestamps: &[i64], value_bytes: usize) -> Bytes {
 
 /// Writes three files for the offsets 0 to 29; the second has no records.
 fn write(partition: &Path) -> (Partition, Vec<PathBuf>) {
-    let (mut writer, _) = Writer::open(partition.to_owned(), None).unwrap();
+    let (mut writer, _) = Writer::open(Location::directory(partition), None).unwrap();
     for (first, batches) in
         [(0, vec![batch(0, &[1, 2], 3), batch(5, &[3], 3)]), (10, vec![]), (20, vec![batch(25, &[4], 3)])]
     {
@@ -35,11 +35,11 @@ fn write(partition: &Path) -> (Partition, Vec<PathBuf>) {
         writer.flush().unwrap();
     }
     let files = writer.files();
-    (files.entry(0, 30), files.list.iter().map(|file| files.path(file)).collect())
+    (files.entry(0, 30), files.list.iter().map(|file| files.path(file).path().to_owned()).collect())
 }
 
 fn read(partition: &Path, entry: &Partition) -> Result<Vec<Bytes>, Error> {
-    let (files, mut batches) = (Files::of(partition, entry)?, Vec::new());
+    let (files, mut batches) = (Files::of(&Location::directory(partition), entry)?, Vec::new());
     for file in &files.list {
         let mut reader = Reader::open(files.path(file), *file)?;
         while reader.chunk_bytes() > 0 {
@@ -66,7 +66,7 @@ fn batches_of_any_size_are_read_back_across_chunks() {
     // The first two make a chunk end inside a header.
     let sizes = [chunk - 100, 1, chunk + 1, 1, chunk / 2, chunk / 2, 1];
     let batches: Vec<Bytes> = (0..).zip(sizes).map(|(offset, size)| batch(offset, &[1], size)).collect();
-    let (mut writer, _) = Writer::open(directory.path().to_owned(), None).unwrap();
+    let (mut writer, _) = Writer::open(Location::directory(directory.path()), None).unwrap();
     assert_eq!(writer.append(0, 7, &batches).unwrap(), 7);
     writer.flush().unwrap();
     assert!(read(directory.path(), &writer.files().entry(0, 7)).unwrap() == batches);
@@ -96,7 +96,7 @@ fn a_file_of_another_partition_is_found() {
     let directory = tempfile::tempdir().unwrap();
     let (entry, paths) = write(directory.path());
     fs::remove_file(&paths[2]).unwrap();
-    let (mut writer, _) = Writer::open(directory.path().to_owned(), None).unwrap();
+    let (mut writer, _) = Writer::open(Location::directory(directory.path()), None).unwrap();
     writer.append(20, 30, &[batch(25, &[5], 3)]).unwrap();
     writer.flush().unwrap();
     assert!(matches!(read(directory.path(), &entry), Err(Error::Damaged { damage: Damage::OtherFiles, .. })));
@@ -110,7 +110,7 @@ fn invalid_batches_with_a_correct_file_checksum_end_in_an_error_or_stay_within_t
         fs::write(&path, &bytes).unwrap();
         let file =
             DataFile { first: 0, end: 10, bytes: bytes.len() as u64, crc32c: checksum::crc32c(&bytes) };
-        let mut reader = Reader::open(path.clone(), file).unwrap();
+        let mut reader = Reader::open(Location::directory(&path), file).unwrap();
         if let Ok(batches) = reader.chunk(reader.buffer()) {
             assert!(batches.iter().all(|(header, _)| (0..10).contains(&header.last_offset())));
             assert!(batches.is_sorted_by(|a, b| a.0.last_offset() < b.0.base_offset));
@@ -123,7 +123,7 @@ fn invalid_batches_with_a_correct_file_checksum_end_in_an_error_or_stay_within_t
 fn a_writer_continues_after_the_last_complete_file_unless_one_is_damaged() {
     let directory = tempfile::tempdir().unwrap();
     let (entry, paths) = write(directory.path());
-    let open = || Writer::open(directory.path().to_owned(), Some(entry)).unwrap();
+    let open = || Writer::open(Location::directory(directory.path()), Some(entry)).unwrap();
     let (mut killed, _) = open();
     killed.append(30, 40, &[batch(30, &[5], 3)]).unwrap();
     killed.flush().unwrap();

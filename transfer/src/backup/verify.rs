@@ -1,9 +1,11 @@
 //! Checks every file that a run of a backup refers to.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use caudal_store::Location;
 
 use super::Error;
 use super::directory::Backup;
@@ -26,10 +28,23 @@ pub struct Verified {
     pub problems: Vec<Error>,
 }
 
+impl Verified {
+    /// Records a problem. A request that a bucket fails says nothing about the file, so it ends the verification instead.
+    fn report(&mut self, location: &Location, error: Error) -> Result<(), Error> {
+        if location.is_in_bucket()
+            && matches!(&error, Error::Read { cause, .. } if cause.kind() != ErrorKind::NotFound)
+        {
+            return Err(error);
+        }
+        self.problems.push(error);
+        Ok(())
+    }
+}
+
 /// Checks one run, or all. `records` counts the records in intact batches.
 ///
 /// # Errors
-/// The backup has no such run. Damage is part of the result.
+/// The backup has no such run, or its bucket cannot be read. Damage is part of the result.
 pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>) -> Result<Verified, Error> {
     let runs = run.map_or_else(|| backup.runs(), |run| Ok(vec![run]))?;
     let (mut verified, mut seen) = (Verified::default(), BTreeSet::new());
@@ -40,19 +55,19 @@ pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>)
             Ok(manifest) => manifest,
             Err(error @ Error::UnknownRun { .. }) => return Err(error),
             Err(error) => {
-                verified.problems.push(error);
+                verified.report(backup.root(), error)?;
                 continue;
             }
         };
-        verified.problems.extend(backup.passwords(&manifest).err());
+        if let Err(error) = backup.passwords(&manifest) {
+            verified.report(backup.root(), error)?;
+        }
         let mut tasks = Vec::new();
         for topic in &manifest.topics {
             for (partition, &entry) in (0..).zip(&topic.partitions) {
                 let (directory, records) = (backup.partition(&topic.id, partition), Arc::clone(records));
-                if seen.insert((directory.clone(), entry.copy)) {
-                    tasks.push(async move {
-                        Ok::<_, Error>(blocking(move || check(&directory, &entry, &records)).await)
-                    });
+                if seen.insert((directory.path().to_owned(), entry.copy)) {
+                    tasks.push(blocking(move || check(&directory, &entry, &records)));
                 }
             }
         }
@@ -66,11 +81,11 @@ pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>)
     Ok(verified)
 }
 
-fn check(directory: &Path, entry: &Partition, records: &AtomicU64) -> Verified {
+fn check(directory: &Location, entry: &Partition, records: &AtomicU64) -> Result<Verified, Error> {
     let mut verified = Verified::default();
     let files = match Files::of(directory, entry) {
         Ok(files) => files,
-        Err(error) => return Verified { problems: vec![error], ..verified },
+        Err(error) => return verified.report(directory, error).map(|()| verified),
     };
     for file in &files.list {
         let read = Reader::open(files.path(file), *file).and_then(|mut reader| {
@@ -86,9 +101,9 @@ fn check(directory: &Path, entry: &Partition, records: &AtomicU64) -> Verified {
         });
         match read {
             Ok(()) => (verified.files, verified.bytes) = (verified.files + 1, verified.bytes + file.bytes),
-            Err(error) if verified.problems.len() < PROBLEMS_MAX => verified.problems.push(error),
+            Err(error) if verified.problems.len() < PROBLEMS_MAX => verified.report(directory, error)?,
             Err(_) => break,
         }
     }
-    verified
+    Ok(verified)
 }

@@ -1,0 +1,116 @@
+//! Why a request to a bucket failed.
+//!
+//! The messages of `object_store` contain URLs and response bodies, and both can contain keys, tokens and signatures. These
+//! messages contain only a host, a status and an error code.
+
+use std::error::Error;
+use std::io::{self, ErrorKind};
+
+use http::StatusCode;
+use object_store::client::{HttpError, HttpErrorKind};
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("{host} is unavailable ({cause}): check the endpoint and the network, or increase --timeout")]
+    Unavailable { host: String, cause: String },
+    #[error(
+        "the TLS handshake with {host} failed ({cause}): check the endpoint, or set SSL_CERT_FILE to its CA certificate"
+    )]
+    Tls { host: String, cause: rustls::Error },
+    #[error(
+        "the connection to {host} would not be encrypted: use an https:// endpoint, or set {prefix}ALLOW_HTTP=true"
+    )]
+    Unencrypted { host: String, prefix: &'static str },
+    #[error("{host} denied access ({response}): check the credentials and their permissions for the bucket")]
+    Denied { host: String, response: String },
+    #[error("the bucket does not exist at {host}: check its name, or create it")]
+    NoBucket { host: String },
+    #[error("the object does not exist")]
+    NoObject { host: String },
+    #[error("the object already exists or is protected ({response})")]
+    Conflict { response: String },
+    #[error(
+        "{host} rejected the request ({response}): check the bucket's region, endpoint, quota and credentials"
+    )]
+    Rejected { host: String, response: String },
+}
+
+impl Failure {
+    pub(crate) fn of_response(host: String, status: StatusCode, body: &[u8]) -> Failure {
+        let body = String::from_utf8_lossy(body);
+        let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|it| it.0);
+        let code = code.filter(|code| code.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+        let code = code.or(status.canonical_reason()).unwrap_or_default();
+        let response = format!("{} {code}", status.as_u16());
+        match (status.as_u16(), code) {
+            (404, "NoSuchBucket" | "ContainerNotFound") => Failure::NoBucket { host },
+            (404, _) => Failure::NoObject { host },
+            (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken") => Failure::Denied { host, response },
+            (304 | 409 | 412, _) => Failure::Conflict { response },
+            (408 | 429 | 500 | 502..=504, _) | (_, "RequestTimeout") => {
+                Failure::Unavailable { host, cause: response }
+            }
+            _ => Failure::Rejected { host, response },
+        }
+    }
+
+    pub(crate) fn of_connection(host: &str, error: &(dyn Error + 'static)) -> Failure {
+        let (host, cause) = (host.to_owned(), root_cause(error));
+        match cause.downcast_ref::<rustls::Error>() {
+            Some(cause) => Failure::Tls { host, cause: cause.clone() },
+            None => Failure::Unavailable { host, cause: cause.to_string() },
+        }
+    }
+
+    pub(crate) fn timeout(host: &str) -> Failure {
+        Failure::Unavailable { host: host.to_owned(), cause: "timed out".to_owned() }
+    }
+}
+
+impl From<Failure> for HttpError {
+    /// `object_store` retries the kind `Request` for every method. All requests of this crate may be repeated.
+    fn from(failure: Failure) -> HttpError {
+        let is_retriable = matches!(failure, Failure::Unavailable { .. });
+        HttpError::new(if is_retriable { HttpErrorKind::Request } else { HttpErrorKind::Unknown }, failure)
+    }
+}
+
+impl From<Failure> for io::Error {
+    fn from(failure: Failure) -> io::Error {
+        let kind = match failure {
+            Failure::Unavailable { .. } => ErrorKind::NotConnected,
+            Failure::Denied { .. } => ErrorKind::PermissionDenied,
+            Failure::NoObject { .. } => ErrorKind::NotFound,
+            Failure::Conflict { .. } => ErrorKind::AlreadyExists,
+            _ => ErrorKind::Other,
+        };
+        io::Error::new(kind, failure)
+    }
+}
+
+/// The error of a request for an object.
+pub(crate) fn of_object(error: object_store::Error) -> io::Error {
+    let cause = root_cause(&error);
+    match (cause.downcast_ref::<Failure>(), &error) {
+        (Some(failure), _) => failure.clone().into(),
+        (None, object_store::Error::NotFound { .. }) => ErrorKind::NotFound.into(),
+        (None, object_store::Error::AlreadyExists { .. }) => ErrorKind::AlreadyExists.into(),
+        (None, _) => io::Error::other(cause.to_string()),
+    }
+}
+
+/// The error of a listing. A missing bucket must not be taken for an empty one.
+pub(crate) fn of_listing(error: object_store::Error) -> io::Error {
+    match root_cause(&error).downcast_ref() {
+        Some(Failure::NoObject { host }) => Failure::NoBucket { host: host.clone() }.into(),
+        _ => of_object(error),
+    }
+}
+
+fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
+    // The `source` of an I/O error skips the error that it wraps.
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(wrapped) => root_cause(wrapped),
+        None => error.source().map_or(error, root_cause),
+    }
+}

@@ -1,0 +1,25 @@
+//! Immutable files in a directory, or in a bucket of S3, Google Cloud Storage or Azure.
+//!
+//! A [`Location`] is used like a path. Its methods block and return I/O errors, none of which contains credentials. A file is
+//! visible only once it is complete and durable. A bucket must show every completed write in its listings.
+
+mod bucket;
+mod buffers;
+mod directory;
+mod failure;
+mod file;
+mod lease;
+mod limits;
+mod location;
+mod providers;
+mod transport;
+mod url;
+
+pub use directory::UNFINISHED;
+pub use file::{NewFile, OpenFile};
+pub use location::{Entry, Location, PLACEHOLDER};
+pub use providers::{OpenError, Settings};
+pub use url::url_scheme;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,30 @@
+//! The limits of the store, each with its reason.
+
+use std::time::Duration;
+
+/// An object up to this size is downloaded once and held in memory. A larger one is read in ranges.
+pub(crate) const BUFFER_BYTES: usize = 12 * 1024 * 1024;
+
+/// The slowest upload that does not time out. Eight of them take 4 Mbit/s.
+pub(crate) const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 64 * 1024;
+
+/// The longest pause between two attempts of a request, so that the end of an outage is noticed soon.
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
+
+/// The largest error response that is searched for its code.
+pub(crate) const ERROR_BYTES_MAX: usize = 64 * 1024;
+
+/// Files that are deleted at a time; the limit of one S3 request.
+pub(crate) const DELETIONS_MAX: usize = 1_000;
+
+/// How often a lease is renewed. Google Cloud Storage allows one write per second to an object.
+pub(crate) const RENEWAL: Duration = Duration::from_secs(2);
+
+/// How long a killed writer delays the next one. A writer that is cut off for longer can lose its lease, and then fails.
+pub(crate) const LEASE: Duration = Duration::from_secs(20);
+
+/// The shortest pause between two attempts to take a lease. A random part of up to the same length separates contenders.
+pub(crate) const CLAIM_PAUSE_MS: u64 = 400;
+
+/// Attempts to take a lease: enough for two leases to expire.
+pub(crate) const CLAIMS_MAX: u32 = 100;

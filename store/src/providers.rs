@@ -1,0 +1,193 @@
+//! Configures the client of each provider from environment variables.
+//!
+//! Without credentials, `object_store` asks the machine's metadata service. Here that happens only on request.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::Uri;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
+
+use crate::limits::BACKOFF_MAX;
+use crate::transport::Transport;
+use crate::url::{Provider, Url, is_name};
+
+const INSTANCE_CREDENTIALS: &str = "CAUDAL_INSTANCE_CREDENTIALS";
+
+/// Why a location cannot be opened.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the cases")]
+pub enum OpenError {
+    #[error(
+        "{scheme}:// URLs are not supported: use the path of a directory, or an s3://, gs:// or az:// URL"
+    )]
+    Scheme { scheme: String },
+    #[error("the URL is invalid: write {scheme}://BUCKET/PREFIX, without empty, \".\" or \"..\" segments")]
+    Url { scheme: String },
+    #[error("the URL has a user, a port or a query: set credentials and endpoints in environment variables")]
+    SettingsInUrl,
+    #[error(
+        "no credentials for the bucket: set {variables}, or set {INSTANCE_CREDENTIALS}=true to request them from \
+         this machine's metadata service"
+    )]
+    NoCredentials { variables: &'static str },
+    #[error("the environment variable {name} {problem}")]
+    Variable { name: String, problem: &'static str },
+    #[error("the environment variables for the bucket are invalid: {problem}")]
+    Settings { problem: String },
+    #[error("cannot start the thread for the bucket's requests: {0}")]
+    Thread(#[from] io::Error),
+}
+
+/// How to reach a bucket. It holds secrets, so it does not implement `Debug`.
+pub struct Settings {
+    variables: BTreeMap<String, String>,
+    pub(crate) timeout: Duration,
+}
+
+impl Settings {
+    /// Reads the environment of this process. A request is retried, or awaited without progress, for `timeout`.
+    pub fn from_environment(timeout: Duration) -> Settings {
+        let variables = std::env::vars_os();
+        Settings::new(
+            variables.filter_map(|(name, it)| name.into_string().ok().zip(it.into_string().ok())),
+            timeout,
+        )
+    }
+
+    /// Values are trimmed, because mounted secrets often end with a newline. An empty variable counts as unset.
+    pub(crate) fn new(variables: impl Iterator<Item = (String, String)>, timeout: Duration) -> Settings {
+        let trimmed = variables.map(|(name, value)| (name, value.trim().to_owned()));
+        Settings { variables: trimmed.filter(|(_, value)| !value.is_empty()).collect(), timeout }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str)
+    }
+
+    /// Sends no request.
+    pub(crate) fn client(&self, url: &Url<'_>) -> Result<Arc<dyn ObjectStore>, OpenError> {
+        let backoff = BackoffConfig { max_backoff: BACKOFF_MAX, ..BackoffConfig::default() };
+        let retry = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: self.timeout };
+        let transport = Transport::new(self, url.provider)?;
+        let invalid = |error| OpenError::Settings { problem: self.redact(&error, url.provider) };
+        Ok(match url.provider {
+            Provider::S3 => {
+                let builder = self.s3()?.with_bucket_name(url.bucket).with_retry(retry);
+                Arc::new(builder.with_http_connector(transport).build().map_err(invalid)?)
+            }
+            Provider::Google => {
+                let builder = self.google()?.with_bucket_name(url.bucket).with_retry(retry);
+                Arc::new(builder.with_http_connector(transport).build().map_err(invalid)?)
+            }
+            Provider::Azure => {
+                let builder = self.azure()?.with_container_name(url.bucket).with_retry(retry);
+                Arc::new(builder.with_http_connector(transport).build().map_err(invalid)?)
+            }
+        })
+    }
+
+    fn s3(&self) -> Result<AmazonS3Builder, OpenError> {
+        use AmazonS3ConfigKey as Key;
+        let options = self.options(Provider::S3)?;
+        let has = |key: Key| options.iter().any(|(given, _)| *given == key);
+        let has_credentials = has(Key::AccessKeyId) && has(Key::SecretAccessKey)
+            || has(Key::WebIdentityTokenFile) && has(Key::RoleArn)
+            || has(Key::ContainerCredentialsRelativeUri)
+            || has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile);
+        self.require(has_credentials, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
+        // TLS protects the body. Signing it would hash every byte again on both sides.
+        let builder = AmazonS3Builder::new().with_unsigned_payload(true);
+        Ok(options.into_iter().fold(builder, |builder, (key, value)| builder.with_config(key, value)))
+    }
+
+    fn google(&self) -> Result<GoogleCloudStorageBuilder, OpenError> {
+        use GoogleConfigKey as Key;
+        let options = self.options(Provider::Google)?;
+        let sources =
+            [Key::ApplicationCredentials, Key::ServiceAccount, Key::ServiceAccountKey, Key::BearerToken];
+        let has_login =
+            |home| Path::new(home).join(".config/gcloud/application_default_credentials.json").exists();
+        let has_credentials =
+            options.iter().any(|(key, _)| sources.contains(key)) || self.get("HOME").is_some_and(has_login);
+        self.require(has_credentials, "GOOGLE_APPLICATION_CREDENTIALS")?;
+        let builder = GoogleCloudStorageBuilder::new();
+        Ok(options.into_iter().fold(builder, |builder, (key, value)| builder.with_config(key, value)))
+    }
+
+    fn azure(&self) -> Result<MicrosoftAzureBuilder, OpenError> {
+        use AzureConfigKey as Key;
+        let mut options = self.options(Provider::Azure)?;
+        options.extend(self.get("IDENTITY_ENDPOINT").map(|endpoint| (Key::MsiEndpoint, endpoint)));
+        let has = |key: Key| options.iter().any(|(given, _)| *given == key);
+        let has_credentials = [Key::AccessKey, Key::SasKey, Key::Token].into_iter().any(has)
+            || has(Key::ClientId)
+                && has(Key::AuthorityId)
+                && (has(Key::ClientSecret) || has(Key::FederatedTokenFile))
+            || options.contains(&(Key::UseAzureCli, "true"));
+        self.require(has_credentials, "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY")?;
+        if !has(Key::AccountName) {
+            return Err(OpenError::Variable {
+                name: "AZURE_STORAGE_ACCOUNT_NAME".to_owned(),
+                problem: "is not set",
+            });
+        }
+        let builder = MicrosoftAzureBuilder::new();
+        Ok(options.into_iter().fold(builder, |builder, (key, value)| builder.with_config(key, value)))
+    }
+
+    fn require(&self, has_credentials: bool, variables: &'static str) -> Result<(), OpenError> {
+        match has_credentials || self.get(INSTANCE_CREDENTIALS) == Some("true") {
+            true => Ok(()),
+            false => Err(OpenError::NoCredentials { variables }),
+        }
+    }
+
+    /// The variables that `object_store` knows for a provider.
+    fn options<Key: FromStr>(&self, provider: Provider) -> Result<Vec<(Key, &str)>, OpenError> {
+        let mut options = Vec::new();
+        for (name, value) in self.variables.iter().filter(|(name, _)| name.starts_with(provider.prefix())) {
+            let Ok(key) = name.to_ascii_lowercase().parse() else { continue };
+            if let Some(problem) = problem(name, value) {
+                return Err(OpenError::Variable { name: name.clone(), problem });
+            }
+            options.push((key, value.as_str()));
+        }
+        Ok(options)
+    }
+
+    /// The library quotes what it cannot parse or open, which may be a secret in the wrong variable.
+    fn redact(&self, error: &object_store::Error, provider: Provider) -> String {
+        let mut text = std::error::Error::source(error).unwrap_or(error).to_string();
+        for (name, value) in self.variables.iter().filter(|(name, _)| name.starts_with(provider.prefix())) {
+            text = text
+                .replace(&format!("\"{value}\""), name)
+                .replace(&format!(" {value}"), &format!(" {name}"));
+        }
+        text.split(['"', '{']).next().unwrap_or_default().to_owned()
+    }
+}
+
+/// `object_store` panics if a value cannot be part of a request.
+fn problem(name: &str, value: &str) -> Option<&'static str> {
+    if name.contains("_ENDPOINT") && !name.contains("_USE_") || name.ends_with("_BASE_URL") {
+        let is_url = value.parse::<Uri>().is_ok_and(|url| {
+            let has_valid_port = url.port().is_some() || url.authority().map(|it| it.as_str()) == url.host();
+            matches!(url.scheme_str(), Some("http" | "https")) && url.host() != Some("") && has_valid_port
+        });
+        (!is_url || value.contains(['@', '?', '#']))
+            .then_some("must be a URL such as https://HOST:PORT, without credentials")
+    } else if name.ends_with("_REGION") || name.ends_with("_ACCOUNT_NAME") {
+        (!is_name(value)).then_some("is not a valid name")
+    } else {
+        let is_json = name == "GOOGLE_SERVICE_ACCOUNT_KEY";
+        (!is_json && value.contains(char::is_control)).then_some("contains a control character")
+    }
+}
