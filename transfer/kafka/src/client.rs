@@ -133,7 +133,7 @@ impl Client {
         Ok(routes)
     }
 
-    async fn routes(&self) -> Result<Arc<Routes>, Error> {
+    pub(crate) async fn routes(&self) -> Result<Arc<Routes>, Error> {
         let cached = {
             let state = self.state();
             state.routes.clone().filter(|_| !state.is_stale)

@@ -19,7 +19,7 @@ use crate::security::Security;
 /// The name under which the source's quotas and logs see this client.
 const CLIENT_ID: &str = "caudal-migrate";
 
-/// The versions that this client uses. Kafka 2.1 has the first of each range, except for `ConsumerGroupDescribe`.
+/// The versions that this client uses. Kafka 2.1 has the first of each range, except for the last three requests.
 const VERSIONS: &[(Api, i16, i16)] = &[
     (Api::Fetch, 10, 13),
     (Api::ListOffsets, 2, 7),
@@ -31,6 +31,8 @@ const VERSIONS: &[(Api, i16, i16)] = &[
     (Api::DescribeConfigs, 1, 4),
     (Api::SaslAuthenticate, 0, 1),
     (Api::ConsumerGroupDescribe, 0, 0),
+    (Api::DescribeProducers, 0, 0),
+    (Api::ListTransactions, 0, 0),
 ];
 
 /// The beginning of a TLS alert, with which a TLS listener rejects plaintext.

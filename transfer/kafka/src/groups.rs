@@ -55,16 +55,25 @@ impl Client {
     /// # Errors
     /// A coordinator is unavailable for a few seconds, so that the list would be incomplete.
     pub async fn groups(&self) -> Result<Vec<Group>, Error> {
-        retry(|| self.groups_once(), is_retriable).await
+        retry(|| self.groups_once(true), is_retriable).await
     }
 
-    async fn groups_once(&self) -> Result<Vec<Group>, Error> {
+    /// Like [`Client::groups`], but a partition with a commit in an open transaction has its previous offset. A busy
+    /// transactional consumer may always have such a commit.
+    ///
+    /// # Errors
+    /// As [`Client::groups`].
+    pub async fn groups_with_last_commits(&self) -> Result<Vec<Group>, Error> {
+        retry(|| self.groups_once(false), is_retriable).await
+    }
+
+    async fn groups_once(&self, require_stable: bool) -> Result<Vec<Group>, Error> {
         let routes = self.refresh().await?;
         check_coordinators(&routes)?;
         let mut all = Groups::new();
         for address in routes.brokers.values() {
             let mut connection = self.acquire(address).await?;
-            let groups = coordinated_by(&mut connection).await;
+            let groups = coordinated_by(&mut connection, require_stable).await;
             all.extend(self.release(connection, groups)?);
         }
         Ok(all.into_values().collect())
@@ -80,7 +89,7 @@ fn check_coordinators(routes: &Routes) -> Result<(), Error> {
     check(ErrorCode::COORDINATOR_NOT_AVAILABLE, "some groups")
 }
 
-async fn coordinated_by(connection: &mut Connection) -> Result<Groups, Error> {
+async fn coordinated_by(connection: &mut Connection, require_stable: bool) -> Result<Groups, Error> {
     let response = connection.call(&list_groups::Request::default()).await?;
     check(response.error_code, "the list of groups")?;
     let mut all = Groups::new();
@@ -88,7 +97,7 @@ async fn coordinated_by(connection: &mut Connection) -> Result<Groups, Error> {
         let mut groups: Groups = listed.iter().map(|one| (one.group_id.to_string(), unread(one))).collect();
         describe_classic(connection, listed, &mut groups).await?;
         describe_consumers(connection, listed, &mut groups).await?;
-        read_offsets(connection, &mut groups).await?;
+        read_offsets(connection, &mut groups, require_stable).await?;
         all.extend(groups);
     }
     Ok(all)
@@ -179,8 +188,12 @@ async fn describe_consumers(
     Ok(())
 }
 
-async fn read_offsets(connection: &mut Connection, groups: &mut Groups) -> Result<(), Error> {
-    let request = offset_fetch::Request { require_stable: true, ..Default::default() };
+async fn read_offsets(
+    connection: &mut Connection,
+    groups: &mut Groups,
+    require_stable: bool,
+) -> Result<(), Error> {
+    let request = offset_fetch::Request { require_stable, ..Default::default() };
     if connection.version(Api::OffsetFetch)? < FIRST_WITH_GROUPS {
         for group in groups.values_mut() {
             let request = offset_fetch::Request { group_id: group.id.as_str().into(), ..request.clone() };

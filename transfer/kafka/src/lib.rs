@@ -17,6 +17,7 @@ mod sasl;
 mod security;
 mod tls;
 mod topics;
+mod transactions;
 
 #[cfg(test)]
 mod tests;

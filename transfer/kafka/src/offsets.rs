@@ -32,18 +32,40 @@ impl Client {
         retry(|| self.on_leaders(&partitions, request), |results| results.iter().any(is_retriable)).await
     }
 
+    /// The timestamp of each partition's first record at or after a time, in milliseconds since the epoch.
+    pub async fn next_timestamps(
+        &self,
+        partitions: &[Partition],
+        time_ms: i64,
+    ) -> Vec<Result<Option<i64>, Error>> {
+        let partitions: Vec<&Partition> = partitions.iter().collect();
+        let request = |address, routed, _| self.clone().timestamps_on(address, routed, time_ms.max(0));
+        retry(|| self.on_leaders(&partitions, request), |results| results.iter().any(is_retriable)).await
+    }
+
+    async fn timestamps_on(self, address: String, routed: Vec<Routed>, time_ms: i64) -> Results<Option<i64>> {
+        let found = self.list(&address, &routed, time_ms, READ_UNCOMMITTED).await?;
+        Ok(found.into_iter().map(|found| Ok(Some(found?.timestamp).filter(|ms| *ms >= time_ms))).collect())
+    }
+
     async fn offsets_on(self, address: String, routed: Vec<Routed>) -> Results<Offsets> {
         // All three only grow, so reading them in this order keeps them in order.
         let starts = self.list(&address, &routed, EARLIEST, READ_UNCOMMITTED).await?;
         let stable = self.list(&address, &routed, LATEST, READ_COMMITTED).await?;
         let ends = self.list(&address, &routed, LATEST, READ_UNCOMMITTED).await?;
         let offsets = starts.into_iter().zip(stable).zip(ends).map(|((start, stable), end)| {
-            Ok(Offsets { log_start: start?, last_stable: stable?, high_watermark: end? })
+            Ok(Offsets { log_start: start?.offset, last_stable: stable?.offset, high_watermark: end?.offset })
         });
         Ok(offsets.collect())
     }
 
-    async fn list(&self, address: &str, routed: &[Routed], timestamp: i64, isolation: i8) -> Results<i64> {
+    async fn list(
+        &self,
+        address: &str,
+        routed: &[Routed],
+        timestamp: i64,
+        isolation: i8,
+    ) -> Results<list_offsets::PartitionResult> {
         let entry = |one: &Routed| list_offsets::Partition {
             partition_index: one.partition.index,
             current_leader_epoch: one.leader_epoch,
@@ -65,7 +87,8 @@ impl Client {
             let omitted = || Error::Omitted { subject: format!("the offsets of {partition}") };
             let result = results.get(&(partition.topic.as_str(), partition.index)).ok_or_else(omitted)?;
             check(result.error_code, partition)?;
-            if result.offset < 0 { Err(omitted()) } else { Ok(result.offset) }
+            // Only a search by time may find nothing.
+            if result.offset < 0 && timestamp < 0 { Err(omitted()) } else { Ok((*result).clone()) }
         });
         Ok(offsets.collect())
     }

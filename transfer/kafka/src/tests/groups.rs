@@ -33,15 +33,17 @@ fn coordinate(broker: &Broker) {
     broker.on(|request: offset_fetch::Request| {
         let pending =
             if request.require_stable { ErrorCode::UNSTABLE_OFFSET_COMMIT } else { ErrorCode::NONE };
-        let partitions = [(0, 600, ErrorCode::NONE), (1, -1, pending)].map(|(index, offset, error_code)| {
-            offset_fetch::PartitionResult {
-                partition_index: index,
-                committed_offset: offset,
-                metadata: Some("note".into()),
-                error_code,
-                ..Default::default()
-            }
-        });
+        let last = if request.require_stable || request.groups.is_empty() { -1 } else { 500 };
+        let partitions =
+            [(0, 600, ErrorCode::NONE), (1, last, pending)].map(|(index, offset, error_code)| {
+                offset_fetch::PartitionResult {
+                    partition_index: index,
+                    committed_offset: offset,
+                    metadata: Some("note".into()),
+                    error_code,
+                    ..Default::default()
+                }
+            });
         let (name, partitions) = ("orders".into(), partitions.into());
         let topics = vec![offset_fetch::TopicResult { name, partitions, ..Default::default() }];
         let code =
@@ -72,6 +74,14 @@ async fn groups_have_their_activity_and_stable_offsets_in_old_and_new_versions()
         assert_eq!(idle.unstable, if is_old { vec![] } else { vec![("orders".to_owned(), 1)] });
         assert!(!idle.is_active);
     }
+}
+
+#[tokio::test]
+async fn the_last_commit_can_be_read_while_a_transaction_has_a_newer_one() {
+    let broker = Broker::start(None).await;
+    coordinate(&broker);
+    let idle = broker.client().await.groups_with_last_commits().await.unwrap().pop().unwrap();
+    assert_eq!(idle.offsets.unwrap().iter().map(|it| it.offset).collect::<Vec<_>>(), [600, 500]);
 }
 
 #[tokio::test]
