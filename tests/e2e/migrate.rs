@@ -3,10 +3,14 @@
 mod bad_input;
 mod cutover;
 mod following;
+mod incomplete;
+mod positions;
+mod queues;
+mod users;
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use caudal_client::{Client, NewRecord, TransactionalProducer};
@@ -39,6 +43,11 @@ impl Sites {
         attempt(&self.target, &format!("migrate {arguments} --from {}", self.kafka.address()), "")
     }
 
+    /// Runs a cutover of a source whose clients have stopped.
+    fn finish(&self, arguments: &str) -> Outcome {
+        self.migrate(&format!("finish --quiet-period 0s {arguments}"))
+    }
+
     /// Starts `caudal migrate ARGUMENTS --from SOURCE` in the background.
     fn spawn(&self, arguments: &str) -> Process {
         let (log, path) = tempfile::NamedTempFile::new_in(&self.directory).unwrap().keep().unwrap();
@@ -52,11 +61,10 @@ impl Sites {
     }
 
     /// A producer on the source whose transactions do not time out during a test.
-    async fn producer(&self) -> TransactionalProducer {
-        let client =
-            Client::builder(self.source.address()).request_timeout(PATIENCE).connect().await.unwrap();
-        client
-            .transactional_producer("p")
+    async fn producer(&self, id: &str) -> TransactionalProducer {
+        connect(&self.source)
+            .await
+            .transactional_producer(id)
             .transaction_timeout(Duration::from_secs(3600))
             .build()
             .await
@@ -76,6 +84,10 @@ impl Sites {
     }
 }
 
+async fn connect(broker: &Broker) -> Client {
+    Client::builder(broker.address()).request_timeout(PATIENCE).connect().await.unwrap()
+}
+
 /// A background command. Dropping it sends SIGKILL.
 struct Process {
     child: Child,
@@ -90,6 +102,19 @@ impl Process {
     #[track_caller]
     fn wait_for(&self, text: &str) {
         assert!(polls().any(|()| self.output().contains(text)), "no {text:?} in: {}", self.output());
+    }
+
+    fn metrics(&self) -> String {
+        self.wait_for("/metrics");
+        let output = self.output();
+        let (address, _) = output.split_once("http://").unwrap().1.split_once('/').unwrap();
+        crate::http::get(address, "/metrics").1
+    }
+
+    #[track_caller]
+    fn wait_for_metric(&self, sample: &str) {
+        let line = format!("\ncaudal_migrate_{sample}\n");
+        assert!(polls().any(|()| self.metrics().contains(&line)), "no {sample} in: {}", self.metrics());
     }
 
     #[track_caller]
@@ -110,6 +135,13 @@ struct Outcome {
     code: Option<i32>,
     stdout: String,
     stderr: String,
+}
+
+impl From<Output> for Outcome {
+    fn from(output: Output) -> Outcome {
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        Outcome { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+    }
 }
 
 impl Outcome {
@@ -134,9 +166,7 @@ impl Outcome {
 
 fn attempt(broker: &Broker, line: &str, input: &str) -> Outcome {
     let words: Vec<_> = line.split_whitespace().chain(["--timeout", "100s"]).collect();
-    let output = caudal(broker.address(), &words, input.as_bytes()).unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    Outcome { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+    caudal(broker.address(), &words, input.as_bytes()).unwrap().into()
 }
 
 #[track_caller]

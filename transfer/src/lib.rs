@@ -1,7 +1,9 @@
 //! Copies topics with their offsets: from Kafka, into a backup, and out of one.
 
+mod access;
 pub mod backup;
 pub mod import;
 pub mod migrate;
+mod queues;
 mod tasks;
 mod transactions;

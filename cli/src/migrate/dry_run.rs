@@ -15,6 +15,8 @@ struct Document<'a> {
     dry_run: bool,
     topics: Vec<TopicDocument<'a>>,
     groups: Vec<GroupDocument<'a>>,
+    users: &'a [String],
+    queues: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -44,8 +46,13 @@ pub(super) fn show(context: &Context, plan: DryRun) -> Result<(), Failure> {
         active: group.is_active,
         error: group.error.as_ref().map(Error::to_string),
     });
-    let document =
-        Document { dry_run: true, topics: plan.topics.iter().map(topic).collect(), groups: groups.collect() };
+    let document = Document {
+        dry_run: true,
+        topics: plan.topics.iter().map(topic).collect(),
+        groups: groups.collect(),
+        users: &plan.users,
+        queues: &plan.queues,
+    };
     if context.json {
         context.print_json(&document)?;
     } else {
@@ -54,7 +61,7 @@ pub(super) fn show(context: &Context, plan: DryRun) -> Result<(), Failure> {
     let has_successes = plan.topics.iter().any(|topic| topic.error.is_none());
     let errors = plan.topics.into_iter().map(|topic| topic.error);
     let errors = errors.chain(plan.groups.into_iter().map(|group| group.error));
-    super::fail_with(errors.flatten().collect(), has_successes)
+    super::fail_with(errors.flatten().chain(plan.queue_errors).collect(), has_successes)
 }
 
 fn topic(topic: &TopicReport) -> TopicDocument<'_> {
@@ -95,5 +102,9 @@ fn text(document: &Document<'_>) -> String {
         }
         text += &(groups.render() + "\n");
     }
-    text + &notes + "Users, ACLs, quotas, transactional ids, share groups and queues are not copied.\n"
+    for (kind, names) in [("Users with their ACLs", document.users), ("Queues", document.queues)] {
+        let names = if names.is_empty() { "none are copied".to_owned() } else { escaped(&names.join(", ")) };
+        notes += &format!("{kind}: {names}.\n");
+    }
+    text + &notes + "Transactional ids are not copied.\n"
 }

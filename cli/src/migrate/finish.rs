@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use caudal_display::counted::{counted, number};
-use caudal_transfer::migrate::{Cutover, FAILOVER_SKIP, Failover};
+use caudal_display::duration::show_duration;
+use caudal_display::time::show_time;
+use caudal_transfer::migrate::{Cutover, FAILOVER_SKIP, Failover, FinishedTopic, Problem};
 use serde::Serialize;
 
 use super::Source;
+use crate::clock;
 use crate::confirm::confirm;
-use crate::context::Context;
+use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::table::Table;
 use crate::values::parse_duration;
@@ -28,8 +31,12 @@ pub(super) struct Args {
     /// How long to wait for the source's clients to stop
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "60s")]
     wait: Duration,
+    /// How long the source must stay unchanged [default: from its recent traffic, at most half of --wait]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    quiet_period: Option<Duration>,
     /// Fail over without the source: records that were not copied are lost
-    #[arg(long, conflicts_with_all = ["from", "source_config", "wait"])]
+    #[arg(long, conflicts_with_all = ["from", "source_config", "wait", "quiet_period"])]
+    #[arg(conflicts_with_all = ["users", "queues", "source_profile", "source_brokers"])]
     force: bool,
     /// With --force, do not ask for confirmation
     #[arg(long)]
@@ -41,37 +48,72 @@ struct Document<'a> {
     forced: bool,
     topics: Vec<TopicDocument<'a>>,
     groups: &'a [String],
+    queues: &'a [String],
+    problems: &'a [Problem],
 }
 
 #[derive(Serialize)]
 struct TopicDocument<'a> {
     name: &'a str,
     end_offsets: &'a [i64],
+    incomplete: bool,
+    copied_until_ms: Option<i64>,
+}
+
+/// Names what is incomplete, and asks before it changes anything.
+async fn fail_over(context: &Context, args: &Args) -> Result<(Cutover, Vec<Problem>), Failure> {
+    let failover = Failover::prepare(context.connect().await?, args.source.selection()).await?;
+    let problems = failover.problems().to_vec();
+    for problem in &problems {
+        let topic =
+            problem.topic.as_ref().map_or(String::new(), |topic| format!("incomplete topic {topic}: "));
+        tell(&format!("warning: {topic}{}", problem.message));
+    }
+    if let Some(ms) = failover.complete_ms() {
+        let age = show_duration((clock::wall_ms() - ms).max(0));
+        context
+            .note(&format!("records and topics created after {} ({age} ago) may be missing", show_time(ms)));
+    }
+    let topics = counted(failover.topics() as u64, "topic");
+    confirm(&format!("make {topics} writable, and give up the records that were not copied"), args.yes)?;
+    Ok((failover.run().await?, problems))
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let cutover = if args.force {
-        let failover = Failover::prepare(context.connect().await?, &args.source.selection()).await?;
-        let topics = counted(failover.topics() as u64, "topic");
-        confirm(&format!("make {topics} writable, and give up the records that were not copied"), args.yes)?;
-        Cutover { topics: failover.run().await?, groups: Vec::new() }
+    let (cutover, problems) = if args.force {
+        fail_over(context, &args).await?
     } else {
-        args.source.connect(context, None).await?.finish(args.wait).await?
+        (
+            args.source.connect(context, None, None).await?.finish(args.wait, args.quiet_period).await?,
+            Vec::new(),
+        )
     };
+    let is_incomplete =
+        |topic: &FinishedTopic| problems.iter().any(|it| it.topic.as_ref() == Some(&topic.name));
     if context.json {
-        let topics =
-            cutover.topics.iter().map(|topic| TopicDocument { name: &topic.name, end_offsets: &topic.ends });
+        let topics = cutover.topics.iter().map(|topic| TopicDocument {
+            name: &topic.name,
+            end_offsets: &topic.ends,
+            incomplete: is_incomplete(topic),
+            copied_until_ms: topic.complete_ms,
+        });
         return context.print_json(&Document {
             forced: args.force,
             topics: topics.collect(),
             groups: &cutover.groups,
+            queues: &cutover.queues,
+            problems: &problems,
         });
     }
     let mut table = Table::new(&["topic", "partitions", "state"]).right(&[1]);
     for topic in &cutover.topics {
-        table.row([topic.name.clone(), topic.ends.len().to_string(), "writable".to_owned()]);
+        let state = if is_incomplete(topic) { "writable, incomplete" } else { "writable" };
+        table.row([topic.name.clone(), topic.ends.len().to_string(), state.to_owned()]);
     }
     context.print_table(&table)?;
+    if !cutover.queues.is_empty() {
+        context.note(&format!("activated {}", counted(cutover.queues.len() as u64, "queue")));
+    }
     let result = if args.force {
         format!("each partition skipped {} offsets", number(FAILOVER_SKIP))
     } else {

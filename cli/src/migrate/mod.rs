@@ -2,26 +2,35 @@
 
 mod dry_run;
 mod finish;
+mod metrics;
 mod progress;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use caudal_client::{Client, ClientConfig, Profile};
 use caudal_display::size::show_size;
-use caudal_transfer::migrate::{Error, Migration, Options, Selection, Summary};
+use caudal_transfer::migrate::{CaudalSource, Error, Event, Migration, Options, Selection, Summary};
 use clap::Subcommand;
 use serde::Serialize;
 
+use self::metrics::Metrics;
 use self::progress::Reporter;
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure};
+use crate::values::{parse_duration, with_port};
 use crate::{clock, glob};
 
 const EXAMPLES: &str = "Examples:
   caudal migrate --from kafka-1:9092 --dry-run
   caudal migrate --from kafka-1:9093 --source-config client.properties --topic 'orders*'
+  caudal migrate --from main-1:9092 --source-profile main --users --queues --metrics 127.0.0.1:9172
   caudal migrate finish --from kafka-1:9092";
+
+/// How long `--once` waits for open transactions by default.
+const ONCE_WAIT: Duration = Duration::from_secs(10);
 
 /// Copy topics and consumer groups from Kafka with the same offsets, and keep following it
 #[derive(Debug, clap::Args)]
@@ -39,6 +48,12 @@ pub(crate) struct Args {
     /// Exit after copying what the source contains now
     #[arg(long, conflicts_with = "dry_run")]
     once: bool,
+    /// With --once, how long group and queue positions wait for open transactions [default: 10s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "once")]
+    wait: Option<Duration>,
+    /// Serve Prometheus metrics at this address, and keep running even if every topic has failed
+    #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["dry_run", "once"])]
+    metrics: Option<String>,
     #[command(subcommand)]
     subcommand: Option<Command>,
 }
@@ -66,6 +81,18 @@ struct Source {
     /// Continue a compacted topic even if the source may have removed tombstones before they were copied
     #[arg(long)]
     allow_stale_keys: bool,
+    /// From a Caudal source, also copy users and ACLs, including deletions and revocations
+    #[arg(long)]
+    users: bool,
+    /// From a Caudal source, also copy queues and their positions
+    #[arg(long)]
+    queues: bool,
+    /// For --users and --queues, the profile with the source's gRPC brokers and credentials
+    #[arg(long, value_name = "NAME")]
+    source_profile: Option<String>,
+    /// For --users and --queues, the source's gRPC brokers [default: those of --source-profile]
+    #[arg(long, value_name = "HOST[:PORT][,…]")]
+    source_brokers: Option<String>,
 }
 
 impl Source {
@@ -77,16 +104,51 @@ impl Source {
         })
     }
 
-    async fn connect(self, context: &Context, replicas: Option<i32>) -> Result<Arc<Migration>, Failure> {
+    /// Connects to the source's gRPC port. The environment and the cluster key belong to the target, and are not used.
+    async fn caudal(&self, context: &Context) -> Result<Option<CaudalSource>, Failure> {
+        if !self.users && !self.queues {
+            if self.source_profile.is_some() || self.source_brokers.is_some() {
+                return Err(Failure::usage(
+                    "--source-profile and --source-brokers require --users or --queues",
+                ));
+            }
+            return Ok(None);
+        }
+        let profile = self.source_profile.as_deref().map(Profile::named).transpose()?.unwrap_or_default();
+        let Some(brokers) = self.source_brokers.as_deref().or(profile.brokers()) else {
+            return Err(Failure::usage(
+                "--users and --queues need the gRPC address of a Caudal source: pass --source-profile or --source-brokers",
+            ));
+        };
+        let mut config = context.config.clone();
+        config.brokers =
+            ClientConfig::new(brokers).brokers.iter().map(|address| with_port(address)).collect();
+        let client =
+            Client::from_profile(profile).config(config).connect().await.map_err(Error::CaudalSource)?;
+        Ok(Some(CaudalSource { client, users: self.users, queues: self.queues }))
+    }
+
+    async fn connect(
+        self,
+        context: &Context,
+        replicas: Option<i32>,
+        metrics: Option<Metrics>,
+    ) -> Result<Arc<Migration>, Failure> {
         let reporter = Reporter::new(context);
         let options = Options {
             selection: self.selection(),
+            caudal: self.caudal(context).await?,
             source: self.from,
             properties: self.source_config,
             replicas,
             allow_stale_keys: self.allow_stale_keys,
             clock: clock::wall_ms,
-            report: Box::new(move |event| reporter.report(event)),
+            report: Box::new(move |event| {
+                if let (Some(metrics), Event::Progress(progress)) = (&metrics, &event) {
+                    metrics.update(progress);
+                }
+                reporter.report(event);
+            }),
         };
         Ok(Migration::connect(context.connect().await?, options).await?)
     }
@@ -106,16 +168,25 @@ struct Document {
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if let Some(Command::Finish(finish)) = args.subcommand {
         // Ignoring `--topic` or `--dry-run` here would finish more than the user intends.
-        if args.source != Source::default() || args.replicas.is_some() || args.dry_run || args.once {
+        let has_values = args.replicas.is_some() || args.wait.is_some() || args.metrics.is_some();
+        if args.source != Source::default() || has_values || args.dry_run || args.once {
             return Err(Failure::usage("the options of `caudal migrate finish` must follow the word finish"));
         }
         return finish::run(context, finish).await;
     }
-    let migration = args.source.connect(context, args.replicas).await?;
+    let metrics = match &args.metrics {
+        Some(address) => Some(Metrics::serve(context, address).await?),
+        None => None,
+    };
+    let migration = args.source.connect(context, args.replicas, metrics).await?;
     if args.dry_run {
         return dry_run::show(context, migration.dry_run().await?);
     }
-    let summary = if args.once { migration.copy_once().await } else { migration.follow().await };
+    let summary = if args.once {
+        migration.copy_once(args.wait.unwrap_or(ONCE_WAIT)).await
+    } else {
+        migration.follow(args.metrics.is_some()).await
+    };
     drop(migration);
     let Summary { progress, groups, errors } = summary?;
     if context.json {
@@ -153,6 +224,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
             Error::Target(error) => Failure::from(error).about("target"),
+            Error::CaudalSource(error) => Failure::from(error).about("source"),
             error if error.is_transient() => Failure::new(Code::Unreachable, error.to_string()),
             error => Failure::refused(error.to_string()),
         }

@@ -14,7 +14,7 @@ fn an_existing_topic_is_left_unchanged() {
 
     sites.migrate("--topic taken").assert_fails(1, "topic taken already exists in Caudal");
     sites.migrate("--once").assert_fails(4, "topic taken already exists in Caudal");
-    sites.migrate("finish").assert_fails(1, "pass --exclude");
+    sites.finish("").assert_fails(1, "pass --exclude");
     run(&sites.target, "migrate finish --force --yes");
     assert_eq!(values(&sites.target, "taken"), "0:target");
     assert_eq!((bounds(&sites.target, "taken"), committed(&sites.target, "g")), (vec![(0, 1)], None));
@@ -81,7 +81,8 @@ fn a_source_that_lost_its_last_records_stops_the_copy() {
     follower.wait_for("t/0 ends at offset 1 on the source, but at 2 in Caudal");
     write(&sites.source, "t", 0, "b=other c=2");
     sites.migrate("--once").assert_fails(1, "t/0 differs from its copy at offset 1");
-    sites.migrate("finish").assert_fails(1, "t/0 differs from its copy at offset 1");
+    sites.finish("").assert_fails(1, "t/0 differs from its copy at offset 1");
+    attempt(&sites.target, "migrate finish --force", "").assert_fails(2, "incomplete topic t: t/0 differs");
     assert_eq!(values(&sites.target, "t"), "0:0 1:lost");
 }
 

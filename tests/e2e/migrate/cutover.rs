@@ -13,7 +13,7 @@ async fn records_settings_and_groups_keep_their_offsets_and_consumers_continue_a
     run(source, "topic create empty");
     write(source, "orders", 0, "a=0 b=1 c=2 d= e=4");
     run(source, "topic trim orders -p 0 --before-offset 2 --yes");
-    let mut producer = sites.producer().await;
+    let mut producer = sites.producer("p").await;
     begin(&mut producer, "orders", "kept").await;
     let headers = [NewHeader { key: "h", value: Some(b"v") }, NewHeader { key: "null", value: None }];
     producer.send(NewRecord::to("orders").partition(0).headers(&headers).timestamp_ms(42)).await.unwrap();
@@ -26,26 +26,23 @@ async fn records_settings_and_groups_keep_their_offsets_and_consumers_continue_a
     sites.migrate("--once").success();
     attempt(target, "produce orders", "early\n").assert_fails(1, "import");
     write(source, "orders", 1, "late=0");
-    let finished = sites.migrate("finish --json");
-    assert_eq!(
-        finished.json()["topics"][1],
-        json!({"name": "orders", "end_offsets": [10, 1]}),
-        "{finished:?}"
-    );
+    let finished = sites.finish("--json");
+    let orders = &finished.json()["topics"][1];
+    assert_eq!(json!([orders["name"], orders["end_offsets"]]), json!(["orders", [10, 1]]), "{finished:?}");
 
     sites.assert_same("orders");
     assert!(!run(target, "consume orders -e --isolation uncommitted").contains("aborted"));
     assert_eq!(setting(target, "orders", "retention.ms").unwrap(), "-1");
     assert_eq!(setting(target, "orders", "max.message.bytes").unwrap(), "4194304");
     assert_eq!(committed(target, "billing"), Some(4));
-    assert_eq!(sites.migrate("finish").code, Some(0), "an interrupted finish can be repeated");
+    assert_eq!(sites.finish("").code, Some(0), "an interrupted finish can be repeated");
     write(target, "orders", 0, "new=10");
     write(target, "empty", 0, "new=0");
     let mut rest: Vec<_> =
         run(target, r"consume orders -g billing -n 5 -f %p:%o\n").lines().map(String::from).collect();
     rest.sort();
     assert_eq!(rest, ["0:10", "0:4", "0:5", "0:6", "1:0"]);
-    sites.migrate("finish").assert_fails(1, "already writable in Caudal, and differs from the source");
+    sites.finish("").assert_fails(1, "already writable in Caudal, and differs from the source");
 }
 
 #[test]
@@ -75,19 +72,19 @@ fn the_dry_run_lists_what_can_and_cannot_be_copied_and_changes_nothing() {
 async fn finish_waits_for_open_transactions_and_active_groups() {
     let sites = Sites::start();
     run(&sites.source, "topic create t");
-    sites.migrate("finish").assert_fails(1, "topic t has not been copied");
-    let mut producer = sites.producer().await;
+    sites.finish("").assert_fails(1, "topic t has not been copied");
+    let mut producer = sites.producer("p").await;
     begin(&mut producer, "t", "open").await;
     sites.migrate("--once").success();
     assert_eq!(bounds(&sites.target, "t"), [(0, 0)]);
-    sites.migrate("finish --wait 0s").assert_fails(1, "t/0 has an open transaction at offset 0");
+    sites.finish("--wait 0s").assert_fails(1, "t/0 has an open transaction at offset 0");
     producer.commit().await.unwrap();
 
     let client = Client::builder(sites.source.address()).request_timeout(PATIENCE).connect().await.unwrap();
     let group = GroupConfig::new("g").session_timeout(Duration::from_secs(600));
     let mut consumer = client.consumer().group(group).subscribe(["t"]).build().await.unwrap();
     consumer.next().await.unwrap();
-    let mut finish = sites.spawn("finish --wait 1h");
+    let mut finish = sites.spawn("finish --wait 1h --quiet-period 0s");
     finish.wait_for("waiting, because group g still has members");
     assert!(is_importing(&sites.target, "t"));
     consumer.commit().await.unwrap();
@@ -105,10 +102,10 @@ fn a_commit_in_the_target_is_not_overwritten_and_blocks_finish() {
     run(&sites.source, "consume t -g g -n 1");
     sites.migrate("--once").success();
     assert_eq!(run(&sites.target, "consume t -g g -n 1"), "1\n");
-    sites.migrate("finish").assert_fails(1, "group g is not at the source's offset 1 of t/0");
+    sites.finish("").assert_fails(1, "group g is not at the source's offset 1 of t/0");
     assert!(is_importing(&sites.target, "t") && committed(&sites.target, "g") == Some(2));
     run(&sites.target, "group delete-offsets g --topic t --yes");
-    sites.migrate("finish").success();
+    sites.finish("").success();
     assert_eq!(committed(&sites.target, "g"), Some(1));
 }
 
@@ -132,4 +129,37 @@ fn a_failover_needs_no_source_and_reuses_none_of_its_offsets() {
     assert_eq!(run(&sites.target, r"consume t -g g -n 2 -f %o\n"), "1\n1000002\n");
     attempt(&sites.target, "migrate finish --force --yes", "")
         .assert_fails(1, "no selected topic is being migrated");
+}
+
+#[tokio::test]
+async fn the_quiet_period_outlasts_the_pauses_of_a_producer_or_a_warning_names_its_topic() {
+    let sites = Sites::start();
+    run(&sites.source, "topic create sparse idle");
+    write(&sites.source, "idle", 0, "a=0");
+    let now_ms: i64 = run(&sites.source, r"consume idle -e -f %d\n").trim().parse().unwrap();
+    let mut producer = sites.producer("p").await;
+    producer.begin().unwrap();
+    // A burst every twenty minutes.
+    for minutes in [60, 40, 20].into_iter().flat_map(|minutes| [minutes; 50]) {
+        producer
+            .send(NewRecord::to("sparse").value("v").timestamp_ms(now_ms - minutes * 60_000))
+            .await
+            .unwrap();
+    }
+    producer.commit().await.unwrap();
+    wait_until("the marker is written", || bounds(&sites.source, "sparse") == [(0, 151)]);
+    sites.migrate("--once").success();
+
+    let finish = sites.spawn("finish --wait 20m");
+    finish.wait_for("must stay unchanged for");
+    let output = finish.output();
+    assert!(output.contains("topic sparse has recently paused") && !output.contains("idle"), "{output}");
+    assert!(output.contains("must stay unchanged for 10m0s"), "{output}");
+    wait_until("a record interrupts the quiet period", || {
+        write(&sites.source, "sparse", 0, "a=late");
+        finish.output().contains("sparse/0 is still receiving records")
+    });
+    drop(finish);
+    sites.finish("").assert_fails(0, "raise --quiet-period");
+    sites.assert_same("sparse");
 }

@@ -27,7 +27,7 @@ fn the_follower_copies_new_topics_partitions_settings_trims_and_commits() {
     follower.wait_for("topic gone was deleted on the source");
     assert!(bounds(target, "private").is_empty() && is_importing(target, "gone"));
 
-    sites.migrate("finish --exclude private").success();
+    sites.finish("--exclude private").success();
     follower.assert_exits_with(0);
 }
 
@@ -66,10 +66,15 @@ async fn a_group_offset_never_exceeds_the_end_of_the_copy() {
     let sites = Sites::start();
     run(&sites.source, "topic create t");
     write(&sites.source, "t", 0, "a=0");
-    let mut producer = sites.producer().await;
+    let mut producer = sites.producer("p").await;
     begin(&mut producer, "t", "open").await;
     run(&sites.source, "consume t -g g -n 2 --isolation uncommitted");
     assert_eq!(committed(&sites.source, "g"), Some(2));
-    sites.migrate("--once").success();
-    assert_eq!(committed(&sites.target, "g"), Some(1));
+    sites.migrate("--once --wait 0s").assert_fails(4, "open at offset 1 of t/0");
+    assert_eq!(committed(&sites.target, "g"), None);
+    let mut waiting = sites.spawn("--once --wait 1h");
+    waiting.wait_for("waiting for open transactions");
+    producer.abort().await.unwrap();
+    waiting.assert_exits_with(0);
+    assert_eq!(committed(&sites.target, "g"), Some(2));
 }

@@ -4,21 +4,38 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use caudal_transfer_kafka::{Offsets, Partition};
+use caudal_display::counted::counted;
+use caudal_transfer_kafka::{Offsets, Partition, Uuid};
 use tokio::task::JoinSet;
 
-use super::limits::REFRESH_INTERVAL;
-use super::partition::{PartitionCopy, Position};
+use super::limits::{BEHIND_AFTER, REFRESH_INTERVAL};
+use super::partition::PartitionCopy;
 use super::plan::{Status, TopicPlan};
-use super::{Error, Event, Migration, Progress};
+use super::position::{Position, SharedPosition};
+use super::{Error, Event, Migration, Problem, Progress, TopicProgress};
 use crate::tasks::joined;
 
 /// The source's offsets at one moment.
 pub(super) type SourceOffsets = BTreeMap<Partition, Offsets>;
 
+/// The ends of copies, by topic and partition. A partition has none while it is not running.
+pub(super) struct Ends(BTreeMap<String, Vec<Option<i64>>>);
+
+impl Ends {
+    pub(super) fn contains(&self, topic: &str) -> bool {
+        self.0.contains_key(topic)
+    }
+
+    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<i64> {
+        *self.0.get(topic)?.get(usize::try_from(partition).ok()?)?
+    }
+}
+
 /// The tasks of one topic. Dropping it cancels them.
 pub(super) struct TopicCopy {
-    positions: Vec<Arc<Position>>,
+    source_id: Uuid,
+    started_ms: i64,
+    positions: Vec<SharedPosition>,
     tasks: JoinSet<Result<(), Error>>,
     /// Why partitions have stopped.
     pub(super) errors: Vec<Error>,
@@ -28,6 +45,7 @@ impl TopicCopy {
     /// Whether these tasks still suit the topic.
     pub(super) fn matches(&self, plan: &TopicPlan) -> bool {
         plan.status == Status::Importing
+            && self.source_id == plan.id
             && self.positions.len() == plan.partitions as usize
             && self.tasks.len() + self.errors.len() == self.positions.len()
             && !plan.has_stale_settings()
@@ -63,10 +81,16 @@ impl Copies {
             error if error.is_transient() => error,
             error => plan.error(format!("cannot be created or updated: {error}")),
         })?;
-        let mut copy = TopicCopy { positions: Vec::new(), tasks: JoinSet::new(), errors: Vec::new() };
+        let mut copy = TopicCopy {
+            source_id: plan.id,
+            started_ms: migration.now_ms(),
+            positions: Vec::new(),
+            tasks: JoinSet::new(),
+            errors: Vec::new(),
+        };
         for partition in plan.source_partitions() {
-            let position = Arc::new(Position::new());
-            copy.positions.push(Arc::clone(&position));
+            let position = SharedPosition::default();
+            copy.positions.push(position.clone());
             let task = PartitionCopy {
                 migration: Arc::clone(migration),
                 target: target.clone(),
@@ -103,21 +127,58 @@ impl Copies {
         }
     }
 
-    /// The end of a partition's copy, if it is running or complete.
-    pub(super) fn end(&self, topic: &str, partition: i32) -> Option<i64> {
-        self.0.get(topic)?.positions.get(usize::try_from(partition).ok()?)?.end()
+    /// How far a partition is copied, if its copy is running or complete.
+    pub(super) fn position(&self, partition: &Partition) -> Option<Position> {
+        let copy = self.0.get(&partition.topic).filter(|copy| copy.source_id == partition.topic_id)?;
+        Some(copy.positions.get(usize::try_from(partition.index).ok()?)?.get()).filter(|it| it.end.is_some())
+    }
+
+    pub(super) fn is_stopped(&self, topic: &str) -> bool {
+        self.0.get(topic).is_none_or(|copy| !copy.errors.is_empty())
+    }
+
+    pub(super) fn ends(&self, is_wanted: impl Fn(&str) -> bool) -> Ends {
+        let ends = |copy: &TopicCopy| copy.positions.iter().map(|position| position.get().end).collect();
+        Ends(
+            self.0
+                .iter()
+                .filter(|(name, _)| is_wanted(name))
+                .map(|(name, copy)| (name.clone(), ends(copy)))
+                .collect(),
+        )
     }
 
     pub(super) fn progress(&self, migration: &Migration) -> Progress {
-        let positions = || self.0.values().flat_map(|copy| &copy.positions);
-        Progress {
+        let mut progress = Progress {
             topics: self.0.len(),
-            partitions: positions().count(),
-            waiting: positions().filter(|position| position.end().is_none()).count(),
             records: migration.records.load(Relaxed),
             bytes: migration.bytes.load(Relaxed),
-            lag: positions().map(|position| position.lag()).sum(),
+            skipped: migration.skipped.load(Relaxed),
+            ..Progress::default()
+        };
+        for (name, copy) in &self.0 {
+            let positions: Vec<Position> = copy.positions.iter().map(SharedPosition::get).collect();
+            progress.partitions += positions.len();
+            progress.waiting += positions.iter().filter(|position| position.end.is_none()).count();
+            progress.readable_lag += positions.iter().map(|position| position.readable_lag).sum::<i64>();
+            let lag: i64 = positions.iter().map(|position| position.lag).sum();
+            let complete_ms = positions.iter().map(|position| position.complete_ms).min().flatten();
+            progress.problems.extend(copy.errors.iter().map(|error| Problem::stopped(name, error)));
+            if lag > 0 && complete_ms.is_none_or(|ms| migration.since(ms) > BEHIND_AFTER) {
+                let message = format!(
+                    "topic {name} was last seen {} behind the source",
+                    counted(lag.unsigned_abs(), "offset")
+                );
+                progress.problems.push(Problem::behind(name, message));
+            }
+            progress.by_topic.push(TopicProgress {
+                name: name.clone(),
+                lag,
+                started_ms: copy.started_ms,
+                complete_ms,
+            });
         }
+        progress
     }
 
     pub(super) fn into_errors(self) -> impl Iterator<Item = Error> {

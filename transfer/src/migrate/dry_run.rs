@@ -10,7 +10,8 @@ use super::groups::capped;
 use super::limits::{COMPARISONS, FETCH_WAIT};
 use super::plan::{Status, TopicPlan, target_topics};
 use super::settings::Settings;
-use super::{Error, Migration};
+use super::users::UserCopy;
+use super::{Error, Migration, queues};
 use crate::tasks::concurrently;
 
 /// What would be copied.
@@ -20,6 +21,12 @@ pub struct DryRun {
     pub topics: Vec<TopicReport>,
     /// The groups with offsets in topics that can be copied.
     pub groups: Vec<GroupReport>,
+    /// The users, if they are copied.
+    pub users: Vec<String>,
+    /// The queues, if they are copied.
+    pub queues: Vec<String>,
+    /// Why other queues cannot be copied.
+    pub queue_errors: Vec<Error>,
 }
 
 /// What would happen to a topic.
@@ -60,7 +67,8 @@ impl Migration {
     /// # Errors
     /// A cluster is unavailable, or no topic is selected.
     pub async fn dry_run(self: &Arc<Self>) -> Result<DryRun, Error> {
-        let plans = self.plan(&target_topics(&self.target, &self.options.selection).await?).await?;
+        let targets = target_topics(&self.target, &self.options.selection).await?;
+        let plans = self.plan(&targets).await?;
         if plans.is_empty() {
             return Err(Error::NoTopics);
         }
@@ -83,13 +91,16 @@ impl Migration {
         }
         let unlimited =
             |topic: &str, _| topics.get(topic).filter(|topic| topic.error.is_none()).map(|_| i64::MAX);
-        let groups = self.source_groups().await?.into_iter().map(|group| {
-            let commits = capped(&group, unlimited);
-            let offsets = commits.as_ref().map_or(0, BTreeMap::len);
-            GroupReport { name: group.id, offsets, is_active: group.is_active, error: commits.err() }
-        });
+        let groups =
+            self.with_offsets(self.source.groups_with_last_commits().await?).into_iter().map(|group| {
+                let commits = capped(&group, unlimited);
+                let offsets = commits.as_ref().map_or(0, BTreeMap::len);
+                GroupReport { name: group.id, offsets, is_active: group.is_active, error: commits.err() }
+            });
         let groups = groups.filter(|group| group.offsets > 0 || group.error.is_some()).collect();
-        Ok(DryRun { topics: topics.into_values().collect(), groups })
+        let (queues, queue_errors) = queues::preview(self, |topic| unlimited(topic, 0).is_some()).await?;
+        let users = UserCopy::preview(self, &self.importing(&targets)).await?;
+        Ok(DryRun { topics: topics.into_values().collect(), groups, users, queues, queue_errors })
     }
 
     /// Checks that the target accepts the topic, and that the source's oldest batches can be read.

@@ -3,6 +3,7 @@
 use caudal_client::ErrorKind;
 use caudal_transfer_kafka::{self as kafka, Partition};
 
+use super::Problem;
 use crate::import;
 
 const RECOPY: &str = "to copy the topic again, delete it in Caudal";
@@ -15,6 +16,12 @@ pub enum Error {
     Properties(#[from] kafka::PropertiesError),
     #[error("source: {0}")]
     Source(#[from] kafka::Error),
+    #[error("source: {0}")]
+    CaudalSource(caudal_client::Error),
+    #[error(
+        "--source-brokers or --source-profile names cluster {found}, but --from names cluster {expected}"
+    )]
+    OtherSource { expected: String, found: String },
     #[error("target: {0}")]
     Target(#[from] caudal_client::Error),
     #[error(transparent)]
@@ -58,9 +65,30 @@ pub enum Error {
     OffsetsDiffer { partition: Partition, original: std::ops::Range<i64>, copy: std::ops::Range<i64> },
     #[error(
         "group {group} is not at the source's offset {offset} of {topic}/{partition}, because it has committed in \
-         Caudal: stop its consumers there, remove the offsets with `caudal group delete-offsets`, then run finish again"
+         Caudal: stop its consumers there, and remove the offsets with `caudal group delete-offsets`"
     )]
     GroupDiffers { group: String, topic: String, partition: i32, offset: i64 },
+    #[error(
+        "group {group} already has members in Caudal, which ignore the copied offsets of topic {topic}: stop them until \
+         the topic is writable"
+    )]
+    GroupInUse { group: String, topic: String },
+    #[error("{}; they were not copied", .0.message)]
+    HeldBack(Problem),
+    #[error("queue {queue:?} {problem}")]
+    Queue { queue: String, problem: String },
+    #[error(
+        "the topics are writable, but copied queues may not be active yet: {cause}; run `caudal migrate finish --force` for the same topics"
+    )]
+    Activation { cause: Box<Error> },
+    #[error("cannot copy {subject}: {cause}")]
+    Access { subject: String, cause: caudal_client::Error },
+    #[error(
+        "copied ACLs could lock out user {user:?}: with --users, connect to the target as an administrator or with the cluster key"
+    )]
+    NotAdministrator { user: String },
+    #[error("cannot save the status of topic {topic} for a failover: {cause}")]
+    Status { topic: String, cause: caudal_client::Error },
 }
 
 /// A sign that clients still use the source.
@@ -71,6 +99,8 @@ pub enum Activity {
     ActiveGroup { group: String },
     #[error("group {group} is still committing offsets on the source")]
     CommittingGroup { group: String },
+    #[error("queue {queue:?} still has receivers on the source")]
+    ActiveQueue { queue: String },
     #[error("{partition} has an open transaction at offset {offset} on the source")]
     OpenTransaction { partition: Partition, offset: i64 },
     #[error("{partition} is still receiving records on the source")]
@@ -93,10 +123,15 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
             Error::Source(error) => error.is_retriable(),
-            Error::Target(error) => matches!(
-                error.kind(),
-                ErrorKind::Busy | ErrorKind::Unreachable | ErrorKind::TimedOut | ErrorKind::UnknownOutcome
-            ),
+            Error::Target(error) | Error::CaudalSource(error) | Error::Access { cause: error, .. } => {
+                matches!(
+                    error.kind(),
+                    ErrorKind::Busy
+                        | ErrorKind::Unreachable
+                        | ErrorKind::TimedOut
+                        | ErrorKind::UnknownOutcome
+                )
+            }
             Error::Group { cause, .. } => cause.is_transient(),
             Error::Stalled { .. } | Error::CopyChanged | Error::Import(import::Error::Rewound { .. }) => true,
             _ => false,

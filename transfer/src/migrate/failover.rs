@@ -1,10 +1,13 @@
 //! The failover: makes the copies writable as they are, without the source.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use caudal_client::Client;
 
 use super::limits::{FAILOVER_SKIP, REQUESTS};
 use super::plan::{migration_source, target_topics};
-use super::{Error, FinishedTopic, Selection};
+use super::saved::{self, SavedStatus};
+use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, queues};
 use crate::import::{self, Target};
 use crate::tasks::concurrently;
 
@@ -13,20 +16,61 @@ pub struct Failover {
     client: Client,
     /// The name, `import.source` and number of partitions of each topic.
     topics: Vec<(String, String, i32)>,
+    selection: Selection,
+    saved: BTreeMap<String, SavedStatus>,
+    problems: Vec<Problem>,
 }
 
 impl Failover {
-    /// Finds the selected topics that are being migrated.
+    /// Finds the selected topics that are being migrated, and what they lack.
     ///
     /// # Errors
     /// There are none, or the target is unavailable.
-    pub async fn prepare(client: Client, selection: &Selection) -> Result<Failover, Error> {
-        let topics = target_topics(&client, selection).await?;
-        let topics = topics.values().filter_map(|topic| {
+    pub async fn prepare(client: Client, selection: Selection) -> Result<Failover, Error> {
+        let all = target_topics(&client, &(Box::new(|_: &str| true) as Selection)).await?;
+        let topics = all.values().filter(|topic| selection(&topic.name)).filter_map(|topic| {
             Some((topic.name.clone(), migration_source(topic)?.to_owned(), topic.partitions.len() as i32))
         });
         let topics: Vec<_> = topics.collect();
-        if topics.is_empty() { Err(Error::NoCopies) } else { Ok(Failover { client, topics }) }
+        let queues = queues::inactive(&client, &selection).await;
+        // An interrupted failover may have left only queues.
+        if topics.is_empty() && queues.as_ref().is_ok_and(Vec::is_empty) {
+            return Err(Error::NoCopies);
+        }
+        let mut saved = saved::load(&client).await?;
+        saved.retain(|name, _| all.get(name).and_then(migration_source).is_some());
+        let mut problems: BTreeSet<Problem> =
+            saved.values().flat_map(|it| it.problem.iter().chain(&it.others)).cloned().collect();
+        problems.retain(|problem| problem.topic.as_deref().is_none_or(&selection));
+        for (name, ..) in &topics {
+            if saved.get(name).is_none_or(|status| status.complete_ms.is_none() && status.problem.is_none()) {
+                let message = format!(
+                    "topic {name} may be incomplete: its first copy has not ended, or release 0.3.0 copied it"
+                );
+                problems.insert(Problem::behind(name, message));
+            }
+        }
+        problems.extend(queues.iter().flatten().filter_map(queues::early_use));
+        // An unavailable coordinator must not prevent a failover.
+        match groups::early_use(&client, topics.iter().map(|(name, ..)| name.clone()).collect()).await {
+            Ok(found) => problems.extend(found),
+            Err(error) => drop(
+                problems
+                    .insert(Problem::new(ProblemKind::Group, format!("cannot check the groups: {error}"))),
+            ),
+        }
+        Ok(Failover { client, topics, selection, saved, problems: problems.into_iter().collect() })
+    }
+
+    /// Everything that is known to be incomplete.
+    pub fn problems(&self) -> &[Problem] {
+        &self.problems
+    }
+
+    /// The topics without a problem have at least the records that the source had at this time.
+    pub fn complete_ms(&self) -> Option<i64> {
+        let saved = self.topics.iter().filter_map(|(name, ..)| self.saved.get(name));
+        saved.filter(|status| status.problem.is_none()).filter_map(|status| status.complete_ms).min()
     }
 
     /// The number of topics.
@@ -34,11 +78,11 @@ impl Failover {
         self.topics.len()
     }
 
-    /// Skips [`FAILOVER_SKIP`] offsets in every partition, and then makes the topics writable.
+    /// Skips [`FAILOVER_SKIP`] offsets in every partition, and then makes the topics writable and their queues active.
     ///
     /// # Errors
     /// A partition of the target is unavailable. Repeating the failover is safe, but skips offsets again.
-    pub async fn run(self) -> Result<Vec<FinishedTopic>, Error> {
+    pub async fn run(self) -> Result<Cutover, Error> {
         let mut finished = Vec::new();
         for (name, source, partitions) in self.topics {
             let importers =
@@ -47,10 +91,13 @@ impl Failover {
                 importer.advance_to(importer.end() + FAILOVER_SKIP).await?;
                 Ok::<_, Error>(importer.end())
             });
-            finished.push(FinishedTopic { name, ends: concurrently(REQUESTS, skips).await? });
+            let complete_ms = self.saved.get(&name).and_then(|status| status.complete_ms);
+            finished.push(FinishedTopic { name, complete_ms, ends: concurrently(REQUESTS, skips).await? });
         }
         let names: Vec<&str> = finished.iter().map(|topic| topic.name.as_str()).collect();
         import::finish(&self.client, &names).await?;
-        Ok(finished)
+        let queues = queues::activate(&self.client, &self.selection).await?;
+        saved::remove(&self.client, &names).await;
+        Ok(Cutover { topics: finished, groups: Vec::new(), queues })
     }
 }

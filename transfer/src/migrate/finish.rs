@@ -1,17 +1,18 @@
 //! The planned cutover: checks that both sides agree, and makes the copies writable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_client::{OffsetSpec, SeekTo, TopicPartitions};
-use caudal_transfer_kafka::Partition;
 
-use super::copies::{Copies, SourceOffsets};
-use super::groups::{Difference, GroupCommits, capped, commit_all, differences};
-use super::limits::QUIET_PERIOD;
+use super::copies::{Copies, Ends};
+use super::groups::{Difference, commit_all, differences, in_use};
 use super::plan::{Status, TargetTopics, TopicPlan, migration_source, target_topics};
-use super::{Activity, Error, Event, Migration};
+use super::queues::{self, QueueCopy};
+use super::snapshot::Snapshot;
+use super::users::{self, UserCopy};
+use super::{Error, Event, Migration, Problem, saved};
 use crate::import::{self, Target};
 
 /// The result of a cutover.
@@ -21,6 +22,8 @@ pub struct Cutover {
     pub topics: Vec<FinishedTopic>,
     /// The groups whose offsets were compared.
     pub groups: Vec<String>,
+    /// The copied queues that are now active.
+    pub queues: Vec<String>,
 }
 
 /// A topic that has left import mode.
@@ -30,56 +33,48 @@ pub struct FinishedTopic {
     pub name: String,
     /// The offset of the next record in each partition.
     pub ends: Vec<i64>,
-}
-
-/// The source at a moment when no client was known to use the topics.
-struct Snapshot {
-    offsets: SourceOffsets,
-    groups: GroupCommits,
-}
-
-impl Snapshot {
-    /// Fails if records or group offsets were written between the two moments. Retention may move log starts.
-    fn check_unchanged(&self, later: &Snapshot) -> Result<(), Error> {
-        let end = |partition| self.offsets.get(partition).map(|offsets| offsets.high_watermark);
-        if let Some((partition, _)) =
-            later.offsets.iter().find(|(it, now)| end(*it) != Some(now.high_watermark))
-        {
-            return Err(Activity::StillWritten { partition: partition.clone() }.into());
-        }
-        match later.groups.iter().find(|(group, commits)| self.groups.get(*group) != Some(commits)) {
-            Some((group, _)) => Err(Activity::CommittingGroup { group: group.clone() }.into()),
-            None => Ok(()),
-        }
-    }
+    /// It has at least the records that the source had at this time, in milliseconds since the epoch.
+    pub complete_ms: Option<i64>,
 }
 
 impl Migration {
     /// Waits up to `wait` for the source's clients to stop, copies the remainder, compares both sides, and makes the topics
-    /// writable. It can be repeated after an interruption.
+    /// writable. It can be repeated after an interruption. Without a `quiet_period`, the recent traffic determines one.
     ///
     /// # Errors
     /// The source is still in use, the two sides differ, or a cluster is unavailable.
-    pub async fn finish(self: &Arc<Self>, wait: Duration) -> Result<Cutover, Error> {
+    pub async fn finish(
+        self: &Arc<Self>,
+        wait: Duration,
+        quiet_period: Option<Duration>,
+    ) -> Result<Cutover, Error> {
         let targets = target_topics(&self.target, &self.options.selection).await?;
         let mut plans = self.plan(&targets).await?;
         self.check_plans(&plans, &targets).await?;
         let names: Vec<String> = plans.iter().map(|plan| plan.name.clone()).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let is_finished = |topic: &str| names.binary_search(&topic).is_ok();
         plans.retain(|plan| plan.status == Status::Importing);
-        let before = self.quiet_snapshot(&plans, wait).await?;
+        let importing = self.importing(&targets);
+        self.check_options(&importing, is_finished).await?;
+        let period = self.quiet_period(&plans, wait, quiet_period).await?;
+        let before = self.quiet_snapshot(&plans, wait, period).await?;
+        let complete_ms = Some(self.now_ms());
 
-        let mut copies = Copies::default();
-        for plan in &plans {
-            copies.start(self, plan, Some(&before.offsets)).await?;
-        }
-        copies.wait(self).await;
-        copies.into_errors().next().map_or(Ok(()), Err)?;
-        for (_, result) in commit_all(&self.target, before.groups.clone()).await {
-            result?;
-        }
-        self.compare(&plans, &before).await?;
+        let ends = self.copy_remainder(&plans, &before).await?;
+        let mut errors = in_use(&self.target, &before.groups).await?;
+        errors.extend(
+            commit_all(&self.target, before.groups.clone())
+                .await
+                .into_iter()
+                .filter_map(|(_, result)| result.err()),
+        );
+        errors.extend(self.copy_queues(&before, &ends).await);
+        errors.extend(UserCopy::default().update(self, &importing).await);
+        self.fail_with(errors)?;
+        self.compare(&plans, &before, &names).await?;
 
-        import::finish(&self.target, &names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        import::finish(&self.target, &names).await?;
         // A follower may have imported an older offset after the comparison. From now on it cannot.
         for Difference { group, topic, partition, offset } in
             differences(&self.target, &before.groups).await?
@@ -87,44 +82,111 @@ impl Migration {
             let partitions = vec![TopicPartitions { topic, partitions: vec![partition] }];
             self.target.admin().seek_group(&group, SeekTo::Offset(offset), partitions, false).await?;
         }
+        let errors = self.copy_queues(&before, &ends).await;
+        let queues = queues::activate(&self.target, is_finished).await?;
+        saved::remove(&self.target, &names).await;
+        self.fail_with(errors)?;
         let topics = plans.iter().map(|plan| FinishedTopic {
+            complete_ms,
             name: plan.name.clone(),
             ends: plan
                 .source_partitions()
                 .map(|partition| before.offsets[&partition].high_watermark)
                 .collect(),
         });
-        Ok(Cutover { topics: topics.collect(), groups: before.groups.keys().cloned().collect() })
+        Ok(Cutover { topics: topics.collect(), groups: before.groups.keys().cloned().collect(), queues })
     }
 
-    /// Requires a copy of every selected topic. A writable one must look like the result of an interrupted cutover.
-    async fn check_plans(&self, plans: &[TopicPlan], targets: &TargetTopics) -> Result<(), Error> {
-        if plans.is_empty() {
-            return Err(Error::NoTopics);
+    /// Fails with the last error, and reports the others.
+    fn fail_with(&self, mut errors: Vec<Error>) -> Result<(), Error> {
+        let last = errors.pop();
+        for error in errors {
+            self.report(Event::Warning(error.to_string()));
         }
+        last.map_or(Ok(()), Err)
+    }
+
+    /// An operator may respond to a rejected cutover with a failover, which must name the same topics.
+    async fn save_problems(&self, problems: Vec<Problem>) {
+        if let Err(error) = saved::add(&self.target, problems).await {
+            self.report(Event::Warning(error.to_string()));
+        }
+    }
+
+    async fn copy_remainder(self: &Arc<Self>, plans: &[TopicPlan], source: &Snapshot) -> Result<Ends, Error> {
+        let mut copies = Copies::default();
         for plan in plans {
-            if plan.status == Status::Missing {
-                return Err(plan.error("has not been copied: run `caudal migrate` first, or pass --exclude"));
-            }
-            if plan.status != Status::Writable {
-                plan.check()?;
-                continue;
-            }
-            let source = self.source_offsets(std::slice::from_ref(plan)).await?;
-            let admin = self.target.admin();
-            let partitions = admin.partitions(&plan.name).await?;
-            let ends = admin.list_offsets(&plan.name, &partitions, OffsetSpec::End).await?;
-            let ends: BTreeMap<_, _> = ends
-                .into_iter()
-                .map(|(index, end)| Ok((index, end?.offset)))
-                .collect::<Result<_, Error>>()?;
-            if !ends.into_values().eq(source.values().map(|offsets| Some(offsets.high_watermark))) {
-                return Err(
-                    plan.error("is already writable in Caudal, and differs from the source: pass --exclude")
-                );
-            }
-            self.report(Event::Note(format!("topic {} is already writable", plan.name)));
+            copies.start(self, plan, Some(&source.offsets)).await?;
         }
+        copies.wait(self).await;
+        self.save_problems(copies.progress(self).problems).await;
+        let ends = copies.ends(|_| true);
+        self.fail_with(copies.into_errors().collect()).map(|()| ends)
+    }
+
+    async fn copy_queues(&self, source: &Snapshot, ends: &Ends) -> Vec<Error> {
+        match &source.queues {
+            Some(queues) => QueueCopy::default().update(self, queues, ends).await,
+            None => Vec::new(),
+        }
+    }
+
+    /// Checks that this cutover also updates the queues and users that have been copied before.
+    async fn check_options(
+        &self,
+        importing: &BTreeSet<String>,
+        is_finished: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        if !self.copies_queues()
+            && let Some(copy) = queues::inactive(&self.target, is_finished).await?.pop()
+        {
+            let problem =
+                "is a copy whose position may be out of date: pass --queues, or delete it in Caudal";
+            return Err(Error::Queue { queue: copy.queue.name, problem: problem.to_owned() });
+        }
+        if self.options.caudal.as_ref().is_none_or(|source| !source.users)
+            && !users::saved_names(self, importing).await?.is_empty()
+        {
+            self.report(Event::Warning(
+                "without --users, the latest changes of users and ACLs are not copied".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Requires a copy of a topic. A writable one must look like the result of an interrupted cutover.
+    async fn check_plan(&self, plan: &TopicPlan) -> Result<(), Error> {
+        if plan.status == Status::Missing {
+            return Err(plan.error("has not been copied: run `caudal migrate` first, or pass --exclude"));
+        }
+        if plan.status != Status::Writable {
+            return plan.check();
+        }
+        let source = self.source_offsets(std::slice::from_ref(plan)).await?;
+        let admin = self.target.admin();
+        let partitions = admin.partitions(&plan.name).await?;
+        let ends = admin.list_offsets(&plan.name, &partitions, OffsetSpec::End).await?;
+        let ends: BTreeMap<_, _> =
+            ends.into_iter().map(|(index, end)| Ok((index, end?.offset))).collect::<Result<_, Error>>()?;
+        if !ends.into_values().eq(source.values().map(|offsets| Some(offsets.high_watermark))) {
+            return Err(
+                plan.error("is already writable in Caudal, and differs from the source: pass --exclude")
+            );
+        }
+        self.report(Event::Note(format!("topic {} is already writable", plan.name)));
+        Ok(())
+    }
+
+    /// Names every selected topic that cannot be finished.
+    async fn check_plans(&self, plans: &[TopicPlan], targets: &TargetTopics) -> Result<(), Error> {
+        let (importing, mut errors, mut problems) = (self.importing(targets), Vec::new(), Vec::new());
+        for plan in plans {
+            if let Err(error) = self.check_plan(plan).await {
+                problems.extend(importing.get(&plan.name).map(|topic| Problem::stopped(topic, &error)));
+                errors.push(error);
+            }
+        }
+        self.save_problems(problems).await;
         for (name, topic) in targets {
             if migration_source(topic).is_some()
                 && plans.binary_search_by(|plan| plan.name.cmp(name)).is_err()
@@ -134,66 +196,11 @@ impl Migration {
                 )));
             }
         }
-        Ok(())
+        if plans.is_empty() { Err(Error::NoTopics) } else { self.fail_with(errors) }
     }
 
-    /// Waits until two consecutive snapshots are equal.
-    async fn quiet_snapshot(&self, plans: &[TopicPlan], wait: Duration) -> Result<Snapshot, Error> {
-        let (started_ms, mut is_announced) = (self.now_ms(), false);
-        loop {
-            let first = self.snapshot(plans).await;
-            tokio::time::sleep(QUIET_PERIOD).await;
-            let result = match first {
-                Ok(first) => {
-                    self.snapshot(plans).await.and_then(|next| first.check_unchanged(&next).map(|()| next))
-                }
-                error => error,
-            };
-            let waited = Duration::from_millis((self.now_ms() - started_ms).max(0).unsigned_abs());
-            match result {
-                Err(Error::InUse(activity)) if waited < wait => {
-                    if !std::mem::replace(&mut is_announced, true) {
-                        self.report(Event::Note(format!("waiting, because {activity}")));
-                    }
-                }
-                result => return result,
-            }
-        }
-    }
-
-    async fn snapshot(&self, plans: &[TopicPlan]) -> Result<Snapshot, Error> {
-        let offsets = self.source_offsets(plans).await?;
-        if let Some((partition, open)) = offsets.iter().find(|(_, it)| it.last_stable < it.high_watermark) {
-            return Err(
-                Activity::OpenTransaction { partition: partition.clone(), offset: open.last_stable }.into()
-            );
-        }
-        let plan = |topic: &str| {
-            plans.binary_search_by(|plan| plan.name.as_str().cmp(topic)).ok().map(|at| &plans[at])
-        };
-        let end = |topic: &str, index| {
-            let partition = Partition { topic: topic.to_owned(), topic_id: plan(topic)?.id, index };
-            Some(offsets.get(&partition)?.high_watermark)
-        };
-        let mut groups = GroupCommits::new();
-        for group in self.source_groups().await? {
-            let commits = capped(&group, end)?;
-            let is_subscribed = group.topics.iter().any(|topic| plan(topic).is_some());
-            if group.is_active && (is_subscribed || (group.topics.is_empty() && !commits.is_empty())) {
-                return Err(Activity::ActiveGroup { group: group.id }.into());
-            }
-            if group.unstable.iter().any(|(topic, _)| plan(topic).is_some()) {
-                return Err(Activity::CommittingGroup { group: group.id }.into());
-            }
-            if !commits.is_empty() {
-                groups.insert(group.id, commits);
-            }
-        }
-        Ok(Snapshot { offsets, groups })
-    }
-
-    /// Checks that the target has the snapshot's offsets, and that the source has not changed since.
-    async fn compare(&self, plans: &[TopicPlan], before: &Snapshot) -> Result<(), Error> {
+    /// Checks that the target has the snapshot's offsets, and that the source has not changed since it had the topics `names`.
+    async fn compare(&self, plans: &[TopicPlan], before: &Snapshot, names: &[&str]) -> Result<(), Error> {
         let mut copies = Vec::new();
         for plan in plans {
             let target = Target::attach(&self.target, &plan.name, &plan.origin.to_string()).await?;
@@ -203,14 +210,13 @@ impl Migration {
         let different = differences(&self.target, &before.groups).await?;
         let after = self.snapshot(plans).await?;
         before.check_unchanged(&after)?;
-        let partitions: BTreeMap<_, _> = self
-            .source
-            .cluster()
-            .await?
-            .topics
-            .into_iter()
-            .map(|topic| (topic.name, topic.partitions))
-            .collect();
+        let partitions: BTreeMap<_, _> =
+            self.source_topics().await?.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
+        if let Some(topic) = partitions.keys().find(|topic| names.binary_search(&topic.as_str()).is_err()) {
+            let problem =
+                "was created on the source during the cutover: run finish again when it has been copied";
+            return Err(Error::Topic { topic: topic.clone(), problem: problem.to_owned() });
+        }
         if let Some(plan) = plans.iter().find(|plan| partitions.get(&plan.name) != Some(&plan.partitions)) {
             return Err(plan.error("has changed on the source during the cutover: run finish again"));
         }
@@ -225,25 +231,6 @@ impl Migration {
                 });
             }
         }
-        match different.into_iter().next() {
-            Some(Difference { group, topic, partition, offset }) => {
-                Err(Error::GroupDiffers { group, topic, partition, offset })
-            }
-            None => Ok(()),
-        }
+        self.fail_with(different.into_iter().map(Error::from).collect())
     }
-}
-
-#[test]
-fn a_new_record_or_commit_is_a_change_and_retention_is_not() {
-    let snapshot = |log_start, end, committed| {
-        let partition = Partition { topic: "t".to_owned(), topic_id: Default::default(), index: 0 };
-        let offsets = caudal_transfer_kafka::Offsets { log_start, last_stable: end, high_watermark: end };
-        let commits = [(("t".to_owned(), 0), (committed, String::new()))].into();
-        Snapshot { offsets: [(partition, offsets)].into(), groups: [("g".to_owned(), commits)].into() }
-    };
-    let check = |later| snapshot(0, 5, 3).check_unchanged(&later);
-    assert!(check(snapshot(2, 5, 3)).is_ok());
-    assert!(matches!(check(snapshot(0, 6, 3)), Err(Error::InUse(Activity::StillWritten { .. }))));
-    assert!(matches!(check(snapshot(0, 5, 4)), Err(Error::InUse(Activity::CommittingGroup { .. }))));
 }

@@ -1,195 +1,130 @@
-//! Copies the source continuously, or once.
+//! Copies the source continuously.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 
-use super::copies::{Copies, TopicCopy};
-use super::groups::GroupCopy;
-use super::limits::{RECOMMIT_INTERVAL_MS, REFRESH_INTERVAL};
-use super::plan::{Status, TopicPlan, import_source, target_topics};
-use super::{Error, Event, Migration, Summary};
+use tokio::time::{sleep, timeout};
+
+use super::checkpoint::Checkpoint;
+use super::limits::{REFRESH_INTERVAL, SLOW_UPDATE, STATUS_REFRESHES};
+use super::plan::TopicPlan;
+use super::standby::Standby;
+use super::{Error, Event, Migration, Problem, ProblemKind, Progress, Summary, saved};
 
 impl Migration {
-    /// Copies records up to the source's present ends, and then the group offsets.
-    ///
-    /// # Errors
-    /// A cluster is unavailable, or no topic can be copied. The errors of single topics and groups are in the summary.
-    pub async fn copy_once(self: &Arc<Self>) -> Result<Summary, Error> {
-        let mut plans = self.plan(&target_topics(&self.target, &self.options.selection).await?).await?;
-        let mut errors = Vec::new();
-        plans.retain(|plan| plan.check().map_err(|error| errors.push(error)).is_ok());
-        let ends = self.source_offsets(&plans).await?;
-        let mut copies = Copies::default();
-        for plan in &plans {
-            errors.extend(copies.start(self, plan, Some(&ends)).await.err());
-        }
-        if copies.0.is_empty() && errors.is_empty() {
-            return Err(Error::NoTopics);
-        }
-        copies.wait(self).await;
-        let mut groups = GroupCopy::default();
-        let failed = groups.update(self, |topic, partition| copies.end(topic, partition)).await;
-        let progress = copies.progress(self);
-        errors.extend(copies.into_errors());
-        errors.extend(failed.unwrap_or_else(|error| vec![error]));
-        Ok(Summary { progress, groups: groups.copied.len(), errors })
-    }
-
-    /// Copies new records, topics, partitions, settings and group offsets until every topic has been finished or has failed.
+    /// Copies new records, topics, partitions, settings and positions until every topic has been finished or has failed. If it
+    /// `is_monitored`, it keeps reporting failed topics instead.
     ///
     /// # Errors
     /// A cluster is unavailable at the start, or later rejects a request permanently. Outages after the start are retried.
-    pub async fn follow(self: &Arc<Self>) -> Result<Summary, Error> {
-        let mut follower = Follower::new(Arc::clone(self));
-        follower.update_topics().await?;
-        if follower.copies.0.is_empty() && follower.rejected.is_empty() {
+    pub async fn follow(self: &Arc<Self>, is_monitored: bool) -> Result<Summary, Error> {
+        let mut standby = Standby::new(Arc::clone(self));
+        if self.update_topics(&mut standby).await?.is_empty() {
             return Err(Error::NoTopics);
         }
-        while !follower.is_done() {
-            follower.report();
-            tokio::time::sleep(REFRESH_INTERVAL).await;
-            let result = match follower.update_topics().await {
-                Ok(()) if !follower.is_done() => follower.update_groups().await,
-                result => result,
-            };
-            match result {
-                Ok(()) => {}
-                Err(error) if error.is_transient() => self.retrying(&error),
-                Err(error) => return Err(error),
+        let (mut progress, mut reporter) = (standby.progress(), Reporter::default());
+        while !standby.is_finished() {
+            if standby.has_failed() && !is_monitored {
+                self.save_progress(&standby).await;
+                break;
             }
+            reporter.report(self, &standby, &mut progress);
+            sleep(REFRESH_INTERVAL).await;
+            let mut update = pin!(self.update(&mut standby));
+            progress = if let Ok(result) = timeout(SLOW_UPDATE, &mut update).await {
+                result?
+            } else {
+                progress.problems.push(Problem::new(ProblemKind::Request, "a cluster is slow to respond"));
+                self.report(Event::Progress(progress));
+                update.await?
+            };
         }
-        Ok(follower.into_summary())
+        Ok(standby.into_summary())
+    }
+
+    async fn update(&self, standby: &mut Standby) -> Result<Progress, Error> {
+        let plans = self.update_topics(standby).await;
+        if standby.is_finished() {
+            return Ok(standby.progress());
+        }
+        standby.consumers.advance(self, &standby.copies).await;
+        match plans {
+            Ok(plans) => {
+                standby.update_users().await;
+                match Checkpoint::read(self, &plans).await {
+                    Ok(checkpoint) => standby.consumers.offer(self, &standby.copies, checkpoint).await,
+                    Err(error) => {
+                        self.retrying(&error);
+                        let message = format!("group and queue positions cannot be read: {error}");
+                        standby
+                            .consumers
+                            .obstacle
+                            .get_or_insert(Problem::new(ProblemKind::Positions, message));
+                    }
+                }
+            }
+            Err(error) if error.is_transient() => self.retrying(&error),
+            Err(error) => return Err(error),
+        }
+        Ok(self.save_progress(standby).await)
+    }
+
+    async fn update_topics(&self, standby: &mut Standby) -> Result<Vec<TopicPlan>, Error> {
+        let targets = standby.read_targets().await?;
+        // After a failover, the source does not respond.
+        if standby.is_finished() {
+            return Ok(Vec::new());
+        }
+        let plans = self.plan(&targets).await?;
+        standby.update_topics(&plans, None).await?;
+        Ok(plans)
+    }
+
+    /// Progress is saved before it is reported, so that a failover knows what the operator has seen.
+    async fn save_progress(&self, standby: &Standby) -> Progress {
+        let progress = standby.progress();
+        if let Err(error) = saved::save(self, &standby.importing, &progress, STATUS_REFRESHES).await {
+            self.retrying(&error);
+        }
+        progress
     }
 }
 
-struct Follower {
-    migration: Arc<Migration>,
-    copies: Copies,
-    groups: GroupCopy,
-    recommitted_ms: i64,
-    /// The topics that left import mode while this process was copying them, with their numbers of partitions.
-    finished: BTreeMap<String, usize>,
-    /// Why topics cannot be copied, as of the last update.
-    rejected: Vec<Error>,
-    group_errors: Vec<Error>,
+/// Reports progress, and warns of each problem once.
+#[derive(Default)]
+struct Reporter {
     /// The problems that have been reported and still exist.
     reported: BTreeSet<String>,
-    is_retrying: bool,
+    /// The error with which the present outage began.
+    outage: Option<String>,
 }
 
-impl Follower {
-    fn new(migration: Arc<Migration>) -> Follower {
-        Follower {
-            recommitted_ms: migration.now_ms(),
-            migration,
-            copies: Copies::default(),
-            groups: GroupCopy::default(),
-            finished: BTreeMap::new(),
-            rejected: Vec::new(),
-            group_errors: Vec::new(),
-            reported: BTreeSet::new(),
-            is_retrying: false,
-        }
-    }
-
-    /// Whether nothing is left to copy. If the source has merely deleted its topics, it may create new ones.
-    fn is_done(&self) -> bool {
-        let has_result = !(self.finished.is_empty() && self.rejected.is_empty() && self.copies.0.is_empty());
-        has_result && self.copies.0.values().all(TopicCopy::has_failed)
-    }
-
-    async fn update_topics(&mut self) -> Result<(), Error> {
-        let migration = Arc::clone(&self.migration);
-        // Results are collected first: if a task failed because its topic changed, the plan then shows that change.
-        self.copies.0.values_mut().for_each(TopicCopy::collect);
-        let targets = target_topics(&migration.target, &migration.options.selection).await?;
-        for (name, topic) in targets.iter().filter(|(_, topic)| import_source(topic).is_none()) {
-            if self.copies.0.remove(name).is_some() {
-                migration.report(Event::Note(format!("topic {name} is finished")));
-                self.finished.insert(name.clone(), topic.partitions.len());
-            }
-        }
-        // After a failover, the source does not respond.
-        if self.copies.0.is_empty() && !self.finished.is_empty() {
-            return Ok(());
-        }
-        let plans = migration.plan(&targets).await?;
-        self.copies.0.retain(|name, _| {
-            let exists = plans.binary_search_by(|plan| plan.name.cmp(name)).is_ok();
-            if !exists {
-                migration.report(Event::Warning(format!(
-                    "topic {name} was deleted on the source; its copy is kept"
-                )));
-            }
-            exists
-        });
-        let mut rejected = Vec::new();
-        for plan in &plans {
-            match self.update_topic(plan).await {
-                Ok(()) => {}
-                Err(error) if error.is_transient() => return Err(error),
-                Err(error) => rejected.push(error),
-            }
-        }
-        self.rejected = rejected;
-        Ok(())
-    }
-
-    async fn update_topic(&mut self, plan: &TopicPlan) -> Result<(), Error> {
-        let is_finished = plan.status == Status::Writable && self.finished.contains_key(&plan.name);
-        if is_finished || self.copies.0.get(&plan.name).is_some_and(|copy| copy.matches(plan)) {
-            return Ok(());
-        }
-        if plan.status != Status::Importing {
-            self.copies.0.remove(&plan.name);
-        }
-        plan.check()?;
-        self.copies.start(&self.migration, plan, None).await?;
-        self.groups.forget();
-        Ok(())
-    }
-
-    async fn update_groups(&mut self) -> Result<(), Error> {
-        let now_ms = self.migration.now_ms();
-        if now_ms - self.recommitted_ms >= RECOMMIT_INTERVAL_MS {
-            self.recommitted_ms = now_ms;
-            self.groups.forget();
-        }
-        let end = |topic: &str, partition| self.copies.end(topic, partition);
-        self.group_errors = self.groups.update(&self.migration, end).await?;
-        Ok(())
-    }
-
-    /// Reports progress, and each problem once.
-    fn report(&mut self) {
-        let migration = &self.migration;
-        let stopped: Vec<_> = self.copies.0.values().flat_map(|copy| &copy.errors).collect();
-        let problems = self.rejected.iter().chain(stopped.iter().copied()).chain(&self.group_errors);
-        let problems: BTreeSet<String> = problems.map(Error::to_string).collect();
-        for problem in problems.difference(&self.reported) {
-            migration.report(Event::Warning(problem.clone()));
-        }
-        self.reported = problems;
-        let progress = self.copies.progress(migration);
+impl Reporter {
+    fn report(&mut self, migration: &Migration, standby: &Standby, progress: &mut Progress) {
+        let stopped: usize = standby.copies.0.values().map(|copy| copy.errors.len()).sum();
         match migration.transient_error.lock().ok().and_then(|mut error| error.take()) {
-            Some(error) if !self.is_retrying => {
-                self.is_retrying = true;
-                migration.report(Event::Warning(format!("{error}; retrying")));
-            }
-            None if self.is_retrying && progress.waiting == stopped.len() => {
-                self.is_retrying = false;
+            Some(error) if self.outage.is_none() => self.outage = Some(format!("{error}; retrying")),
+            None if self.outage.is_some() && progress.waiting == stopped => {
+                self.outage = None;
                 migration.report(Event::Note("copying has resumed".to_owned()));
             }
             _ => {}
         }
-        migration.report(Event::Progress(progress));
-    }
-
-    fn into_summary(self) -> Summary {
-        let mut progress = self.copies.progress(&self.migration);
-        progress.topics += self.finished.len();
-        progress.partitions += self.finished.values().sum::<usize>();
-        let errors = self.rejected.into_iter().chain(self.copies.into_errors()).collect();
-        Summary { progress, groups: self.groups.copied.len(), errors }
+        progress
+            .problems
+            .extend(self.outage.iter().map(|message| Problem::new(ProblemKind::Request, message)));
+        let is_lag = |problem: &Problem| matches!(problem.kind, ProblemKind::Behind | ProblemKind::Positions);
+        let messages: BTreeSet<String> = progress
+            .problems
+            .iter()
+            .filter(|problem| !is_lag(problem))
+            .map(|problem| problem.message.clone())
+            .collect();
+        for message in messages.difference(&self.reported) {
+            migration.report(Event::Warning(message.clone()));
+        }
+        self.reported = messages;
+        migration.report(Event::Progress(progress.clone()));
     }
 }

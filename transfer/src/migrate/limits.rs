@@ -44,11 +44,40 @@ pub(super) const OFFSETS_PER_COMMIT: usize = 500;
 /// The pause between two updates of topics, partitions, settings and group offsets.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often unchanged group offsets are committed again, so that they do not expire after seven days.
-pub(super) const RECOMMIT_INTERVAL_MS: i64 = 24 * 60 * 60 * 1000;
+/// An update that takes longer is reported, because the last progress is out of date.
+pub(super) const SLOW_UPDATE: Duration = Duration::from_secs(10);
 
-/// How long the source must stay unchanged before a cutover.
-pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(1);
+/// A topic counts as behind if it lacks records that are older than this.
+pub(super) const BEHIND_AFTER: Duration = Duration::from_secs(4);
+
+/// How often unchanged group offsets are committed again. This finds commits and deletions in the target, and prevents expiry.
+pub(super) const RECOMMIT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How often users and ACLs are compared. Each export of password hashes is an audit event.
+pub(super) const USERS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The most ACLs that a broker accepts in one request.
+pub(super) const ACLS_PER_REQUEST: usize = 1000;
+
+/// The age at which a saved status is refreshed, and the topics per update. Each is a write to the control partition.
+pub(super) const STATUS_AGE_MS: i64 = 60_000;
+pub(super) const STATUS_REFRESHES: usize = 4;
+
+/// The problems and the user names that one topic saves. All its annotations must fit into 64 KiB.
+pub(super) const SAVED_PROBLEM_BYTES: usize = 24 << 10;
+pub(super) const SAVED_USER_BYTES: usize = 32 << 10;
+
+/// The shortest default quiet period. Timestamps do not reveal a slow producer that shares its topic with a fast one.
+pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(5);
+
+/// How often a cutover looks at the source while it waits.
+pub(super) const QUIET_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How far back a cutover looks for pauses between records: far enough for hourly jobs, and not across a night.
+pub(super) const TRAFFIC_WINDOW_MS: i64 = 3 * 60 * 60 * 1000;
+
+/// A pause that ended within this time always counts, because the clocks of producers differ.
+pub(super) const RECENT_PAUSE_MS: i64 = 60_000;
 
 /// The offsets that a failover skips, because the source may have assigned them to records that were not copied.
 pub const FAILOVER_SKIP: i64 = 1_000_000;

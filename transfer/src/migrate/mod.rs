@@ -1,8 +1,11 @@
 //! Copies topics and group offsets from a Kafka cluster into topics in import mode, and switches over to the copies.
 //!
 //! `plan` decides what happens to each topic. `copies` runs one task per partition (`partition`), and these share the `fetcher`.
-//! `follow`, `dry_run`, `finish` and `failover` are the commands. Nothing is stored outside the target cluster.
+//! `consumers` copies `groups` and `queues` when the records of a `checkpoint` have arrived, and `standby` combines these with
+//! `users`. `follow`, `once`, `dry_run`, `finish` and `failover` are the commands. Nothing is stored outside the target cluster.
 
+mod checkpoint;
+mod consumers;
 mod copies;
 mod dry_run;
 mod error;
@@ -12,19 +15,29 @@ mod finish;
 mod follow;
 mod groups;
 mod limits;
+mod once;
 mod origin;
 mod partition;
 mod plan;
+mod position;
+mod progress;
+mod queues;
+mod quiet;
+mod saved;
 mod settings;
+mod snapshot;
+mod standby;
 mod tail;
+mod users;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use caudal_client::Client;
-use caudal_transfer_kafka::{self as kafka, Security};
+use caudal_client::{Admin, Client};
+use caudal_transfer_kafka::{self as kafka, Partition, Security};
 use tokio::sync::Semaphore;
 
 pub use dry_run::{DryRun, GroupReport, TopicReport};
@@ -33,6 +46,7 @@ pub use failover::Failover;
 use fetcher::Fetcher;
 pub use finish::{Cutover, FinishedTopic};
 pub use limits::FAILOVER_SKIP;
+pub use progress::{Problem, ProblemKind, Progress, TopicProgress};
 
 /// Whether a topic takes part, by its name.
 pub type Selection = Box<dyn Fn(&str) -> bool + Send + Sync>;
@@ -43,6 +57,8 @@ pub struct Options {
     pub source: Vec<String>,
     /// A Kafka properties file with the source's security settings.
     pub properties: Option<PathBuf>,
+    /// What else to copy, if the source is a Caudal cluster.
+    pub caudal: Option<CaudalSource>,
     /// The topics.
     pub selection: Selection,
     /// The replication factor of new topics; `None` derives it from the source's.
@@ -55,6 +71,16 @@ pub struct Options {
     pub report: Box<dyn Fn(Event) + Send + Sync>,
 }
 
+/// What only a Caudal source offers.
+pub struct CaudalSource {
+    /// A gRPC client of the source.
+    pub client: Client,
+    /// Copy users and ACLs.
+    pub users: bool,
+    /// Copy queues.
+    pub queues: bool,
+}
+
 /// What a migration reports while it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
@@ -64,23 +90,6 @@ pub enum Event {
     Note(String),
     /// Something that is not copied, or not copied exactly.
     Warning(String),
-}
-
-/// The state of all copies.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// The topics that are being copied.
-    pub topics: usize,
-    /// Their partitions.
-    pub partitions: usize,
-    /// The partitions that are starting, retrying or stopped. Their lag may be out of date.
-    pub waiting: usize,
-    /// The records that this process has copied.
-    pub records: u64,
-    /// Their size as fetched.
-    pub bytes: u64,
-    /// The source's committed offsets that are not copied yet.
-    pub lag: i64,
 }
 
 /// The result of copying.
@@ -98,6 +107,7 @@ pub struct Summary {
 pub struct Migration {
     options: Options,
     source: kafka::Client,
+    source_id: String,
     target: Client,
     fetcher: Fetcher,
     /// Limit how many partitions look up their offsets at once, and how many read their copy.
@@ -105,23 +115,25 @@ pub struct Migration {
     comparisons: Semaphore,
     records: AtomicU64,
     bytes: AtomicU64,
+    skipped: AtomicU64,
     /// An error that is being retried. Many partitions fail for the same reason, so only one is kept.
     transient_error: Mutex<Option<String>>,
-    /// The source's share groups that a warning has named.
-    share_groups: Mutex<BTreeSet<String>>,
+    /// The warnings that are not repeated.
+    warnings: Mutex<BTreeSet<String>>,
 }
 
 impl Migration {
     /// Connects to the source.
     ///
     /// # Errors
-    /// The properties file is invalid, or the source is unreachable or rejects the login.
+    /// The properties file is invalid, or the source is unreachable or rejects the login or a permission.
     pub async fn connect(target: Client, options: Options) -> Result<Arc<Migration>, Error> {
         let security = options.properties.as_deref().map(Security::from_file).transpose()?;
         let source = kafka::Client::connect(&options.source, security.unwrap_or_default()).await?;
-        Ok(Arc::new(Migration {
+        let migration = Migration {
             options,
             fetcher: Fetcher::start(source.clone()),
+            source_id: source.cluster().await?.id,
             source,
             target,
             lookups: Semaphore::new(limits::REQUESTS),
@@ -129,16 +141,46 @@ impl Migration {
             records: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             transient_error: Mutex::new(None),
-            share_groups: Mutex::default(),
-        }))
+            skipped: AtomicU64::new(0),
+            warnings: Mutex::default(),
+        };
+        migration.source_admin(|source| source.queues).await?;
+        users::read(&migration).await?;
+        Ok(Arc::new(migration))
+    }
+
+    /// The source's gRPC API, if it `is_needed`. Another cluster at its address would make all users and queues look deleted.
+    async fn source_admin(&self, is_needed: fn(&CaudalSource) -> bool) -> Result<Option<Admin>, Error> {
+        let Some(source) = self.options.caudal.as_ref().filter(|source| is_needed(source)) else {
+            return Ok(None);
+        };
+        let found = source.client.admin().describe_cluster().await.map_err(Error::CaudalSource)?.cluster_id;
+        if found != self.source_id {
+            return Err(Error::OtherSource { expected: self.source_id.clone(), found });
+        }
+        Ok(Some(source.client.admin()))
+    }
+
+    fn copies_queues(&self) -> bool {
+        self.options.caudal.as_ref().is_some_and(|source| source.queues)
     }
 
     fn now_ms(&self) -> i64 {
         (self.options.clock)()
     }
 
+    fn since(&self, time_ms: i64) -> Duration {
+        Duration::from_millis((self.now_ms() - time_ms).max(0).unsigned_abs())
+    }
+
     fn report(&self, event: Event) {
         (self.options.report)(event);
+    }
+
+    fn warn_once(&self, warning: String) {
+        if self.warnings.lock().is_ok_and(|mut reported| reported.insert(warning.clone())) {
+            self.report(Event::Warning(warning));
+        }
     }
 
     fn retrying(&self, error: &Error) {
@@ -149,7 +191,10 @@ impl Migration {
 
     /// The source's offsets of all partitions of these topics.
     async fn source_offsets(&self, plans: &[plan::TopicPlan]) -> Result<copies::SourceOffsets, Error> {
-        let partitions: Vec<_> = plans.iter().flat_map(plan::TopicPlan::source_partitions).collect();
+        self.offsets_of(plans.iter().flat_map(plan::TopicPlan::source_partitions).collect()).await
+    }
+
+    async fn offsets_of(&self, partitions: Vec<Partition>) -> Result<copies::SourceOffsets, Error> {
         let offsets = self.source.offsets(&partitions).await;
         partitions.into_iter().zip(offsets).map(|(partition, offsets)| Ok((partition, offsets?))).collect()
     }

@@ -1,7 +1,7 @@
 //! Copies one partition. The end of the copy is the only checkpoint, so the task can be cancelled at any point.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_client::{Reason, TopicExport};
 use caudal_proto::batch::Header;
@@ -9,33 +9,10 @@ use caudal_transfer_kafka::{Fetched, Partition};
 
 use super::fetcher::Delivery;
 use super::limits::{ATTEMPTS, COMPARED_OFFSETS, IDLE_POLLS, RETRY_INTERVAL};
+use super::position::SharedPosition;
 use super::tail::Tail;
 use super::{Error, Event, Migration};
 use crate::import::{Importer, Target};
-
-/// How far a partition is copied.
-#[derive(Debug)]
-pub(super) struct Position {
-    /// Negative from the start, and after an error, until a fetch has been imported.
-    end: AtomicI64,
-    lag: AtomicI64,
-}
-
-impl Position {
-    pub(super) fn new() -> Position {
-        Position { end: AtomicI64::new(-1), lag: AtomicI64::new(0) }
-    }
-
-    /// The end of the copy, if it is running or complete.
-    pub(super) fn end(&self) -> Option<i64> {
-        Some(self.end.load(Relaxed)).filter(|end| *end >= 0)
-    }
-
-    /// The source's committed offsets that are not copied yet.
-    pub(super) fn lag(&self) -> i64 {
-        self.lag.load(Relaxed)
-    }
-}
 
 /// The task of one partition.
 pub(super) struct PartitionCopy {
@@ -44,7 +21,7 @@ pub(super) struct PartitionCopy {
     /// Reads the copy.
     pub(super) export: TopicExport,
     pub(super) partition: Partition,
-    pub(super) position: Arc<Position>,
+    pub(super) position: SharedPosition,
     /// Where to stop; `None` follows the source.
     pub(super) until: Option<i64>,
     /// `delete.retention.ms`, if the topic is compacted.
@@ -76,7 +53,7 @@ impl PartitionCopy {
                 }
                 Err(error) => error,
             };
-            let end = self.position.end.swap(-1, Relaxed);
+            let end = self.position.update(|position| position.end.take()).unwrap_or(-1);
             failures = if end > end_at_failure { 1 } else { failures + 1 };
             end_at_failure = end_at_failure.max(end);
             // The next attempt finds out whether retention or a truncation is the cause.
@@ -108,9 +85,9 @@ impl PartitionCopy {
             self.check_tombstones(&importer, offset, fetched, requested_ms)?;
             if fetched.next_offset > offset {
                 (offset, idle_polls) = (fetched.next_offset, 0);
-                pending = Some(delivery);
+                pending = Some((delivery, requested_ms));
             } else {
-                self.store(&mut importer, Some(delivery)).await?;
+                self.store(&mut importer, Some((delivery, requested_ms))).await?;
                 idle_polls = IDLE_POLLS.min(idle_polls + 1);
                 if idle_polls == IDLE_POLLS {
                     if self.until.is_some() {
@@ -125,7 +102,7 @@ impl PartitionCopy {
         }
         self.store(&mut importer, pending).await?;
         importer.advance_to(offset).await?;
-        self.position.end.store(importer.end(), Relaxed);
+        self.position.update(|position| (position.end, position.copied) = (Some(importer.end()), offset));
         Ok(Outcome::Complete)
     }
 
@@ -135,6 +112,7 @@ impl PartitionCopy {
         let turn = migration.lookups.acquire().await;
         let importers = self.target.importers(partition.index..partition.index + 1).await?;
         let mut importer = importers.into_iter().next().expect("invariant: one importer for each partition");
+        let requested_ms = migration.now_ms();
         let mut offsets = migration.source.offsets(std::slice::from_ref(&partition)).await;
         let source = offsets.pop().expect("invariant: one result for each partition")?;
         drop(turn);
@@ -157,18 +135,19 @@ impl PartitionCopy {
         importer.trim_to(source.log_start).await?;
         drop(turn);
         if 0 < end && end < source.log_start {
+            migration.skipped.fetch_add(source.log_start.abs_diff(end), Relaxed);
             let last = source.log_start - 1;
             migration.report(Event::Warning(format!(
                 "the source deleted offsets {end} to {last} of {partition} before they were copied"
             )));
         }
-        self.position.lag.store((source.last_stable - importer.end()).max(0), Relaxed);
+        self.position.update(|position| position.observe(importer.end(), source, requested_ms));
         Ok(importer)
     }
 
-    /// Imports a delivery, and follows the source's log start.
-    async fn store(&self, importer: &mut Importer, delivery: Option<Delivery>) -> Result<(), Error> {
-        let Some(mut delivery) = delivery else { return Ok(()) };
+    /// Imports a delivery that was requested at the given time, and follows the source's log start.
+    async fn store(&self, importer: &mut Importer, delivery: Option<(Delivery, i64)>) -> Result<(), Error> {
+        let Some((mut delivery, requested_ms)) = delivery else { return Ok(()) };
         let Fetched { next_offset, offsets, .. } = delivery.fetched;
         let batches = std::mem::take(&mut delivery.fetched.batches);
         if !batches.is_empty() {
@@ -178,8 +157,10 @@ impl PartitionCopy {
         }
         drop(delivery);
         importer.trim_to(offsets.log_start.min(next_offset)).await?;
-        self.position.end.store(importer.end(), Relaxed);
-        self.position.lag.store((offsets.last_stable - next_offset).max(0), Relaxed);
+        self.position.update(|position| {
+            position.end = Some(importer.end());
+            position.observe(next_offset.max(importer.end()), offsets, requested_ms);
+        });
         Ok(())
     }
 

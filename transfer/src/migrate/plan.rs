@@ -1,6 +1,6 @@
 //! Compares the topics of the source with those of the target, and creates or updates the copies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::{
     Client, ConfigSource, ErrorKind, IMPORT_SOURCE, TopicAlteration, TopicDescription, TopicExport,
@@ -75,27 +75,42 @@ pub(super) fn migration_source(topic: &TopicDescription) -> Option<&str> {
 }
 
 impl Migration {
+    /// The selected topics of the source, in the order of their names.
+    pub(super) async fn source_topics(&self) -> Result<Vec<kafka::Topic>, Error> {
+        let mut topics = self.source.cluster().await?.topics;
+        topics.retain(|topic| topic.name != AUDIT_TOPIC && (self.options.selection)(&topic.name));
+        Ok(topics)
+    }
+
+    /// The topics that are imported from this source.
+    pub(super) fn importing(&self, targets: &TargetTopics) -> BTreeSet<String> {
+        let origin = |topic| import_source(topic).and_then(Origin::parse);
+        let own =
+            targets.values().filter(|topic| origin(topic).is_some_and(|it| it.cluster == self.source_id));
+        own.map(|topic| topic.name.clone()).collect()
+    }
+
     /// Plans every selected topic of the source, in the order of their names.
     pub(super) async fn plan(&self, targets: &TargetTopics) -> Result<Vec<TopicPlan>, Error> {
-        let mut source = self.source.cluster().await?;
+        let topics = self.source_topics().await?;
         let target = self.target.admin().describe_cluster().await?;
-        if source.id == target.cluster_id {
+        if self.source_id == target.cluster_id {
             return Err(Error::SameCluster);
         }
-        source.topics.retain(|topic| topic.name != AUDIT_TOPIC && (self.options.selection)(&topic.name));
-        let names: Vec<String> = source.topics.iter().map(|topic| topic.name.clone()).collect();
+        let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let configs = if names.is_empty() { Vec::new() } else { self.source.configs(&names).await? };
         if let Some(error) =
             configs.iter().filter_map(|configs| configs.as_ref().err()).find(|error| error.is_retriable())
         {
             return Err(error.clone().into());
         }
-        let plans = source.topics.into_iter().zip(configs).map(|(topic, configs)| {
+        let plans = topics.into_iter().zip(configs).map(|(topic, configs)| {
             let copy = targets.get(&topic.name);
             let replicas = copy.map(|copy| copy.replicas).or(self.options.replicas);
             let replicas = replicas
                 .unwrap_or_else(|| replication_factor(topic.replication_factor, target.brokers.len()));
-            let origin = Origin { cluster: source.id.clone(), topic: topic.id, started_ms: self.now_ms() };
+            let origin =
+                Origin { cluster: self.source_id.clone(), topic: topic.id, started_ms: self.now_ms() };
             let mut plan = TopicPlan::new(topic, configs, replicas, origin);
             if let Some(copy) = copy {
                 plan.compare(copy);

@@ -1,0 +1,36 @@
+//! Lists and creates queues, for a backup or a standby.
+
+use std::collections::BTreeMap;
+
+use caudal_client::{Admin, Error, ErrorKind, QueueBuilder, QueueDescription};
+
+/// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
+pub(crate) const REDRIVE: &str = "caudal.redrive";
+
+/// The annotation with the URL of a push subscription.
+pub(crate) const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
+
+/// Where a standby keeps that URL until the failover, so that its brokers push nothing.
+pub(crate) const PARKED_PUSH_ENDPOINT: &str = "caudal.migrate.push.endpoint";
+
+/// All queues that the user may describe, without their partitions. Releases before 0.3.0 have none.
+pub(crate) async fn list(admin: &Admin) -> Result<Vec<QueueDescription>, Error> {
+    let mut list = match admin.list_queues(false).await {
+        Err(error) if error.kind() == ErrorKind::Unsupported => return Ok(Vec::new()),
+        list => list?,
+    };
+    list.errors.pop().map_or(Ok(list.queues), Err)
+}
+
+/// A queue to create.
+pub(crate) fn builder<'a>(
+    admin: &Admin,
+    name: &str,
+    topics: impl IntoIterator<Item = &'a str>,
+    settings: &BTreeMap<String, String>,
+    annotations: &BTreeMap<String, String>,
+) -> QueueBuilder {
+    let builder = topics.into_iter().fold(admin.new_queue(name), QueueBuilder::topic);
+    let builder = settings.iter().fold(builder, |builder, (key, value)| builder.setting(key, value));
+    annotations.iter().fold(builder, |builder, (key, value)| builder.annotation(key, value))
+}
