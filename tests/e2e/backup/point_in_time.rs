@@ -81,3 +81,17 @@ async fn a_timestamp_in_the_future_hides_no_records() {
         backup.rewrite_as_release_0_3();
     }
 }
+
+#[tokio::test]
+async fn later_records_with_earlier_timestamps_are_reported() {
+    let (site, backup) = (Site::start(1, &[]), Directory::new());
+    site.ok("topic create t");
+    site.ok(&format!("backup create {backup}"));
+    let time = site.now_ms().await;
+    site.ok(&format!("backup create {backup}"));
+    site.feed(r"produce t -f %d,%v\n", "1000,replayed\n");
+    site.ok(&format!("backup create {backup}"));
+    let restore = format!("backup restore {backup} -t t --as copy --until {time}");
+    assert!(site.warnings(&format!("{restore} --dry-run")).contains("--run 2 ignores"));
+    assert_eq!(site.json(&format!("{restore} --run 2"))["restored_records"], 0);
+}

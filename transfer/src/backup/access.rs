@@ -120,14 +120,11 @@ pub(super) async fn export(
     if !options.users {
         return Ok((None, None));
     }
-    let users: Vec<User> = match admin.list_users().await {
+    let (users, acls) = match crate::access::read(admin).await {
         Err(error) if error.reason() == Some(Reason::SecurityDisabled) => return Ok((None, None)),
-        users => users.map_err(failed)?.into_iter().map(user).collect(),
+        read => read.map_err(failed)?,
     };
-    // A user may have been created since, and an ACL cannot be restored without its user.
-    let names: BTreeSet<&str> = users.iter().map(|user| user.name.as_str()).chain(["*"]).collect();
-    let rules = admin.list_rules(None).await.map_err(failed)?;
-    let acls = rules.into_iter().filter(|rule| names.contains(rule.user.as_str())).map(Acl).collect();
+    let (users, acls) = (users.into_iter().map(user).collect(), acls.into_iter().map(Acl).collect());
     let mut access = Access { users, acls, credentials: options.credentials };
     if !access.credentials {
         return Ok((Some(access), None));
@@ -152,7 +149,7 @@ pub(super) async fn export(
 }
 
 fn user(user: caudal_client::User) -> User {
-    let limit = |quota| user.quotas.iter().find(|(it, _)| *it == quota).map_or(0, |(_, limit)| *limit);
+    let limit = |quota| crate::access::limit(&user, quota);
     User {
         produce_bytes_per_second: limit(Quota::ProduceBytes),
         fetch_bytes_per_second: limit(Quota::FetchBytes),

@@ -19,6 +19,8 @@ pub(super) struct Boundary {
     /// The timestamp that made the end final.
     final_ms: Option<i64>,
     newest_ms: Option<i64>,
+    /// The offset after the last record whose timestamp is before the time.
+    kept_to: i64,
     /// The first record with a future timestamp after the end, and the first one before it.
     future_omitted: Option<i64>,
     future_kept: Option<i64>,
@@ -50,6 +52,7 @@ impl Boundary {
             }
         } else if self.is_before(timestamp) {
             self.newest_ms = self.newest_ms.max(Some(timestamp));
+            self.kept_to = offset + 1;
             self.keep();
         } else if self.is_before(run.began_ms) && timestamp > run.ended_by_ms {
             self.future_omitted.get_or_insert(offset);
@@ -82,6 +85,10 @@ impl Boundary {
     /// The first offset that is not restored; `None` if all are.
     pub(super) fn end(&self) -> Option<i64> {
         self.end
+    }
+
+    pub(super) fn kept_to(&self) -> i64 {
+        self.kept_to
     }
 
     pub(super) fn newest_ms(&self) -> Option<i64> {

@@ -87,6 +87,9 @@ impl Extent {
         extent.files.iter_mut().for_each(|files| files.list.retain(|file| file.first < extent.end));
         extent.newest_ms = boundary.newest_ms();
         extent.warnings.extend(boundary.warnings());
+        extent
+            .warnings
+            .extend(before.and(runs.get(1)).and_then(|(next, _)| backdated(next, index, boundary.kept_to())));
         Ok(extent)
     }
 
@@ -109,6 +112,16 @@ fn discontinuity(next: &Version, end: i64, first: i64) -> Option<String> {
              are restored"
         )
     })
+}
+
+/// Reports restored records that did not exist yet when the first run after the time began.
+fn backdated(next: &Version, partition: usize, end: i64) -> Option<String> {
+    let offset = next.topic().high_watermarks.get(partition).filter(|offset| **offset < end)?;
+    Some(format!(
+        "records from offset {offset} on were written after that time, but are restored because of their earlier \
+         timestamps; --run {} ignores later runs",
+        next.run.run
+    ))
 }
 
 /// Shows the records from an offset on to the boundary, until it needs no more.

@@ -10,11 +10,12 @@ use caudal_client::{
 };
 use regex::bytes::RegexBuilder;
 
+use super::Error;
 use super::create::unless_deleted;
 use super::limits::{ITEMS_PER_REQUEST, POLL};
 use super::manifest::{GroupOffset, Groups};
 use super::rewind::TopicState;
-use super::{Error, queues};
+use crate::queues;
 
 /// Repeats a request while coordinators are being elected, within the request timeout.
 pub(super) async fn with_retries<T, F: Future<Output = Result<T, caudal_client::Error>>>(
@@ -89,7 +90,7 @@ pub(super) async fn plan(
     }
     let (admin, mut running) = (client.admin(), Vec::new());
     let queues: BTreeSet<String> =
-        with_retries(client, || queues::list(&admin)).await?.into_iter().map(|it| it.name).collect();
+        with_retries(client, || queues::list(&admin)).await?.into_iter().map(|it| it.queue.name).collect();
     let (existing, mut planned) = (with_retries(client, || list(&admin)).await?, Vec::new());
     for (name, mut group) in groups {
         if queues.contains(name) {

@@ -4,18 +4,14 @@ mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, ErrorKind, QueueDescription, QueueOffset, TopicId};
+use caudal_client::{Admin, QueueDescription, QueueOffset, TopicId};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::restore::{PlannedQueue, plan};
 use super::create::unless_deleted;
 use super::manifest::Manifest;
+use crate::queues::{PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, list};
 
-/// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
-const REDRIVE: &str = "caudal.redrive";
-
-/// The annotations with the URL of a push subscription, in an ordinary cluster and in a standby.
-const PUSH_URLS: [&str; 2] = ["pubsub.push.endpoint", "caudal.migrate.push.endpoint"];
 const PUSH_NO_WRAPPER: &str = "pubsub.push.no_wrapper";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +30,7 @@ pub(super) struct Queue {
 impl Queue {
     /// Any part of a URL can be its secret.
     pub(super) fn omit_push_url(&mut self) {
-        for name in PUSH_URLS {
+        for name in [PUSH_ENDPOINT, PARKED_PUSH_ENDPOINT] {
             self.push_url_omitted |= self.annotations.remove(name).is_some();
         }
         self.annotations.remove(PUSH_NO_WRAPPER);
@@ -152,22 +148,13 @@ impl Progress {
     }
 }
 
-/// All queues that the user may describe. Releases before 0.3.0 have none.
-pub(super) async fn list(admin: &Admin) -> Result<Vec<caudal_client::Queue>, caudal_client::Error> {
-    let mut list = match admin.list_queues(false).await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => return Ok(Vec::new()),
-        list => list?,
-    };
-    list.errors.pop().map_or(Ok(list.queues.into_iter().map(|it| it.queue).collect()), Err)
-}
-
 /// Reads the queues of these topics, and the share groups that have only settings so far. Also returns warnings.
 pub(super) async fn export(
     admin: &Admin,
     selected: &BTreeSet<TopicId>,
 ) -> Result<(BTreeMap<String, Queue>, Vec<String>), caudal_client::Error> {
     let (mut queues, mut warnings) = (BTreeMap::new(), Vec::new());
-    for listed in list(admin).await? {
+    for QueueDescription { queue: listed, .. } in list(admin).await? {
         let is_wanted = listed.topics.iter().any(|topic| selected.contains(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Client, QueueAlteration, QueueBuilder, QueuePosition};
+use caudal_client::{Admin, Client, QueueAlteration, QueuePosition};
 
-use super::{Progress, Queue, REDRIVE, list};
+use super::{Progress, Queue};
 use crate::backup::groups::{self, with_retries};
 use crate::backup::rewind::TopicState;
 use crate::backup::{Error, Queues};
+use crate::queues::{REDRIVE, builder, list};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const FILTER: &str = "filter";
@@ -39,7 +40,7 @@ pub(in crate::backup) async fn plan(
     }
     let admin = client.admin();
     let queues = with_retries(client, || list(&admin)).await?;
-    let queues: BTreeMap<_, _> = queues.into_iter().map(|it| (it.name.clone(), it)).collect();
+    let queues: BTreeMap<_, _> = queues.into_iter().map(|it| (it.queue.name.clone(), it.queue)).collect();
     let groups = with_retries(client, || groups::list(&admin)).await?;
     let mut topics: BTreeSet<_> = admin.list_topics(false).await?.into_iter().map(|it| it.name).collect();
     topics.extend(restored.values().map(|name| (*name).to_owned()));
@@ -131,7 +132,7 @@ impl PlannedQueue {
     }
 
     async fn apply(&self, admin: &Admin, position: QueuePosition) -> Result<(), caudal_client::Error> {
-        let topics = self.topics.keys();
+        let topics = self.topics.keys().map(String::as_str);
         if self.exists {
             topics.fold(admin.alter_queue(&self.name), QueueAlteration::add_topic).apply().await?;
             return admin.seek_queue(&self.name, position, false).await.map(drop);
@@ -144,10 +145,7 @@ impl PlannedQueue {
                 annotations.insert(REDRIVE.to_owned(), format!("{} {offsets}", described?.id));
             }
         }
-        let builder = topics.fold(admin.new_queue(&self.name), QueueBuilder::topic);
-        let builder = settings.iter().fold(builder, |builder, (key, value)| builder.setting(key, value));
-        let builder =
-            annotations.iter().fold(builder, |builder, (key, value)| builder.annotation(key, value));
+        let builder = builder(admin, &self.name, topics, settings, &annotations);
         builder.share_group(*share_group).start(position).create().await.map(drop)
     }
 }
