@@ -3,6 +3,7 @@
 mod client;
 mod connections;
 mod exposure;
+mod import_mode;
 mod login;
 mod permissions;
 

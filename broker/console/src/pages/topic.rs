@@ -17,7 +17,7 @@ use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, numeric, table, text};
 use crate::view::text::{byte_rate, count, known, sentence};
-use crate::view::widgets::{Tone, badge, card, command, empty, figures, missing, name_link, tabs};
+use crate::view::widgets::{Tone, badge, card, command, empty, figures, missing, name_link, notice, tabs};
 
 pub(super) struct Heading {
     pub topic: Arc<Topic>,
@@ -50,6 +50,12 @@ impl Heading {
         ];
         let body = html! {
             (missing(&self.statistics.missing))
+            @if topic.config.importing {
+                (notice(Tone::Neutral, html! {
+                    "This topic is in import mode: it may be incomplete, and it rejects producers. A restore ends import mode when it "
+                    "succeeds. For a migration or a standby, run " code { "caudal migrate finish" } "."
+                }))
+            }
             (figures(&[
                 ("Records", &known(statistics.map(|statistics| count(statistics.records)))),
                 ("Size", &known(statistics.map(|statistics| show_size(statistics.bytes)))),
@@ -65,7 +71,7 @@ impl Heading {
             parents: vec![("Topics".to_owned(), call.options.url("/topics"))],
             badges: badges(topic, &self.states),
             actions: html! {
-                @if call.offers(Right::topic(Operation::Write, &topic.name)) {
+                @if !topic.config.importing && call.offers(Right::topic(Operation::Write, &topic.name)) {
                     a.button.primary href=(url("/produce")) { (Icon::PLUS) "Produce record" }
                 }
             },
@@ -80,6 +86,7 @@ pub(super) fn badges(topic: &Topic, states: &[v1::PartitionState]) -> Markup {
     let behind = states.iter().filter(|state| state.leader_node.is_some()).filter(is_behind).count();
     html! {
         @if topic.config.compacts { " " span.tag { "compacted" } }
+        @if topic.config.importing { " " (badge(Tone::Warning, "import mode")) }
         @if offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", count(offline)))) }
         @if behind > 0 { " " (badge(Tone::Warning, &format!("{} under-replicated", count(behind)))) }
     }
