@@ -257,6 +257,12 @@ pub const STATISTICS_DISK_WAIT_MS: u64 = 1_000;
 /// How long a request for records waits for their repair; then it is answered without them, and the client asks again.
 pub const REPAIR_WAIT_MS: u64 = 10_000;
 
+/// How long the searches by time of one request wait for repairs; less than another broker waits for the response.
+pub const TIMES_REPAIR_WAIT_MS: u64 = 2_500;
+
+/// The pause before such a search is repeated.
+pub const TIMES_REPAIR_PAUSE_MS: u64 = 250;
+
 /// Groups that are described at a time on the connections of one shard: a large one takes milliseconds of its time.
 pub const DESCRIBING_AT_ONCE: usize = 8;
 

@@ -264,6 +264,14 @@ pub enum Refusal {
     /// The leader has not committed in its term yet.
     #[error("the partition's leader is not ready yet: try again")]
     LeaderNotReady,
+    /// The response depends on damaged records that another replica may have.
+    #[error("offsets {first} to {last} are damaged and are being repaired: try again")]
+    Repairing {
+        /// The first damaged offset.
+        first: Offset,
+        /// The last one.
+        last: Offset,
+    },
     /// The cluster begins to use the command level that this change needs.
     #[error("this operation needs a newer format level, which the cluster is activating: try again")]
     LevelRises,

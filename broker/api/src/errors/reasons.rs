@@ -65,7 +65,7 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::OutOfOrderSequence { .. } => (Reason::OutOfOrderSequence, Wrong),
         Refusal::DuplicateSequence { .. } => (Reason::DuplicateSequence, Wrong),
         Refusal::NotLeader { .. } => (Reason::NotLeader, Elsewhere),
-        Refusal::LeaderNotReady => (Reason::LeaderNotReady, Again),
+        Refusal::LeaderNotReady | Refusal::Repairing { .. } => (Reason::LeaderNotReady, Again),
         Refusal::FencedLeaderEpoch { .. } => (Reason::FencedLeaderEpoch, Elsewhere),
         Refusal::UnknownLeaderEpoch { .. } => (Reason::UnknownLeaderEpoch, Again),
         Refusal::UnknownOutcome => (Reason::UnknownOutcome, Again),
@@ -224,6 +224,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::Batch(_)
         | Refusal::TransactionsUnsupported
         | Refusal::LeaderNotReady
+        | Refusal::Repairing { .. }
         | Refusal::LevelRises
         | Refusal::CutOff
         | Refusal::Unheard { .. }

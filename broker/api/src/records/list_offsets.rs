@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
@@ -15,7 +16,7 @@ use super::reading;
 use crate::RequestContext;
 use crate::errors::reasons::partition_error;
 use crate::errors::{check_count, invalid};
-use crate::limits::{self, TIMES_MS_MAX};
+use crate::limits::{self, TIMES_MS_MAX, TIMES_REPAIR_PAUSE_MS, TIMES_REPAIR_WAIT_MS};
 use crate::topics::locate;
 
 /// No record was found.
@@ -177,14 +178,38 @@ pub struct Times {
     found: BTreeMap<(PartitionId, Time), Option<(Offset, i64)>>,
     /// How long a reader thread has worked for it.
     ms: u64,
+    /// How long it has waited for repairs.
+    waited_ms: u64,
 }
 
 impl Times {
     /// The record that a time leads to: its offset and timestamp.
     ///
     /// # Errors
-    /// The log is not open, or cannot be read. `Throttled`: the request has used up its time.
+    /// The log is not open, or cannot be read. `Throttled`: the request has used up its time. `Repairing`: the record may be
+    /// damaged, and its repair takes longer than the request waits.
     pub(crate) async fn find(
+        &mut self,
+        context: &RequestContext,
+        view: &Arc<PartitionView>,
+        time: Time,
+    ) -> Result<Option<(Offset, i64)>, Refusal> {
+        loop {
+            let (first, last) = match self.search(context, view, time).await {
+                Err(Refusal::DataDamaged { first, last }) => (first, last),
+                result => return result,
+            };
+            context.shards.damaged(view.id);
+            if self.waited_ms >= TIMES_REPAIR_WAIT_MS {
+                return Err(Refusal::Repairing { first, last });
+            }
+            self.waited_ms += TIMES_REPAIR_PAUSE_MS;
+            tokio::time::sleep(Duration::from_millis(TIMES_REPAIR_PAUSE_MS)).await;
+            check_ready(context, view)?;
+        }
+    }
+
+    async fn search(
         &mut self,
         context: &RequestContext,
         view: &Arc<PartitionView>,

@@ -36,6 +36,7 @@ impl Reader {
         let (found, segments_from) = self.find_clean(
             (from, end),
             || i64::MIN,
+            |_, _| {},
             |batch, from| {
                 Some((
                     batch.first().max(from),

@@ -112,11 +112,13 @@ impl Reader {
     }
 
     /// Visits the batches of the clean files from `from` to before `end` that have a record at or after `min_timestamp`, until
-    /// `visit` returns a result. Damaged batches are skipped. Also returns the first offset that is read from a segment.
+    /// `visit` returns a result. Damaged batches are skipped, and passed to `damaged`. Also returns the first offset that is read
+    /// from a segment.
     pub(super) fn find_clean<T>(
         &self,
         (mut from, end): (Offset, Offset),
         min_timestamp: impl Fn() -> i64,
+        mut damaged: impl FnMut(&Piece, OffsetRange),
         mut visit: impl FnMut(&StoredBatch, Offset) -> Option<T>,
     ) -> Result<(Option<T>, Offset), ReadError> {
         loop {
@@ -141,7 +143,8 @@ impl Reader {
                                     return Ok((Some(found), segments_from));
                                 }
                             }
-                            Ok(_) | Err(Unreadable::Damaged(_)) => {}
+                            Ok(_) => {}
+                            Err(Unreadable::Damaged(range)) => damaged(piece, range),
                             Err(Unreadable::Io(error)) => return Err(error.into()),
                         }
                     }
@@ -149,7 +152,7 @@ impl Reader {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
                 // The file was replaced.
                 Err(_) if !Arc::ptr_eq(&layout, &self.shared.clean.layout()) => continue,
-                Err(_) => {}
+                Err(_) => damaged(piece, OffsetRange { first: piece.first, last: Offset(piece.next.0 - 1) }),
             }
             from = piece.next;
         }

@@ -358,3 +358,34 @@ fn the_newest_record_is_found_wherever_it_lies() {
         assert_eq!(reader.newest_record(Offset(21)).unwrap(), None);
     }
 }
+
+#[test]
+fn a_search_by_time_does_not_skip_damaged_records() {
+    for (config, in_header, rescanned) in [BIG, SMALL]
+        .into_iter()
+        .flat_map(|it| [(it, false, false), (it, false, true), (it, true, false), (it, true, true)])
+    {
+        // The third batch has the offsets 6 to 8, and the timestamps 130 to 132.
+        let (mut rig, _) = filled(config, 8);
+        rig.mark();
+        let position = rig.frames(1)[2].0;
+        rig.damage(1, if in_header { position } else { payload_at(position) + 70 }, |bytes| {
+            bytes[..30].fill(0xA5)
+        });
+        if rescanned {
+            rig.remove_indexes();
+            rig.restart();
+        }
+        let reader = rig.log.reader();
+        let find =
+            |time| reader.offset_for_time(time, Offset(24)).map(|found| found.map(|(offset, _)| offset.0));
+        let found = find(131);
+        assert!(matches!(found, Err(ReadError::Damaged { first: Offset(6), last: Offset(8) })), "{found:?}");
+        assert!(reader.is_damaged_at(Offset(6)) && reader.newest_record(Offset(24)).is_err());
+        assert_eq!(find(121).unwrap(), Some(4));
+
+        reader.lose(Offset(6), Offset(9));
+        assert_eq!([121, 131, 141, 999].map(|time| find(time).unwrap()), [Some(4), Some(6), Some(10), None]);
+        assert_eq!(reader.newest_record(Offset(24)).unwrap(), Some((Offset(23), 182)));
+    }
+}

@@ -53,6 +53,8 @@ fn a_missing_clean_file_is_an_error_until_an_operator_accepts_the_loss() {
     let [leader, follower, _] = cluster.roles();
     cluster.pulses(50);
     assert!((0..3).all(|at| cluster.is_damaged(at)));
+    let found = cluster.reader(leader).offset_for_time(0, Offset(20)).expect("no repair to wait for");
+    assert_eq!(found, Some((Offset(0), 0)), "a search by time does not hide the loss");
     cluster.stop(follower);
     assert!(cluster.skip_lost(false).is_err_and(|why| why.contains("is down")));
     cluster.world.start(follower);
