@@ -14,6 +14,7 @@ mod import;
 mod queue_state;
 mod queue_wire;
 mod queues;
+mod record_counts;
 mod recovery;
 mod redrive;
 mod rules;

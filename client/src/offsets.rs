@@ -63,14 +63,47 @@ pub(crate) async fn list(
 async fn list_within(
     client: &Client,
     topic: &str,
-    mut known: Option<&Leaders>,
+    known: Option<&Leaders>,
     wanted: &[(i32, OffsetSpec)],
     isolation: Isolation,
     patience: Duration,
 ) -> Result<EachPartition<ListedOffset>, Error> {
+    let wanted: Vec<_> = wanted.iter().map(|&(partition, spec)| (partition, at(spec))).collect();
+    let results = look_up(client, topic, known, &wanted, isolation, patience).await?.into_iter();
+    Ok(results.map(|(partition, result)| (partition, result.map(listed))).collect())
+}
+
+/// The number of records from an offset to the end of each partition.
+pub(crate) async fn count_records(
+    client: &Client,
+    topic: &str,
+    from: &[(i32, i64)],
+    isolation: Isolation,
+) -> Result<EachPartition<u64>, Error> {
+    let wanted: Vec<_> = from.iter().map(|&(partition, offset)| (partition, At::Offset(offset))).collect();
+    let results = look_up(client, topic, None, &wanted, isolation, client.config().request_timeout).await?;
+    let count = |log: wire::ListOffsetsResult| {
+        let end = log
+            .last_stable_offset
+            .filter(|_| isolation == Isolation::Committed)
+            .unwrap_or(log.high_watermark);
+        let offsets = (log.offset >= 0).then_some(log.offset..end);
+        caudal_proto::sparse::count_records(&log.sparse(), offsets.into_iter()).unsigned_abs()
+    };
+    Ok(results.into_iter().map(|(partition, result)| (partition, result.map(count))).collect())
+}
+
+async fn look_up(
+    client: &Client,
+    topic: &str,
+    mut known: Option<&Leaders>,
+    wanted: &[(i32, At)],
+    isolation: Isolation,
+    patience: Duration,
+) -> Result<EachPartition<wire::ListOffsetsResult>, Error> {
     let deadline = clock::now() + patience;
-    let mut open: BTreeMap<i32, OffsetSpec> = wanted.iter().copied().collect();
-    let mut done: BTreeMap<i32, Result<ListedOffset, Error>> = BTreeMap::new();
+    let mut open: BTreeMap<i32, At> = wanted.iter().copied().collect();
+    let mut done: BTreeMap<i32, Result<wire::ListOffsetsResult, Error>> = BTreeMap::new();
     for round in 0u32.. {
         let failed = match known.take() {
             Some(known) => ask_leaders(client, known, isolation, &mut open, &mut done).await?,
@@ -160,8 +193,8 @@ async fn ask_leaders(
     client: &Client,
     Leaders { topic: known, metadata }: &Leaders,
     isolation: Isolation,
-    open: &mut BTreeMap<i32, OffsetSpec>,
-    done: &mut BTreeMap<i32, Result<ListedOffset, Error>>,
+    open: &mut BTreeMap<i32, At>,
+    done: &mut BTreeMap<i32, Result<wire::ListOffsetsResult, Error>>,
 ) -> Result<BTreeMap<i32, Error>, Error> {
     let mut by_leader: BTreeMap<String, Vec<wire::ListOffsetsItem>> = BTreeMap::new();
     open.retain(|&partition, &mut spec| {
@@ -181,10 +214,11 @@ async fn ask_leaders(
             Ok(results) => {
                 for mut result in results {
                     let partition = result.partition;
-                    if isolation == Isolation::Committed && open.get(&partition) == Some(&OffsetSpec::End) {
+                    if isolation == Isolation::Committed && open.get(&partition) == Some(&at(OffsetSpec::End))
+                    {
                         result.offset = result.last_stable_offset.unwrap_or(result.offset);
                     }
-                    match convert(result) {
+                    match checked(result) {
                         Err(error) if error.is_retriable() => {
                             failed.insert(partition, error);
                         }
@@ -247,25 +281,32 @@ async fn ask_leader(
     }
 }
 
-fn item(topic: &Topic, partition: i32, spec: OffsetSpec) -> wire::ListOffsetsItem {
-    let at = match spec {
+fn at(spec: OffsetSpec) -> At {
+    match spec {
         OffsetSpec::Start => At::Anchor(wire::OffsetAnchor::Start as i32),
         OffsetSpec::End => At::Anchor(wire::OffsetAnchor::End as i32),
         OffsetSpec::TimestampMs(ms) => At::TimestampMs(ms),
-    };
+    }
+}
+
+fn item(topic: &Topic, partition: i32, at: At) -> wire::ListOffsetsItem {
     wire::ListOffsetsItem { topic: Some(topic.reference()), partition: Some(partition), at: Some(at) }
 }
 
-fn convert(result: wire::ListOffsetsResult) -> Result<ListedOffset, Error> {
+fn checked(result: wire::ListOffsetsResult) -> Result<wire::ListOffsetsResult, Error> {
     if let Some(error) = result.error {
         return Err(Error::refused(error));
     }
     topic_id(&result.topic_id)?;
-    Ok(ListedOffset {
+    Ok(result)
+}
+
+fn listed(result: wire::ListOffsetsResult) -> ListedOffset {
+    ListedOffset {
         offset: (result.offset >= 0).then_some(result.offset),
         timestamp_ms: (result.timestamp_ms >= 0).then_some(result.timestamp_ms),
         leader_epoch: result.leader_epoch,
-    })
+    }
 }
 
 #[cfg(test)]

@@ -136,8 +136,9 @@ async fn lag(admin: &Admin, topic: &str, version: &Version) -> Result<u64, Failu
         partitions.extend(description.partitions.iter().map(|partition| partition.partition));
     }
     let mut lag = 0;
-    for (partition, end) in admin.list_end_offsets(topic, &partitions, Isolation::Committed).await? {
-        lag += u64::try_from(end?.offset.unwrap_or(0) - progress.offset(partition)).unwrap_or(0);
+    let from: Vec<_> = partitions.iter().map(|&partition| (partition, progress.offset(partition))).collect();
+    for (_, records) in admin.count_records(topic, &from, Isolation::Committed).await? {
+        lag += records?;
     }
     Ok(lag)
 }

@@ -53,6 +53,7 @@ pub mod partitioner;
 pub mod rpc;
 pub mod scram;
 pub mod secret;
+pub mod sparse;
 pub mod text;
 pub mod tls;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Position, Term};
-use caudal_proto::batch::Marker;
+use caudal_proto::batch::{Header, Marker};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::damage::Hole;
@@ -11,16 +11,26 @@ use super::index::{IndexEntry, SparseIndex};
 use super::outcomes::Outcomes;
 use super::producers::{ProducerFold, ProducerFrame};
 use super::segment::SEGMENT_HEADER_BYTES;
+use super::sparse_ranges::SparseRanges;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{FrameHeader, Kind, Tip};
 
-/// The two indexes of a segment, and its transaction markers. The writer adds to them while readers search them.
+/// The two indexes of a segment, its transaction markers and its sparse ranges. The writer adds to them while readers search them.
 #[derive(Debug, Default)]
-pub(super) struct Indexes(RwLock<(SparseIndex, TimeIndex)>, RwLock<Outcomes>);
+pub(super) struct Indexes(RwLock<(SparseIndex, TimeIndex)>, RwLock<Outcomes>, RwLock<SparseRanges>);
 
 impl Indexes {
-    pub(super) fn new(sparse: SparseIndex, time: TimeIndex, outcomes: Outcomes) -> Indexes {
-        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes))
+    pub(super) fn new(
+        sparse: SparseIndex,
+        time: TimeIndex,
+        outcomes: Outcomes,
+        ranges: SparseRanges,
+    ) -> Indexes {
+        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes), RwLock::new(ranges))
+    }
+
+    pub(super) fn sparse_ranges(&self) -> SparseRanges {
+        self.2.read().clone()
     }
 
     pub(super) fn outcomes(&self) -> RwLockReadGuard<'_, Outcomes> {
@@ -131,6 +141,11 @@ impl Contents {
         self.push_header(header);
         if header.count > 0 {
             self.max_timestamp = Some(self.max_timestamp.unwrap_or(i64::MIN).max(header.max_timestamp));
+            // An imported batch may have been compacted.
+            let records = Header::parse(payload).ok().map(|batch| i64::from(batch.count));
+            if let Some(records) = records.filter(|records| (0..i64::from(header.count)).contains(records)) {
+                self.indexes.2.write().push(header.base_offset, header.next_offset(), records);
+            }
         }
         match ProducerFrame::of(header, payload) {
             Some(batch) => {
@@ -203,6 +218,9 @@ impl Contents {
             self.indexes.push(entry, self.max_timestamp);
             self.due = self.end + super::INDEX_STEP_BYTES;
             self.forced = false;
+        }
+        if header.base_offset > self.tip.next_offset {
+            self.indexes.2.write().push(self.tip.next_offset, header.base_offset, 0);
         }
         if header.term > self.tip.term {
             self.terms.push((header.index, header.term));

@@ -13,9 +13,11 @@ use prost::Message;
 use super::contents::{Contents, Indexes, OtherEntry};
 use super::damage::{Hole, OffsetRange};
 use super::index::{IndexEntry, SparseIndex};
+use super::limits::UNINDEXED_GAP_OFFSETS;
 use super::outcomes::Outcomes;
 use super::producers::{OpenTransaction, ProducerFold, ProducerFrame};
 use super::segment::SegmentHeader;
+use super::sparse_ranges::SparseRanges;
 use super::time_index::{TimeEntry, TimeIndex};
 use super::{File, Fs, Kind, LogStart, OpenMode, Tip, is_no_space, paths};
 
@@ -136,6 +138,9 @@ struct FooterRecord {
     /// The first and the last offset of each range that may have held markers.
     #[prost(int64, repeated, tag = "25")]
     unknown: Vec<i64>,
+    /// Absent before release 0.4.0.
+    #[prost(message, optional, tag = "26")]
+    sparse_ranges: Option<SparseRanges>,
 }
 
 impl From<Tip> for TipRecord {
@@ -209,6 +214,7 @@ fn record(header: &SegmentHeader, contents: &Contents) -> FooterRecord {
         marker_offsets: outcomes.markers.keys().map(|(_, offset)| offset.0).collect(),
         marker_commits: outcomes.markers.values().copied().collect(),
         unknown: outcomes.unknown.iter().flat_map(|range| [range.first.0, range.last.0]).collect(),
+        sparse_ranges: Some(contents.indexes.sparse_ranges()),
         partition: header.partition.to_bytes().to_vec(),
         generation: header.generation,
         sequence: header.sequence,
@@ -280,6 +286,17 @@ impl FooterRecord {
         }
     }
 
+    /// `None` if an older release has written the file, and the segment seems to skip offsets: only a scan finds them.
+    fn known_sparse_ranges(&self) -> Option<SparseRanges> {
+        self.sparse_ranges.clone().or_else(|| {
+            let (first, next) = (self.base.as_ref()?.next_offset, self.tip.as_ref()?.next_offset);
+            let offsets = [&[first][..], &self.index_offsets, &[next]].concat();
+            let is_dense =
+                offsets.windows(2).all(|pair| pair[1].saturating_sub(pair[0]) < UNINDEXED_GAP_OFFSETS);
+            is_dense.then(SparseRanges::default)
+        })
+    }
+
     fn others(&self) -> Option<Vec<OtherEntry>> {
         let fields = self.other_indexes.iter().zip(&self.other_kinds).zip(&self.other_positions);
         fields
@@ -300,7 +317,8 @@ impl FooterRecord {
         for producer in &self.producers {
             producers.push(producer.batch()?);
         }
-        let indexes = Arc::new(Indexes::new(self.sparse(), self.time(), self.outcomes()));
+        let indexes =
+            Arc::new(Indexes::new(self.sparse(), self.time(), self.outcomes(), self.known_sparse_ranges()?));
         let contents = Contents {
             tip: self.tip.clone()?.into(),
             last_position: self.last_position,
@@ -456,6 +474,7 @@ mod tests {
             SparseIndex::from_entries((1..9).map(entry).collect()),
             TimeIndex::from_entries((1..9).map(time).collect()),
             Outcomes::default(),
+            SparseRanges::default(),
         );
         let holes = vec![Hole {
             first_index: Index(4),
@@ -483,6 +502,16 @@ mod tests {
             bytes[at] ^= 1;
             assert!(decode(&HEADER, &bytes).is_none(), "{at}");
         }
+    }
+
+    #[test]
+    fn a_file_of_an_older_release_is_rebuilt_only_if_it_hides_a_gap() {
+        let mut contents = contents();
+        let old = |contents: &Contents| FooterRecord { sparse_ranges: None, ..record(&HEADER, contents) };
+        assert!(old(&contents).contents(&HEADER).is_some());
+        contents.tip.next_offset.0 += 1_000_000;
+        assert!(old(&contents).contents(&HEADER).is_none());
+        assert!(decode(&HEADER, &encode(&HEADER, &contents)).is_some());
     }
 
     proptest! {

@@ -37,6 +37,7 @@ mod scrub;
 pub mod segment;
 mod shared;
 pub mod snapshot;
+mod sparse_ranges;
 mod time_index;
 mod writer;
 mod written_ends;

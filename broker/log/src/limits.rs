@@ -81,3 +81,10 @@ pub const CLEAN_AGE_MS_MIN: i64 = 2000;
 
 /// How many transactions that span several segments a log remembers the markers of, so that no read loads all their indexes again.
 pub const LONG_TRANSACTIONS_REMEMBERED: usize = 1024;
+
+/// Sparse ranges that are kept in memory for one segment, or returned by one search. Beyond it, neighbours are merged.
+pub const SPARSE_RANGES_MAX: usize = 32;
+
+/// An index file without sparse ranges is rebuilt if two of its entries are this many offsets apart. A recovery skips more, and
+/// hardly any batch has as many records.
+pub const UNINDEXED_GAP_OFFSETS: i64 = 500_000;

@@ -136,6 +136,13 @@ impl Model {
 
 /// Checks the searches of a log against all its records.
 pub(crate) fn check_searches(reader: &Reader, records: &[Record], end: i64) -> Result<(), String> {
+    for (before, record) in records.iter().enumerate().step_by(records.len() / 8 + 1) {
+        let sparse = reader.sparse_ranges(Offset(record.offset));
+        let lag = caudal_proto::sparse::count_records(&sparse, std::iter::once(record.offset..end));
+        if lag < (records.len() - before) as i64 {
+            return Err(format!("the lag of {lag} at offset {} is too low: {sparse:?}", record.offset));
+        }
+    }
     let first_from = |timestamp: i64| {
         let found = records.iter().find(|record| record.timestamp >= timestamp);
         found.map(|record| (Offset(record.offset), record.timestamp))

@@ -10,7 +10,7 @@ use caudal_proto::name::GroupName;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::{methods, v1};
 
-use super::lag::Lag;
+use super::lag::{Lag, next_offset};
 use super::{coordinator, responses};
 use crate::RequestContext;
 use crate::errors::Failed;
@@ -83,6 +83,7 @@ fn with_lag(told: v1::PartitionLag, found: FoundOffset, now_ms: i64) -> v1::Part
                 high_watermark: found.high_watermark,
                 lag_records: Some(lag.records),
                 lag_ms: Some(lag.ms),
+                next_offset: Some(next_offset(told.committed_offset, &found)),
                 ..told
             }
         }

@@ -1,5 +1,6 @@
 //! How far a group is behind in a partition, in records and in time.
 
+use caudal_proto::sparse::count_records;
 use caudal_proto::v1::ListOffsetsResult;
 
 /// The uncommitted records of a partition.
@@ -16,14 +17,19 @@ impl Lag {
     /// reports it. The lag is never negative, although clocks differ between brokers and a new leader may not know everything
     /// at first.
     ///
-    /// Records that retention has removed are not counted.
+    /// Records that retention has removed are not counted, and neither are skipped offsets.
     pub(super) fn of(committed: Option<i64>, found: &ListOffsetsResult, now_ms: i64) -> Lag {
-        if found.offset < 0 || found.offset >= found.high_watermark {
-            return Lag::default();
-        }
-        let next = found.offset.max(committed.unwrap_or(0)).max(found.log_start);
-        let records = (found.high_watermark - next).max(0);
+        let uncommitted = next_offset(committed, found)..found.high_watermark;
+        let records = count_records(&found.sparse(), std::iter::once(uncommitted));
         Lag { records, ms: if records > 0 { (now_ms - found.append_time_ms).max(0) } else { 0 } }
+    }
+}
+
+/// The offset of the oldest uncommitted record, or else the high watermark.
+pub(super) fn next_offset(committed: Option<i64>, found: &ListOffsetsResult) -> i64 {
+    match found.offset {
+        ..0 => found.high_watermark,
+        offset => offset.max(committed.unwrap_or(0)).max(found.log_start).min(found.high_watermark),
     }
 }
 

@@ -138,6 +138,10 @@ pub(crate) async fn find(
             found.map_or(Offset(NONE), |(offset, _)| offset)
         }
     };
+    let sparse_ranges = match (at, view.reader()) {
+        (At::Offset(from), Some(reader)) => reader.sparse_ranges(Offset(from).max(log_start)),
+        _ => Vec::new(),
+    };
     Ok(v1::ListOffsetsResult {
         topic_id: locate::topic_id(view.id.topic),
         partition: view.id.partition,
@@ -149,6 +153,7 @@ pub(crate) async fn find(
         log_start: log_start.0,
         high_watermark: high_watermark.0,
         last_stable_offset: Some(last_stable.0),
+        sparse_ranges: sparse_ranges.into_iter().map(Into::into).collect(),
     })
 }
 

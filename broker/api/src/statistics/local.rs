@@ -9,6 +9,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_runtime::process::DiskReading;
 use caudal_broker_state::Topic;
+use caudal_proto::sparse::count_records;
 use caudal_proto::v1::{self, Measure};
 use tokio::time::timeout;
 
@@ -106,12 +107,15 @@ fn topic(
 ) -> Option<(v1::TopicStatistics, Vec<v1::PartitionStatistics>)> {
     let mut views = topic.placements().filter_map(|(id, _)| context.views.partition(id)).peekable();
     views.peek()?;
-    let (mut led, mut replicated_bytes) = (Vec::new(), 0);
+    let (mut led, mut replicated_bytes, mut records) = (Vec::new(), 0, 0);
     for view in views {
         let bytes = view.reader().map_or(0, |reader| reader.bytes());
         replicated_bytes += bytes;
         if view.state().ready {
             let (log_start, high_watermark) = (view.log_start().0, view.high_watermark().0);
+            let sparse =
+                view.reader().map(|reader| reader.sparse_ranges(view.log_start())).unwrap_or_default();
+            records += count_records(&sparse, std::iter::once(log_start..high_watermark)).unsigned_abs();
             led.push(v1::PartitionStatistics {
                 partition: view.id.partition,
                 log_start,
@@ -124,7 +128,7 @@ fn topic(
         name: topic.name.to_string(),
         bytes: led.iter().map(|partition| partition.bytes).sum(),
         replicated_bytes,
-        records: led.iter().map(|partition| partition.high_watermark.abs_diff(partition.log_start)).sum(),
+        records,
         partitions: u32::try_from(led.len()).unwrap_or(u32::MAX),
         rates: Some(topic_rates(context, topic.id)),
     };

@@ -8,6 +8,7 @@ use crate::contents::{Contents, Indexes};
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{ScanError, scan};
+use crate::sparse_ranges::SparseRanges;
 use crate::{File, Fs, Map, OpenMode, Tip, footer, paths};
 
 /// What stays in memory of a sealed segment.
@@ -23,6 +24,7 @@ pub(crate) struct Sealed {
     pub(crate) tip: Tip,
     /// The position after its last frame.
     pub(crate) end: u64,
+    pub(crate) sparse_ranges: SparseRanges,
 }
 
 /// A sealed segment whose file is open and mapped, with its indexes.
@@ -41,6 +43,7 @@ impl Sealed {
             base: contents.base,
             tip: contents.tip,
             end: contents.end,
+            sparse_ranges: contents.indexes.sparse_ranges(),
         }
     }
 

@@ -21,6 +21,7 @@ fn orders(partition: i32) -> wire::PartitionLag {
         metadata: "shelf 3".to_owned(),
         error: None,
         is_gap_expected: false,
+        next_offset: Some(40),
     }
 }
 

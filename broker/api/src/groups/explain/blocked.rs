@@ -31,7 +31,7 @@ pub(super) async fn find(
         let id = PartitionId::of_fields(&one.topic_id, one.partition)?;
         let mark = before.partitions.get(&id).filter(|mark| mark.committed == one.committed_offset)?;
         // A consumer that commits the offset after its last record stands before that record's marker.
-        let next = one.committed_offset.unwrap_or(0).max(one.high_watermark - one.lag_records?) + 1;
+        let next = one.committed_offset.unwrap_or(0).max(one.next_offset?) + 1;
         (one.committed_offset.unwrap_or(one.log_start) < mark.high_watermark).then_some((id, one, mark, next))
     });
     let standing: Vec<_> = standing.collect();

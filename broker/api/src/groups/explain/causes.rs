@@ -217,7 +217,7 @@ fn rebalancing(seen: &GroupHistory<'_>) -> Option<String> {
 /// Skipped offsets right after the committed ones: no cause, but records may be lost. The lag counts from the next record.
 fn gaps(seen: &GroupHistory<'_>) -> Option<String> {
     let each = seen.now.partitions.iter().filter(|one| !one.is_gap_expected).filter_map(|one| {
-        let (from, next) = (one.committed_offset?.max(one.log_start), one.high_watermark - one.lag_records?);
+        let (from, next) = (one.committed_offset?.max(one.log_start), one.next_offset?);
         (from < next).then(|| format!("{} from {} to {}", name(one), number(from), number(next - 1)))
     });
     let each: Vec<String> = each.collect();

@@ -204,7 +204,11 @@ fn what_is_not_known_is_said() {
 
 #[test]
 fn a_gap_after_the_committed_offset_is_named() {
-    let in_gap = PartitionLag { lag_records: Some(2), ..partition(0, "", 50, 1_000_042) };
+    let in_gap = PartitionLag {
+        lag_records: Some(2),
+        next_offset: Some(1_000_040),
+        ..partition(0, "", 50, 1_000_042)
+    };
     let compacted = PartitionLag { partition: 2, is_gap_expected: true, ..in_gap.clone() };
     let now = group(vec![], vec![in_gap, partition(1, "", 7, 9), compacted]);
     check(&now, &[], "no_members", &["gap in the offsets of orders:0 from 50 to 1,000,039:"]);
