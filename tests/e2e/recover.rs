@@ -1,6 +1,8 @@
 //! Replicas that lose what they had synced: one is replaced without a word, a partition that lost most of them goes on
 //! from what is left when somebody says so, and every offset that is lost is named and never given again.
 
+mod lookups;
+
 use std::path::{Path, PathBuf};
 
 use caudal_harness::broker_bin::caudal;

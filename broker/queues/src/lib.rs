@@ -3,16 +3,18 @@
 //! * `messages.rs`: requests and responses; `settings.rs`, `filter.rs`: what users configure;
 //! * `queue.rs`: one queue; `window.rs`: the open records of one partition; `ledger.rs`: leases and deadlines;
 //! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave;
-//! * `status.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
+//! * `status.rs`, `progress.rs`, `backlog.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod admit;
+mod backlog;
 mod filter;
 mod lease;
 mod ledger;
 pub mod limits;
 mod messages;
+mod progress;
 mod queue;
 pub mod settings;
 mod settle;
@@ -25,6 +27,7 @@ use std::collections::BTreeMap;
 use caudal_broker_base::refusal::GroupRefusal;
 use caudal_proto::name::GroupName;
 
+pub use self::backlog::Backlog;
 pub use self::filter::Filter;
 pub use self::lease::Supply;
 use self::limits::{FIXED_BYTES_MAX, LOST_SPANS_SHARED, OPEN_BYTES_MAX, QUEUES_MAX};

@@ -219,10 +219,15 @@ messages! {
         holders: Vec<Holder> = 6 (message, repeated),
         /// Admission has paused at a limit.
         is_full: bool = 7 (bool),
+        /// The queue's seek mark, and the number of the latest command.
+        mark: u64 = 12 (uint64),
+        version: u64 = 13 (uint64),
         /// The coordinator's broker adds the remaining fields, from its memory.
         has_receivers: bool = 8 (bool),
         scan_error: String = 9 (string),
         dead_letter_error: String = 10 (string),
+        /// Why finished records count as unfinished; empty if none do.
+        inexact: String = 11 (string),
     }
 
     #[derive(Copy)]
@@ -248,13 +253,34 @@ messages! {
     Progress {
         /// The first unfinished offset.
         position: Position = 1 (message, required),
-        /// Every record before this offset was admitted.
+        /// Before this offset, it is known which records are finished.
         next: i64 = 2 (int64),
-        /// The open records before `next`, less the finished offsets after it.
+        /// The unfinished records before `next`, less the finished offsets after it.
         unfinished: i64 = 3 (sint64),
         /// The deliveries of the first unfinished record, and its receiver if it is leased.
         deliveries: u32 = 4 (uint32),
         receiver: String = 5 (string),
+        /// The finished offsets after `next`. Absent from release 0.3.0.
+        skipped: Option<Spans> = 6 (message, optional),
+        /// `position` lacks finished spans, because they were not requested or exceed the limit.
+        is_truncated: bool = 7 (bool),
+        /// The coordinator's broker takes it out; see [`Backlog`](crate::Backlog).
+        parked: Option<Parked> = 8 (message, optional),
+    }
+
+    /// Ascending and disjoint.
+    Spans {
+        spans: Vec<Span> = 1 (message, repeated),
+    }
+
+    /// The state of a partition that has parked keys.
+    Parked {
+        /// The offset from which the records of each key are not admitted.
+        keys: BTreeMap<u64, i64> = 1 (btree_map = "fixed64, int64"),
+        /// All open records, in ascending order.
+        open: Vec<i64> = 2 (int64, repeated),
+        /// The first offset that no scan has covered.
+        scanned_to: i64 = 3 (int64),
     }
 
     Holder {

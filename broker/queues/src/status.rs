@@ -11,7 +11,7 @@ use crate::limits::{
 use crate::queue::Queue;
 use crate::window::{State, Window};
 use crate::{
-    Action, DeadRecord, DeadRecords, Holder, Partition, Position, Progress, Queues, Request, Response, Span,
+    Action, DeadRecord, DeadRecords, Holder, Parked, Partition, Progress, Queues, Request, Response, Span,
     Status,
 };
 
@@ -61,6 +61,8 @@ impl Queues {
             is_full: self.space_of(queue) == 0
                 || queue.ledger.counts.parked_keys >= PARKED_KEYS_MAX
                 || self.usage.fixed_bytes >= GROWN_BYTES_MAX,
+            mark: queue.mark,
+            version: self.last_id,
             ..Status::default()
         }
     }
@@ -69,27 +71,22 @@ impl Queues {
 impl Queue {
     fn progress(&self, partition: Partition, window: &Window, spans: usize) -> Progress {
         let next = window.admitted_to();
-        let open = || window.open.range(..next).map(|(offset, _)| *offset);
-        let between = open().zip(open().skip(1).chain([next]));
-        let between = between.map(|(before, after)| Span { first: before + 1, last: after - 1 });
-        let skipped =
-            window.skipped.iter().map(|(first, last)| Span { first: next.max(*first), last: *last });
-        let skipped = skipped.filter(|span| span.first <= span.last);
-        let finished =
-            between.filter(|span| span.first <= span.last).chain(skipped.clone()).take(spans).collect();
-        let open_records = (window.open.len() - window.open.range(next..).count()) as i64;
-        let offset = open().next().unwrap_or(next);
-        let oldest = window.open.get(&offset);
+        let open = window.open.range(..next).map(|(offset, _)| *offset);
+        let skipped = window.skipped.iter().map(|(&first, &last)| Span { first, last });
+        let progress = Progress::new(partition, open, next, skipped, spans);
+        let oldest = window.open.get(&progress.position.offset);
         Progress {
-            position: Position { partition, offset, finished },
-            next,
-            unfinished: skipped
-                .fold(open_records, |left, span| left.saturating_add(span.first - span.last - 1)),
+            parked: (!window.parked.is_empty()).then(|| Parked {
+                keys: window.parked.clone(),
+                open: window.open.keys().copied().collect(),
+                scanned_to: window.next,
+            }),
             deliveries: oldest.map_or(0, |record| record.deliveries),
             receiver: match oldest.map(|record| record.state) {
                 Some(State::Leased { lease, .. }) => self.ledger.leases[&lease].receiver.clone(),
                 _ => String::new(),
             },
+            ..progress
         }
     }
 

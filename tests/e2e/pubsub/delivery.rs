@@ -175,3 +175,25 @@ async fn only_python_without_tls_gets_a_shortened_list_of_failed_ack_ids() {
         assert_eq!(status.get_details_error_info().unwrap().metadata.len(), listed);
     }
 }
+
+#[tokio::test]
+async fn a_snapshot_keeps_the_acknowledgements_after_a_blocked_ordering_key() {
+    let (_stage, client) = start(Subscription { enable_message_ordering: true, ..subscription() }).await;
+    let waiting: Vec<String> = (0..250).map(|number| number.to_string()).collect();
+    client.publish(waiting.iter().map(|text| keyed("blocked", text)).collect()).await.unwrap();
+    client.take(1).await;
+    client.send(&["later"; 1000]).await;
+    client.ack(&client.take(1000).await).await.unwrap();
+    client.snapshot().await.unwrap();
+    client.seek(Target::Snapshot(SNAPSHOT.into())).await.unwrap();
+    let mut received = Vec::new();
+    while received.len() < waiting.len() {
+        let messages = client.pull(1000).await.unwrap();
+        if !messages.is_empty() {
+            client.ack(&messages).await.unwrap();
+        }
+        received.extend(messages);
+    }
+    assert_eq!(texts(&received), waiting);
+    client.assert_nothing_ready().await;
+}

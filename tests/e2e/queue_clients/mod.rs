@@ -2,6 +2,7 @@
 
 mod commands;
 mod kills;
+mod positions;
 mod receiver;
 mod redrive;
 

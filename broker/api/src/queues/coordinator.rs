@@ -13,6 +13,7 @@ use caudal_proto::v1::{self, Reason};
 use parking_lot::Mutex;
 use prost::Message;
 
+use super::backlogs::Resolver;
 use super::limits::{COORDINATOR_WAIT, DEFINITIONS_MAX, PATIENCE};
 use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::remote::{Policy, Repeat, decode};
@@ -155,11 +156,15 @@ impl RequestContext {
         if is_lease(&request) {
             self.queues.feeders.keep_feeding(self, &request.queue);
         }
+        let resolver = Resolver::new(self, &request);
         let reply = self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await?;
         let GroupReply::Queue(mut response) = reply else { return Err(mismatched_reply()) };
         for status in &mut response.statuses {
             self.queues.feeders.report(status);
             self.queues.movers.report(status);
+            if let Some(resolver) = &resolver {
+                Box::pin(resolver.resolve(status)).await;
+            }
         }
         Ok(*response)
     }

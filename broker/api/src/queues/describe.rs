@@ -8,20 +8,21 @@ use caudal_broker_queues::{
     Action, Counts, Definition, Holder, Partition, Progress, Request, Status, Totals,
 };
 use caudal_broker_state::QUEUES_LEVEL;
+use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
-use super::positions::{END, end_of, partitions_of};
+use super::positions::{end_of, partitions_of};
 use crate::errors::{Failed, mismatched_reply};
 use crate::groups::coordinator;
 use crate::topics::topic_id_bytes;
 use crate::{Boxed, RequestContext};
 
-/// The offsets of the partitions whose leaders have responded.
-type Logs = BTreeMap<Partition, v1::ListOffsetsResult>;
+/// The offsets of the partitions whose leaders have responded, by partition and the offset from which a queue has yet to read.
+type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
 
 impl RequestContext {
     /// The definition of a queue.
@@ -150,23 +151,29 @@ impl RequestContext {
     }
 
     async fn logs_of(&self, statuses: &[Status]) -> Logs {
-        let all: BTreeSet<_> =
-            statuses.iter().flat_map(|it| partitions_of(&self.live_topics(&it.definition))).collect();
-        let all: Vec<Partition> = all.into_iter().collect();
-        let logs = self.logs(&all, END, DESCRIBE_WAIT).await;
+        let mut all = BTreeSet::new();
+        for status in statuses {
+            let next: BTreeMap<_, _> =
+                status.partitions.iter().map(|it| (it.position.partition, it.next)).collect();
+            let partitions = partitions_of(&self.live_topics(&status.definition)).into_iter();
+            all.extend(partitions.map(|partition| (partition, next.get(&partition).copied().unwrap_or(0))));
+        }
+        let lookups: Vec<_> = all.iter().map(|&(partition, next)| (partition, At::Offset(next))).collect();
+        let logs = self.logs(&lookups, DESCRIBE_WAIT).await;
         all.into_iter().zip(logs).filter(|(_, log)| log.error.is_none()).collect()
     }
 
     fn queue_description(&self, status: &Status, logs: &Logs) -> v1::QueueDescription {
         let known: BTreeMap<_, _> = status.partitions.iter().map(|it| (it.position.partition, it)).collect();
-        let (mut partitions, unread) = (Vec::new(), Progress::default());
+        let mut partitions = Vec::new();
         let mut topics = self.live_topics(&status.definition);
         topics.retain(|topic| self.may(Right::topic(Operation::Describe, &topic.name)));
         for (topic, id) in topics.iter().flat_map(|topic| topic.placements().map(move |(id, _)| (topic, id)))
         {
-            let (progress, log) = (known.get(&id.into()).copied().unwrap_or(&unread), logs.get(&id.into()));
+            let unread = Progress::unread(id.into());
+            let progress = known.get(&id.into()).copied().unwrap_or(&unread);
+            let log = logs.get(&(id.into(), progress.next));
             let finished = progress.position.finished.iter();
-            let unread = |log| (end_of(&status.definition, log) - progress.next.max(log.log_start)).max(0);
             partitions.push(v1::QueuePartition {
                 topic_id: topic_id_bytes(id.topic),
                 topic: topic.name.to_string(),
@@ -174,7 +181,8 @@ impl RequestContext {
                 start_offset: progress.position.offset,
                 next_offset: progress.next,
                 end_offset: log.map(|log| end_of(&status.definition, log)),
-                lag: log.map(|log| (unread(log) + progress.unfinished).max(0)),
+                lag: log
+                    .map(|log| progress.lag(log.log_start..end_of(&status.definition, log), &log.sparse())),
                 finished: finished
                     .map(|it| v1::OffsetSpan { first_offset: it.first, last_offset: it.last })
                     .collect(),

@@ -6,17 +6,13 @@ use std::time::Duration;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_queues::{Action, Admit, Definition, Demand, Filter, Request, Scan, Status, WantedScan};
-use caudal_proto::batch::IndexedRecord;
 use parking_lot::Mutex;
-use siphasher::sip::SipHasher13;
 use tokio::time::{sleep, timeout};
 
-use super::chunks::{Chunk, Found, Read};
-use super::headers;
-use super::limits::{
-    ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, SCAN_RECORDS_MAX, UNREADABLE_MS,
-};
+use super::chunks::{Found, Read};
+use super::limits::{ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, UNREADABLE_MS};
 use super::positions::topic_name;
+use super::scanner::Scanner;
 use crate::RequestContext;
 use crate::errors::mismatched_reply;
 use crate::limits::{RELAY_PAUSE_MS, RELAY_POLL_MS_MAX};
@@ -138,52 +134,19 @@ impl Feeder {
 
     fn scans(&self, wanted: &[WantedScan], found: &[Found]) -> Vec<Scan> {
         let (mut scans, mut left) = (Vec::new(), ADMIT_RECORDS_MAX);
+        let scanner =
+            Scanner { queue: &self.queue, filter: &self.filter, ordered: self.definition.rules.ordered };
         for (wanted, found) in wanted.iter().zip(found) {
             // The chunk of a deleted topic has no end.
             if let (Ok(Some(chunk)), 1..) = (found, left)
                 && chunk.to < i64::MAX
             {
-                let scan = self.scan(wanted, chunk, left.min(wanted.records as usize));
+                let scan =
+                    scanner.scan(wanted.partition, wanted.from, chunk, left.min(wanted.records as usize));
                 left -= scan.steps.len();
                 scans.push(scan);
             }
         }
         scans
-    }
-
-    fn scan(
-        &self,
-        &WantedScan { partition, from, .. }: &WantedScan,
-        chunk: &Chunk,
-        records_max: usize,
-    ) -> Scan {
-        let records = chunk.batches(from).iter().flat_map(|batch| {
-            let readable = batch.records.iter().flat_map(|records| records.records(from));
-            // A malformed batch counts as one record, which is rejected when it is leased.
-            let malformed = batch.records.is_none().then_some((batch.last, Some((0, 0))));
-            readable.map(|record| (record.offset, self.admission(&record))).chain(malformed)
-        });
-        let mut scan = Scan { partition, from, to: chunk.to, removed: chunk.removed, ..Scan::default() };
-        let mut before = from;
-        for (seen, (offset, admission)) in records.enumerate() {
-            if scan.steps.len() == records_max || seen == SCAN_RECORDS_MAX {
-                scan.to = offset;
-                break;
-            }
-            let Some((bytes, key)) = admission else { continue };
-            scan.steps.push(offset.abs_diff(std::mem::replace(&mut before, offset)));
-            scan.sizes.push(bytes);
-            scan.keys.extend(self.definition.rules.ordered.then_some(key));
-        }
-        scan
-    }
-
-    /// The size of a record and the hash of its key; `None` if it is not for this queue.
-    fn admission(&self, record: &IndexedRecord<'_>) -> Option<(u32, u64)> {
-        let is_own = record.header(headers::REDRIVE).is_none_or(|queue| queue == self.queue.as_bytes());
-        let key = record.key.filter(|_| self.definition.rules.ordered);
-        // The hashes are stored, so the function must never change. A collision only serializes two keys.
-        let hash = key.map_or(0, |key| SipHasher13::new().hash(key).max(1));
-        (is_own && self.filter.matches(&|name| record.header(name))).then_some((record.bytes, hash))
     }
 }

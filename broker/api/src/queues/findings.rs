@@ -44,6 +44,14 @@ pub(super) fn findings(status: &Status, description: &v1::QueueDescription) -> V
     findings.push(activity(status, description.lag));
     findings.extend(oldest_record(status).filter(|_| sees_all));
     findings.extend(counts(status));
+    if !status.inexact.is_empty() {
+        let message = format!(
+            "Some finished records may count as unfinished, because {}. A backup or snapshot that is taken now may deliver \
+             them again, but skips nothing.",
+            status.inexact
+        );
+        findings.push(finding("inexact_position", false, message));
+    }
     findings.sort_by_key(|finding| !finding.is_problem);
     findings
 }

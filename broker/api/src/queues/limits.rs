@@ -57,3 +57,21 @@ pub(super) const DEAD_LETTER_RETRY: Duration = Duration::from_secs(2);
 
 /// How often a record may become a dead letter. It ends a loop through several queues.
 pub(super) const DEAD_LETTER_HOPS_MAX: u32 = 8;
+
+/// Records of parked keys that are tracked for one queue, at 16 bytes each. Beyond it, all later records count as unfinished.
+pub(super) const BACKLOG_RECORDS_MAX: usize = 100_000;
+
+/// The same for all queues of a broker, which get equal shares.
+pub(super) const BACKLOG_RECORDS_SHARED: usize = 4_000_000;
+
+/// How long those records are remembered after the queue was last listed or described, in ms.
+pub(super) const BACKLOG_KEPT_MS: u64 = 60_000;
+
+/// How long a list reads logs to find them, in ms; well below [`DESCRIBE_WAIT`]. The next request continues there.
+pub(super) const BACKLOG_LIST_MS: u64 = 500;
+
+/// The same for a description.
+pub(super) const BACKLOG_DESCRIBE_MS: u64 = 2_000;
+
+/// The same for a position that is copied; well below [`COORDINATOR_WAIT`].
+pub(super) const BACKLOG_POSITION_MS: u64 = 8_000;

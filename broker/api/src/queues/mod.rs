@@ -3,6 +3,7 @@
 //! Every call works on any broker, retries through elections, and needs the same permissions whatever its listener has said.
 
 mod admin;
+mod backlogs;
 mod chunks;
 mod coordinator;
 pub(crate) mod dead_letters;
@@ -13,6 +14,7 @@ mod limits;
 mod positions;
 mod reading;
 mod receive;
+mod scanner;
 mod settle;
 
 use std::collections::BTreeMap;
@@ -33,6 +35,7 @@ use crate::groups::coordinator::group;
 #[derive(Default)]
 pub(crate) struct QueueMemory {
     definitions: coordinator::Definitions,
+    backlogs: backlogs::Backlogs,
     chunks: chunks::Cache,
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,

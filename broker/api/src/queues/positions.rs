@@ -19,7 +19,7 @@ use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topics::{locate, topic_id_bytes};
 use crate::{Boxed, RequestContext};
 
-pub(super) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
+const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
 pub(super) fn topic_of(partition: Partition) -> Option<v1::TopicRef> {
     Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(partition.topic.into()))) })
@@ -142,7 +142,8 @@ impl RequestContext {
         // The ends come first: a record that arrives after a search by time has found nothing must not be skipped.
         let by_time = if let To::TimestampMs(ms) = to { Some(At::TimestampMs(*ms.max(&0))) } else { None };
         for at in [Some(END), by_time].into_iter().flatten() {
-            for (position, log) in positions.iter_mut().zip(self.logs(&partitions, at, PATIENCE).await) {
+            let lookups: Vec<_> = partitions.iter().map(|partition| (*partition, at)).collect();
+            for (position, log) in positions.iter_mut().zip(self.logs(&lookups, PATIENCE).await) {
                 if let Some(error) = log.error {
                     let partition =
                         format!("{}:{}", topic_name(definition, position.partition), log.partition);
@@ -165,6 +166,13 @@ impl RequestContext {
         let shared = partitions_of(&shared.cloned().collect::<Vec<_>>());
         if shared.is_empty() {
             return Err(invalid("queue", format!("queue {name:?} reads none of this queue's topics")).into());
+        }
+        if !status.inexact.is_empty() {
+            tracing::warn!(
+                queue = name,
+                "a copy of the queue's position may deliver finished records again: {}",
+                status.inexact
+            );
         }
         let mut known: BTreeMap<_, _> =
             status.partitions.into_iter().map(|it| (it.position.partition, it.position)).collect();
@@ -206,17 +214,16 @@ impl RequestContext {
     /// Looks up an offset in each partition, as the broker.
     pub(super) async fn logs(
         &self,
-        partitions: &[Partition],
-        at: At,
+        lookups: &[(Partition, At)],
         patience: Duration,
     ) -> Vec<v1::ListOffsetsResult> {
-        let item = |it: &Partition| v1::ListOffsetsItem {
-            topic: topic_of(*it),
+        let item = |&(it, at): &(Partition, At)| v1::ListOffsetsItem {
+            topic: topic_of(it),
             partition: Some(it.number),
             at: Some(at),
         };
         let (context, mut results) = (self.for_queues(), Vec::new());
-        for some in partitions.chunks(ITEMS_PER_REQUEST_MAX) {
+        for some in lookups.chunks(ITEMS_PER_REQUEST_MAX) {
             let request = v1::ListOffsetsRequest { items: some.iter().map(item).collect() };
             let response = context.relay_list_offsets(request, patience).await;
             results.extend(response.expect("invariant: the request has few enough items").results);

@@ -2,6 +2,7 @@
 
 mod admission;
 mod arbitrary;
+mod backlog;
 mod budgets;
 mod leases;
 mod lifecycle;
