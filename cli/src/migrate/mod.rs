@@ -60,7 +60,7 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    Finish(finish::Args),
+    Finish(Box<finish::Args>),
 }
 
 /// The flags that name the source and its topics.
@@ -172,7 +172,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         if args.source != Source::default() || has_values || args.dry_run || args.once {
             return Err(Failure::usage("the options of `caudal migrate finish` must follow the word finish"));
         }
-        return finish::run(context, finish).await;
+        return finish::run(context, *finish).await;
     }
     let metrics = match &args.metrics {
         Some(address) => Some(Metrics::serve(context, address).await?),

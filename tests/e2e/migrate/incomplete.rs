@@ -13,9 +13,9 @@ async fn recreated_deleted_and_missing_topics_are_named_even_after_the_source_is
     let follower = sites.spawn("--metrics 127.0.0.1:0");
     follower.wait_for("caught up");
     run(source, "topic delete again also gone --yes");
+    follower.wait_for("topic again was deleted");
     run(target, "topic create taken");
     run(source, "topic create again also taken");
-    write(source, "taken", 0, "a=0");
     write(source, "again", 0, "a=output");
     run(source, "consume intact -g g -n 1");
 

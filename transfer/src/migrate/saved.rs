@@ -29,8 +29,10 @@ pub(super) struct SavedStatus {
 impl SavedStatus {
     /// Whether more than the time or the lag differs.
     fn differs_from(&self, other: &SavedStatus) -> bool {
-        let summary =
-            |status: &SavedStatus| (status.complete_ms.is_some(), status.problem.as_ref().map(|it| it.kind));
+        let summary = |status: &SavedStatus| {
+            let cause = status.problem.clone().filter(|problem| problem.kind != ProblemKind::Behind);
+            (status.complete_ms.is_some(), status.problem.is_some(), cause)
+        };
         summary(self) != summary(other) || self.others != other.others
     }
 }
