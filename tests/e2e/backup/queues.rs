@@ -150,7 +150,10 @@ async fn a_run_without_credentials_has_no_push_url() {
     let source = Site::start(1, &[]);
     source.ok("topic create t");
     let (name, url) = ("pubsub.push.endpoint", "http://127.0.0.1:1/secret?token=secret");
-    source.client().await.admin().new_queue("hook").topic("t").annotation(name, url).create().await.unwrap();
+    let admin = source.client().await.admin();
+    for (queue, name) in [("hook", name), ("standby", "caudal.migrate.push.endpoint")] {
+        admin.new_queue(queue).topic("t").annotation(name, url).create().await.unwrap();
+    }
     // A run that holds positions back stores its queues twice.
     let mut producer = source.transactional_producer().await;
     write(&mut producer, "t", "open").await;
@@ -165,7 +168,9 @@ async fn a_run_without_credentials_has_no_push_url() {
             target.warnings(&format!("backup restore {backup}")).contains("pull subscription"),
             !is_kept
         );
-        let queue = target.client().await.admin().describe_queue("hook").await.unwrap().queue;
-        assert_eq!(queue.annotations.get(name).map(String::as_str), is_kept.then_some(url));
+        for queue in ["hook", "standby"] {
+            let queue = target.client().await.admin().describe_queue(queue).await.unwrap().queue;
+            assert_eq!(queue.annotations.get(name).map(String::as_str), is_kept.then_some(url));
+        }
     }
 }

@@ -21,7 +21,7 @@ use crate::tasks::{blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
 /// The prefix of the annotations in which a migration keeps its progress.
-const MIGRATION_STATE: &str = "caudal.migrate.";
+pub(super) const MIGRATION_STATE: &str = "caudal.migrate.";
 
 /// What a run copies.
 #[derive(Debug, Clone)]

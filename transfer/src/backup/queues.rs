@@ -8,7 +8,7 @@ use caudal_client::{Admin, QueueDescription, QueueOffset, TopicId};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::restore::{PlannedQueue, plan};
-use super::create::unless_deleted;
+use super::create::{MIGRATION_STATE, unless_deleted};
 use super::manifest::Manifest;
 use crate::queues::{PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, list};
 
@@ -30,9 +30,7 @@ pub(super) struct Queue {
 impl Queue {
     /// Any part of a URL can be its secret.
     pub(super) fn omit_push_url(&mut self) {
-        for name in [PUSH_ENDPOINT, PARKED_PUSH_ENDPOINT] {
-            self.push_url_omitted |= self.annotations.remove(name).is_some();
-        }
+        self.push_url_omitted |= self.annotations.remove(PUSH_ENDPOINT).is_some();
         self.annotations.remove(PUSH_NO_WRAPPER);
     }
 
@@ -181,7 +179,12 @@ fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue 
             topic.insert(partition.partition, Progress { offset: partition.start_offset, finished });
         }
     }
-    let caudal_client::Queue { created_ms, share_group, settings, annotations, .. } = queue;
+    let caudal_client::Queue { created_ms, share_group, settings, mut annotations, .. } = queue;
+    // The queue of a standby is restored as an ordinary one.
+    if let Some(url) = annotations.remove(PARKED_PUSH_ENDPOINT) {
+        annotations.insert(PUSH_ENDPOINT.to_owned(), url);
+    }
+    annotations.retain(|name, _| !name.starts_with(MIGRATION_STATE));
     Queue { created_ms, share_group, settings, annotations, topics, push_url_omitted: false }
 }
 
