@@ -8,13 +8,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from benches.compare import machine
 from benches.compare.packages import ROOT
 from benches.compare.servers import Caudal
-from testbed import Broken, lifeline
+from testbed import Broken, buckets, lifeline
 
 TOPIC, RECORD_BYTES = "events", 1024
 
@@ -45,8 +45,10 @@ def require_ends(copy: Caudal, expected: list[int]) -> None:
 
 def repeat(options: argparse.Namespace) -> dict[str, tuple[float, int]]:
     results = {}
-    with tempfile.TemporaryDirectory(dir=options.work) as scratch:
-        backup = os.path.join(scratch, "backup")
+    with tempfile.TemporaryDirectory(dir=options.work) as scratch, ExitStack() as stack:
+        backups = {"": os.path.join(scratch, "backup")}
+        if options.minio:
+            backups["_minio"] = stack.enter_context(buckets.minio(Path(scratch, "minio"), options.minio)).url
 
         def broker() -> closing[Caudal]:
             return closing(Caudal(Path(tempfile.mkdtemp(dir=scratch)), 1, options.caudal.resolve()))
@@ -56,13 +58,15 @@ def repeat(options: argparse.Namespace) -> dict[str, tuple[float, int]]:
             load = ("--topic", TOPIC, "--size", str(RECORD_BYTES), "--records", str(options.records), "--no-verify")
             results["produce"] = measure(source, "bench", "produce", *load)
             expected = ends(source)
-            results["backup"] = measure(source, "backup", "create", backup)
+            for suffix, backup in backups.items():
+                results[f"backup{suffix}"] = measure(source, "backup", "create", backup)
             with broker() as target:
                 results["migrate"] = measure(target, "migrate", "--from", f"127.0.0.1:{source.ports[0]}", "--once")
                 require_ends(target, expected)
-        with broker() as target:
-            results["restore"] = measure(target, "backup", "restore", backup)
-            require_ends(target, expected)
+        for suffix, backup in backups.items():
+            with broker() as target:
+                results[f"restore{suffix}"] = measure(target, "backup", "restore", backup)
+                require_ends(target, expected)
     return results
 
 
@@ -73,6 +77,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--partitions", type=int, default=8, help="default: %(default)s")
     parser.add_argument("--repeats", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--work", type=Path, default=ROOT / "target/compare", help="for data; default: target/compare")
+    parser.add_argument("--minio", metavar="PROGRAM", help="also back up to a MinIO server, started with this program")
     options = parser.parse_args()
     if min(options.records, options.partitions, options.repeats) < 1:
         parser.error("--records, --partitions and --repeats must be 1 or more")
@@ -94,6 +99,9 @@ def main() -> None:
         }
         for command in runs[0]
     }
+    for command in ("backup", "restore") if options.minio else ():
+        share = statistics.median(run[command][0] / run[f"{command}_minio"][0] for run in runs)
+        results[f"{command}_minio"]["share_of_directory"] = round(share, 2)
     print(json.dumps({"machine": machine.describe(options.work), **results}))
 
 

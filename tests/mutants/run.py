@@ -29,6 +29,8 @@ def target_and_name(bug):
     if path.startswith("broker/") and "/src/" in path:
         layer = path.split("/src/")[0].split("/")[1:][-1:]
         return ["-p", "-".join(["caudal-broker", *layer]), "--lib"], [name]
+    if path.startswith("transfer/src/"):
+        return ["-p", "caudal-transfer", "--lib"], [name]
     return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
 
 

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Runs `caudal backup` against a real object store on loopback. Needs openssl. CAUDAL_BIN: see testbed/env.sh.
+#
+#   run.sh minio      needs minio in PATH, or micromamba to install it
+#   run.sh azurite    needs azurite-blob in PATH, or npm to install it
+set -Eeuo pipefail
+# shellcheck source=testbed/env.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../testbed/env.sh"
+target=$(cd "$root" && realpath -m "${CARGO_TARGET_DIR:-target}")
+PATH=$PATH:$target/minio/bin:$target/azurite/node_modules/.bin
+
+case ${1:-} in
+minio)
+    if ! command -v minio >/dev/null; then
+        micromamba=${MAMBA_EXE:-micromamba}
+        command -v "$micromamba" >/dev/null || { echo "neither minio nor micromamba is installed" >&2; exit 1; }
+        "$micromamba" create --quiet --yes --prefix "$target/minio" --override-channels --channel conda-forge minio-server
+    fi
+    ;;
+azurite)
+    command -v azurite-blob >/dev/null || npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$target/azurite" azurite@3.37
+    ;;
+*)
+    echo "usage: $0 minio|azurite" >&2
+    exit 2
+    ;;
+esac
+use_caudal
+exec python3 -m tests.buckets.backup "$CAUDAL_BIN" "$1"
