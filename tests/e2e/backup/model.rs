@@ -26,7 +26,7 @@ async fn restores_to_random_runs_and_times_match_the_model() {
         let (first, last) = text.split_once("..").unwrap();
         first.parse::<u64>().unwrap()..last.parse().unwrap()
     });
-    for seed in chosen.unwrap_or(0..size(1, 10)) {
+    for seed in chosen.unwrap_or(size(3..4, 0..10)) {
         println!("seed {seed}");
         let (mut world, target) = (World::start(seed).await, Site::start(1, &[]));
         let mut random = Seeded::stream(seed, "restores");

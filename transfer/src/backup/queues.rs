@@ -90,7 +90,9 @@ pub(super) fn at_time<'a>(
         for (name, later) in &run.queues {
             let known = queues.get(name).map(|it| it.created_ms);
             let is_new = known != Some(later.created_ms);
-            if is_new && known.is_some() && later.created_ms > time_ms {
+            // If the topic was recreated too and the old one is restored, so is the old queue.
+            let is_restored = later.topics.keys().any(|id| allows_later.contains_key(id));
+            if is_new && known.is_some() && (later.created_ms > time_ms || !is_restored) {
                 continue;
             }
             if is_new {

@@ -214,11 +214,12 @@ impl World {
         self.state.topics[topic].records.retain(|offset, _| *offset >= start);
     }
 
-    /// Waits until the overwritten values and the tombstones are gone.
+    /// Waits until the overwritten values and the tombstones are gone. The last record always stays.
     async fn compact(&self) {
         self.site.ok("topic alter table --set delete.retention.ms=0");
         let is_clean = |values: String| {
-            !values.contains("NULL") && KEYS.iter().all(|key| values.matches(key).count() <= 1)
+            !values.trim_end_matches("NULL;").contains("NULL")
+                && KEYS.iter().all(|key| values.matches(key).count() <= 1)
         };
         until("the table is compacted", || is_clean(self.site.values("table"))).await;
         self.site.ok("topic alter table --set delete.retention.ms=1d");
