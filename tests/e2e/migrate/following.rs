@@ -71,7 +71,7 @@ async fn a_group_offset_never_exceeds_the_end_of_the_copy() {
     run(&sites.source, "consume t -g g -n 2 --isolation uncommitted");
     assert_eq!(committed(&sites.source, "g"), Some(2));
     sites.migrate("--once --wait 0s").assert_fails(4, "open at offset 1 of t/0");
-    assert_eq!(committed(&sites.target, "g"), None);
+    assert_eq!(committed(&sites.target, "g"), Some(0));
     let mut waiting = sites.spawn("--once --wait 1h");
     waiting.wait_for("waiting for open transactions");
     producer.abort().await.unwrap();

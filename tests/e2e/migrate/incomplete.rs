@@ -39,7 +39,7 @@ async fn recreated_deleted_and_missing_topics_are_named_even_after_the_source_is
         topics.map(|topic| topic["incomplete"] == true).collect::<Vec<_>>(),
         [true, true, true, false]
     );
-    assert_eq!(committed(&sites.target, "g"), None);
+    assert_eq!(committed(&sites.target, "g"), Some(0));
     assert!(connect(&sites.target).await.admin().topic_annotations().await.unwrap().is_empty());
 }
 

@@ -61,7 +61,7 @@ async fn offsets_advance_although_some_transaction_is_always_open() {
     // The warning about this queue shows that the follower has read the groups again.
     run(source, "queue create later --topic in");
     follower.wait_for("\"later\" is not migrated");
-    assert_eq!(committed(target, "g"), None);
+    wait_until("the group is at the log start", || committed(target, "g") == Some(0));
 
     first.commit().await.unwrap();
     follower.wait_for("transaction \"second\"");
@@ -90,6 +90,67 @@ async fn a_group_that_reads_the_standby_is_named_by_every_command() {
     let failover = attempt(&sites.target, "migrate finish --force --yes", "");
     failover.assert_fails(0, "group early has read topic t on the standby");
     assert!(!failover.stderr.contains("patient"), "{failover:?}");
+}
+
+#[tokio::test]
+async fn held_back_groups_get_the_log_start_where_they_have_no_offset() {
+    let sites = Sites::start();
+    let (source, target) = (&sites.source, &sites.target);
+    run(source, "topic create in more out");
+    write(source, "in", 0, "a=0 b=1 c=2");
+    write(source, "more", 0, "a=0 b=1 c=2");
+    run(source, "consume in -g known -n 1");
+    sites.migrate("--once").success();
+    let mut stuck = sites.producer("stuck").await;
+    begin(&mut stuck, "out", "open").await;
+    for group in ["known", "pipe"] {
+        run(source, &format!("group seek {group} --topic in --topic more --to end --execute"));
+    }
+    sites.migrate("--once --wait 0s").assert_fails(4, "held back");
+    assert_eq!(offsets(target, "pipe").await, [0, 0]);
+    run(source, "topic trim more --before-offset 2 --yes");
+    sites.migrate("--once --wait 0s").assert_fails(4, "held back");
+    let failover = run(target, "migrate finish --force --yes --json");
+    assert!(!failover.contains("may be ahead"), "{failover}");
+    assert_eq!(offsets(target, "known").await, [1, 2]);
+    assert_eq!(offsets(target, "pipe").await, [0, 2]);
+}
+
+#[tokio::test]
+async fn offsets_of_an_older_release_are_named_until_a_checkpoint_is_copied() {
+    let sites = Sites::start();
+    let (source, target) = (&sites.source, &sites.target);
+    run(source, "topic create in out");
+    write(source, "in", 0, "a=0 b=1");
+    run(source, "consume in -g old -n 1");
+    sites.migrate("--once").success();
+    // Release 0.3.0 saved no status.
+    let admin = connect(target).await.admin();
+    for topic in ["in", "out"] {
+        admin
+            .annotate_topic(topic, &[("caudal.migrate.status".to_owned(), String::new())].into())
+            .await
+            .unwrap();
+    }
+    let (warning, question) = ("group old may be ahead", || attempt(target, "migrate finish --force", ""));
+    question().assert_fails(2, warning);
+    let mut stuck = sites.producer("stuck").await;
+    begin(&mut stuck, "out", "open").await;
+    run(source, "consume in -g new -n 1");
+    sites.migrate("--once --wait 0s").assert_fails(4, warning);
+    let follower = sites.spawn("");
+    follower.wait_for(warning);
+    assert_eq!(question().stderr.matches("may be ahead").count(), 1);
+    stuck.abort().await.unwrap();
+    follower.wait_for("caught up");
+    assert_eq!(question().stderr.matches("may be ahead").count(), 0);
+}
+
+/// A group's committed offsets, in the order of their topics.
+async fn offsets(broker: &Broker, group: &str) -> Vec<i64> {
+    let mut partitions = connect(broker).await.admin().describe_group(group).await.unwrap().partitions;
+    partitions.sort_by_key(|it| it.topic.clone());
+    partitions.iter().filter_map(|it| it.committed).collect()
 }
 
 fn lasting(group: &str) -> GroupConfig {

@@ -70,6 +70,39 @@ async fn queues_follow_the_source_and_stay_passive_until_the_failover() {
 }
 
 #[tokio::test]
+async fn queues_that_are_created_while_positions_are_held_back_begin_at_the_log_start() {
+    let sites = Sites::start();
+    let (source, target) = (&sites.source, &sites.target);
+    run(source, "topic create t out");
+    write(source, "t", 0, "a=0 b=1");
+    run(source, "queue create again --topic t");
+    run(source, "consume --queue again -n 2");
+    sites.migrate(&format!("--once {}", flags(&sites))).success();
+    let (mut first, mut second) = (sites.producer("first").await, sites.producer("second").await);
+    begin(&mut first, "out", "0").await;
+    let follower = sites.spawn(&flags(&sites));
+    follower.wait_for("transaction \"first\"");
+    begin(&mut second, "out", "1").await;
+    let (original, copy) = (connect(source).await.admin(), connect(target).await.admin());
+    original.delete_queue("again", false).await.unwrap();
+    for name in ["again", "new"] {
+        original.new_queue(name).topic("t").start(QueuePosition::End).create().await.unwrap();
+    }
+    wait_until("the queue exists", || attempt(target, "queue describe new", "").code == Some(0));
+    let created_ms = copy.describe_queue("new").await.unwrap().queue.created_ms;
+
+    // The checkpoint that is reached now is older than both queues, and must not delete them.
+    first.commit().await.unwrap();
+    follower.wait_for("transaction \"second\"");
+    drop(follower);
+    run(target, "migrate finish --force --yes");
+    assert_eq!(copy.describe_queue("new").await.unwrap().queue.created_ms, created_ms);
+    for name in ["again", "new"] {
+        assert_eq!(run(target, &format!("consume --queue {name} -e")), "0\n1\n");
+    }
+}
+
+#[tokio::test]
 async fn a_cutover_waits_for_leases_and_discards_what_the_standby_has_acknowledged() {
     let sites = Sites::start();
     let (source, target, flags) = (&sites.source, &sites.target, flags(&sites));

@@ -56,6 +56,19 @@ impl Checkpoint {
         self.unreached(copies).next().is_none().then(|| copies.ends(|topic| self.topics.contains(topic)))
     }
 
+    /// The log starts of the running copies. A position there stands for no output.
+    pub(super) fn starts(&self, copies: &Copies) -> Ends {
+        let mut starts = BTreeMap::<String, Vec<_>>::new();
+        for (partition, source) in &self.offsets {
+            if self.topics.contains(&partition.topic) && copies.0.contains_key(&partition.topic) {
+                let start =
+                    copies.position(partition).and_then(|it| it.end).map(|end| end.min(source.log_start));
+                starts.entry(partition.topic.clone()).or_default().push(start);
+            }
+        }
+        Ends(starts)
+    }
+
     fn unreached(&self, copies: &Copies) -> impl Iterator<Item = &Partition> {
         let lacking = self.offsets.iter().filter(|(partition, source)| {
             copies.position(partition).is_none_or(|position| position.copied < source.high_watermark)
@@ -72,6 +85,9 @@ impl Checkpoint {
 
     /// Stops waiting for records that the source no longer has, and for topics that have been finished.
     pub(super) fn limit_to(&mut self, later: &Checkpoint) {
+        if let (Some(queues), Some(later)) = (&mut self.queues, &later.queues) {
+            queues.yield_to(later);
+        }
         self.offsets.retain(|partition, offsets| {
             let Some(later) = later.offsets.get(partition) else {
                 self.topics.remove(&partition.topic);

@@ -19,7 +19,7 @@ use crate::tasks::joined;
 pub(super) type SourceOffsets = BTreeMap<Partition, Offsets>;
 
 /// The ends of copies, by topic and partition. A partition has none while it is not running.
-pub(super) struct Ends(BTreeMap<String, Vec<Option<i64>>>);
+pub(super) struct Ends(pub(super) BTreeMap<String, Vec<Option<i64>>>);
 
 impl Ends {
     pub(super) fn contains(&self, topic: &str) -> bool {

@@ -7,7 +7,7 @@ use caudal_client::Client;
 use super::limits::{FAILOVER_SKIP, REQUESTS};
 use super::plan::{migration_source, target_topics};
 use super::saved::{self, SavedStatus};
-use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, queues};
+use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues};
 use crate::import::{self, Target};
 use crate::tasks::concurrently;
 
@@ -52,12 +52,17 @@ impl Failover {
         }
         problems.extend(queues.iter().flatten().filter_map(queues::early_use));
         // An unavailable coordinator must not prevent a failover.
-        match groups::early_use(&client, topics.iter().map(|(name, ..)| name.clone()).collect()).await {
-            Ok(found) => problems.extend(found),
-            Err(error) => drop(
-                problems
-                    .insert(Problem::new(ProblemKind::Group, format!("cannot check the groups: {error}"))),
-            ),
+        let names: BTreeSet<String> = topics.iter().map(|(name, ..)| name.clone()).collect();
+        for result in
+            [groups::early_use(&client, names.clone()).await, inherited::groups_ahead(&client, names).await]
+        {
+            match result {
+                Ok(found) => problems.extend(found),
+                Err(error) => {
+                    let message = format!("cannot check the groups: {error}");
+                    problems.insert(Problem::new(ProblemKind::Group, message));
+                }
+            }
         }
         Ok(Failover { client, topics, selection, saved, problems: problems.into_iter().collect() })
     }

@@ -1,5 +1,7 @@
 //! Copies the committed offsets of consumer groups.
 
+mod start;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -52,6 +54,8 @@ fn group_error(group: &str, cause: Error) -> Error {
 #[derive(Default)]
 pub(super) struct GroupCopy {
     sent: GroupCommits,
+    /// The log starts that the offsets in the target are known to have reached.
+    started: GroupCommits,
     recommitted_ms: i64,
     /// The groups that have been copied at least once.
     pub(super) copied: BTreeSet<String>,
@@ -61,6 +65,14 @@ impl GroupCopy {
     /// Sends all offsets again the next time.
     pub(super) fn forget(&mut self) {
         self.sent.clear();
+        self.started.clear();
+    }
+
+    fn forget_if_due(&mut self, migration: &Migration) {
+        if migration.since(self.recommitted_ms) >= RECOMMIT_INTERVAL {
+            self.recommitted_ms = migration.now_ms();
+            self.forget();
+        }
     }
 
     /// Copies the offsets of these groups, and returns the errors.
@@ -70,10 +82,7 @@ impl GroupCopy {
         groups: &[Group],
         ends: &Ends,
     ) -> Vec<Error> {
-        if migration.since(self.recommitted_ms) >= RECOMMIT_INTERVAL {
-            self.recommitted_ms = migration.now_ms();
-            self.forget();
-        }
+        self.forget_if_due(migration);
         self.sent.retain(|id, _| groups.binary_search_by(|group| group.id.cmp(id)).is_ok());
         let (mut changed, mut errors) = (GroupCommits::new(), Vec::new());
         for group in groups {
@@ -91,6 +100,7 @@ impl GroupCopy {
         for (group, result) in commit_all(&migration.target, changed).await {
             match result {
                 Ok(commits) => {
+                    self.started.remove(&group);
                     self.copied.insert(group.clone());
                     self.sent.entry(group).or_default().extend(commits);
                 }
@@ -153,7 +163,7 @@ async fn import(target: &Client, group: &str, commits: &Commits) -> Result<Commi
     Ok(conflicts)
 }
 
-async fn describe(target: &Client, group: &str) -> Result<Option<GroupDescription>, Error> {
+pub(super) async fn describe(target: &Client, group: &str) -> Result<Option<GroupDescription>, Error> {
     match target.admin().describe_group(group).await {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some).map_err(|error| group_error(group, error.into())),

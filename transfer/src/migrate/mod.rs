@@ -14,6 +14,7 @@ mod fetcher;
 mod finish;
 mod follow;
 mod groups;
+mod inherited;
 mod limits;
 mod once;
 mod origin;

@@ -45,7 +45,7 @@ impl Migration {
         }
         let obstacle = standby.consumers.obstacle.clone();
         let transaction = obstacle.iter().filter(|it| !has_positions && it.kind == ProblemKind::Transaction);
-        for problem in standby.orphans.iter().chain(transaction) {
+        for problem in standby.orphans.iter().chain(transaction).chain(standby.consumers.risks()) {
             self.report(Event::Warning(problem.message.clone()));
         }
         let mut summary = standby.into_summary();

@@ -4,6 +4,7 @@
 //! endpoint, and its dead letter topic is in import mode, which rejects dead letters.
 
 mod source;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 

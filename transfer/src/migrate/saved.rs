@@ -20,6 +20,8 @@ pub(super) const USERS: &str = "caudal.migrate.users";
 pub(super) struct SavedStatus {
     /// The copy has at least the records that the source had at this time.
     pub(super) complete_ms: Option<i64>,
+    /// A checkpoint has been copied, so no offset that release 0.3.0 copied is still ahead of the records.
+    pub(super) has_checkpoint: bool,
     /// The topic's most serious problem.
     pub(super) problem: Option<Problem>,
     /// In the first topic of a migration, the problems that belong to no copy.
@@ -31,7 +33,7 @@ impl SavedStatus {
     fn differs_from(&self, other: &SavedStatus) -> bool {
         let summary = |status: &SavedStatus| {
             let cause = status.problem.clone().filter(|problem| problem.kind != ProblemKind::Behind);
-            (status.complete_ms.is_some(), status.problem.is_some(), cause)
+            (status.complete_ms.is_some(), status.has_checkpoint, status.problem.is_some(), cause)
         };
         summary(self) != summary(other) || self.others != other.others
     }
@@ -69,6 +71,7 @@ pub(super) async fn save(
         let inherited = before.problem.as_ref().filter(|_| complete_ms.is_none());
         let status = SavedStatus {
             complete_ms: complete_ms.or(before.complete_ms),
+            has_checkpoint: before.has_checkpoint || progress.positions_ms.is_some(),
             problem: own.get(topic).copied().or(inherited).cloned(),
             others: bounded(std::mem::take(&mut others)),
         };

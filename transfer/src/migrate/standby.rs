@@ -122,7 +122,9 @@ impl Standby {
         ] {
             problems.extend(errors.iter().map(|error| Problem::new(kind, error)));
         }
+        problems.extend(self.consumers.risks().cloned());
         problems.sort();
+        problems.dedup();
         Progress { positions_ms: self.consumers.copied_ms, ..progress }
     }
 

@@ -58,6 +58,18 @@ impl SourceQueues {
         self.selected.retain(|_, it| !topics(&it.queue).into_iter().any(&is_omitted));
     }
 
+    /// Leaves alone the queues that are new in `later`, or have new topics there. Their copies already have a safe position.
+    pub(in crate::migrate) fn yield_to(&mut self, later: &SourceQueues) {
+        for (name, new) in &later.selected {
+            if !self.selected.get(name).is_some_and(|old| {
+                old.origin == new.origin && topics(&new.queue).is_subset(&topics(&old.queue))
+            }) {
+                self.selected.remove(name);
+                self.origins.insert(name.clone(), new.origin.clone());
+            }
+        }
+    }
+
     /// A queue that has leased records, or has changed since `earlier`.
     pub(in crate::migrate) fn active_since(&self, earlier: &SourceQueues) -> Option<&String> {
         let active =
@@ -68,7 +80,7 @@ impl SourceQueues {
 
 impl SourceQueue {
     /// `None` if the queue has been deleted meanwhile.
-    async fn read(
+    pub(super) async fn read(
         admin: Admin,
         name: String,
         origin: String,
