@@ -9,6 +9,7 @@ mod positions;
 mod queues;
 mod storage;
 mod users;
+mod warnings;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -155,6 +156,7 @@ impl Directory {
                 "positions",
                 "warnings",
                 "high_watermarks",
+                "log_starts",
                 "committed_ms",
                 "push_url_omitted",
             ];

@@ -68,13 +68,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         full: args.full,
         groups: !args.no_groups,
         wait: args.wait,
-        now_ms: clock::wall_ms(),
+        clock: clock::wall_ms,
     };
     let records = Arc::new(AtomicU64::new(0));
     let progress = Progress::start(context, "copied", Arc::clone(&records));
     let Created { manifest, warnings } = backup::create(&client, &location, &options, &records).await?;
     drop(progress);
-    warn(context, &warnings);
+    warn(&warnings);
     let (run, copied_records) = (Run::of(&manifest), records.load(Ordering::Relaxed));
     if context.json {
         return context.print_json(&Document { run: &run, copied_records, warnings: &warnings });

@@ -39,6 +39,7 @@ pub(super) struct Run {
     queues: usize,
     users: Option<usize>,
     bytes: u64,
+    incomplete: bool,
 }
 
 impl Run {
@@ -52,6 +53,7 @@ impl Run {
             queues: manifest.queues(),
             users: manifest.users(),
             bytes: manifest.bytes(),
+            incomplete: manifest.is_incomplete(),
         }
     }
 }
@@ -80,7 +82,7 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
 }
 
 pub(super) fn table(runs: &[Run]) -> Table {
-    let mut table = Table::new(&["run", "time", "topics", "groups", "queues", "users", "size"])
+    let mut table = Table::new(&["run", "time", "topics", "groups", "queues", "users", "size", "note"])
         .right(&[0, 2, 3, 4, 5, 6]);
     for run in runs {
         table.row([
@@ -91,6 +93,7 @@ pub(super) fn table(runs: &[Run]) -> Table {
             run.queues.to_string(),
             run.users.map_or("-".to_owned(), |users| users.to_string()),
             show_size(run.bytes),
+            if run.incomplete { "incomplete" } else { "-" }.to_owned(),
         ]);
     }
     table

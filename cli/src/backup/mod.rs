@@ -112,8 +112,9 @@ impl From<Error> for Failure {
     }
 }
 
-fn warn(context: &Context, warnings: &[String]) {
+/// Prints even with `--quiet`, because a scheduled job must not hide what it has left out.
+fn warn(warnings: &[String]) {
     for warning in warnings {
-        context.note(&format!("warning: {warning}"));
+        crate::context::tell(&format!("warning: {warning}"));
     }
 }

@@ -50,6 +50,9 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
         dry_run: args.dry_run,
     };
     let pruned = backup::prune(&super::locate(context, &args.directory)?, &options)?;
+    let last_copy =
+        |name: &String| format!("no kept run has topic {name:?}, so pruning removes its only copy");
+    super::warn(&Vec::from_iter(pruned.removed_topics.iter().map(last_copy)));
     if context.json {
         return context.print_json(&Document { dry_run: args.dry_run, pruned: &pruned });
     }

@@ -12,11 +12,11 @@ use serde::Serialize;
 use super::{Selection, warn};
 use crate::bench::Progress;
 use crate::confirm::confirm;
-use crate::context::{Context, tell};
+use crate::context::Context;
 use crate::counted::counted;
 use crate::failure::Failure;
 use crate::table::Table;
-use crate::values::{Time, show_size};
+use crate::values::{Time, show_size, show_time};
 use crate::{clock, glob};
 
 const EXAMPLES: &str = "Examples:
@@ -84,6 +84,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let history = History::read(&backup, args.run, until)?;
     let options = RestoreOptions {
         topics: topics(&backup, &history, &args)?,
+        all_topics: args.selection.topics.is_empty(),
         replicas: args.replicas,
         queues: match (args.no_queues, args.selection.topics.is_empty()) {
             (true, _) => Queues::None,
@@ -96,11 +97,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     };
     let client = context.connect().await?;
     let restore = Restore::plan(&client, &backup, &history, &options).await?;
-    let (summary, records) = (restore.summary(), Arc::new(AtomicU64::new(0)));
-    warn(context, &summary.warnings);
-    if context.quiet {
-        restore.revived().iter().for_each(|warning| tell(&format!("warning: {warning}")));
-    }
+    let (summary, records) = (&mut restore.summary().clone(), Arc::new(AtomicU64::new(0)));
+    summary.warnings.extend(coverage(&backup, &history, &args.selection));
+    warn(&summary.warnings);
     if !args.dry_run {
         // Scripts get only the warnings.
         if !restore.revived().is_empty() && io::stdin().is_terminal() && io::stderr().is_terminal() {
@@ -131,6 +130,26 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         ),
     });
     Ok(())
+}
+
+/// Warnings about the time and the topics that the chosen runs do not cover.
+fn coverage(backup: &Backup, history: &History, selection: &Selection) -> Vec<String> {
+    let mut warnings = Vec::from_iter(history.first_run_if_later().map(|first| {
+        format!("that time is before the oldest run: run {} began at {}", first.run, show_time(first.time_ms))
+    }));
+    if selection.topics.is_empty() || selection.topics.iter().any(|pattern| pattern.contains(['*', '?'])) {
+        for (name, run) in history.omitted(backup) {
+            let any = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, &name));
+            if (any(&selection.topics) || (selection.topics.is_empty() && name != AUDIT_TOPIC))
+                && !any(&selection.exclude)
+            {
+                warnings.push(format!(
+                    "topic {name:?} is not restored: pass --run {run}, the last run that has it"
+                ));
+            }
+        }
+    }
+    warnings
 }
 
 /// The selected topics, with their new names.

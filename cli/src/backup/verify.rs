@@ -59,7 +59,8 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::refused(format!(
-        "{} is damaged: replace these files from another copy, or create a backup in a new directory",
+        "{} is damaged: replace these files from another copy, or delete them and run `caudal backup create`, \
+         which copies again what the cluster still has",
         args.directory.display()
     )))
 }

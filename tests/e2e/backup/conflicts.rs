@@ -101,6 +101,9 @@ async fn a_run_during_an_unfinished_restore_does_not_save_the_partial_topic() {
     let intact = std::fs::read(&data).unwrap();
     std::fs::write(&data, vec![0; intact.len()]).unwrap();
     site.fails(&format!("backup restore {backup}"), "the restore is unfinished");
+    let (copy, time) = (format!("backup restore {backup} -t t --as copy --until"), site.now_ms().await);
+    site.fails(&format!("{copy} {time}"), "the restore is unfinished");
+    site.fails(&format!("{copy} now"), &format!("resume it with --run 1 --until {time},"));
     std::fs::write(&data, intact).unwrap();
 
     assert!(site.warnings(&format!("backup create {}", Directory::new())).contains(r#""t" is left out"#));
@@ -110,6 +113,6 @@ async fn a_run_during_an_unfinished_restore_does_not_save_the_partial_topic() {
     assert_eq!(target.offsets("g")[0].2, 10);
     assert_eq!(target.client().await.admin().describe_queue("jobs").await.unwrap().lag, Some(20));
 
-    site.fails(&format!("backup restore {backup} --topic t"), "run=1");
+    site.fails(&format!("backup restore {backup} --topic t"), "resume it with --run 1,");
     site.ok(&format!("backup restore {backup} --run 1"));
 }

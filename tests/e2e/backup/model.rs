@@ -2,6 +2,8 @@
 //!
 //! `CAUDAL_BACKUP_SEEDS=FIRST..LAST` runs other seeds.
 
+#![expect(clippy::print_stdout, reason = "a failed test shows its operations")]
+
 mod expected;
 mod operations;
 

@@ -1,5 +1,10 @@
 //! `--until` restores what a topic was at a time, from the runs that hold it.
 
+use std::sync::{Arc, OnceLock};
+
+use caudal_harness::broker_bin::caudal;
+use caudal_transfer::backup::{CreateOptions, Location, create};
+
 use super::*;
 
 #[tokio::test]
@@ -94,4 +99,42 @@ async fn later_records_with_earlier_timestamps_are_reported() {
     let restore = format!("backup restore {backup} -t t --as copy --until {time}");
     assert!(site.warnings(&format!("{restore} --dry-run")).contains("--run 2 ignores"));
     assert_eq!(site.json(&format!("{restore} --run 2"))["restored_records"], 0);
+}
+
+#[tokio::test]
+async fn changes_right_after_the_time_of_a_run_are_not_restored_to_that_time() {
+    static CLOCK: OnceLock<(String, i64)> = OnceLock::new();
+    let (site, target, backup) = (Site::start(1, &[]), Site::start(1, &[]), Directory::new());
+    site.ok("topic create t");
+    site.feed("produce t", "a\nb\n");
+    site.ok(&format!("backup create {backup}"));
+    let (expected, time) = (site.everything().await, site.now_ms().await);
+    CLOCK.set((site.cluster.addresses(), time)).unwrap();
+    let clock = || {
+        let (address, time) = CLOCK.get().unwrap();
+        for (line, stdin) in [
+            ("topic trim t --before-offset 2 --yes", ""),
+            ("topic alter t --set retention.ms=1h", ""),
+            ("produce t", "late\n"),
+        ] {
+            let words: Vec<&str> = line.split(' ').chain(["--timeout", "100s"]).collect();
+            assert!(caudal(address, &words, stdin.as_bytes()).unwrap().status.success());
+        }
+        *time
+    };
+    let topics = vec!["t".to_owned()];
+    let options = CreateOptions {
+        topics,
+        users: false,
+        credentials: false,
+        full: false,
+        groups: true,
+        wait: PATIENCE,
+        clock,
+    };
+    create(&site.client().await, &Location::directory(backup.path()), &options, &Arc::default())
+        .await
+        .unwrap();
+    target.ok(&format!("backup restore {backup} --until {time}"));
+    assert_eq!(target.everything().await, expected);
 }

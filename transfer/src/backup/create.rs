@@ -38,8 +38,8 @@ pub struct CreateOptions {
     pub groups: bool,
     /// How long transactions that are open at the beginning may take.
     pub wait: Duration,
-    /// The current time, in milliseconds since the epoch.
-    pub now_ms: i64,
+    /// Returns the current time, in milliseconds since the epoch.
+    pub clock: fn() -> i64,
 }
 
 /// A complete run.
@@ -84,7 +84,7 @@ pub async fn create(
     };
     let mut manifest = Manifest {
         run: previous.as_ref().map_or(1, |manifest| manifest.run + 1),
-        time_ms: options.now_ms,
+        time_ms: 0,
         cluster_id,
         defaults: BTreeMap::new(),
         topics: Vec::new(),
@@ -97,13 +97,9 @@ pub async fn create(
     let sources = read_sources(client, options, &mut manifest).await?;
     let (restoring, mut sources): (Vec<_>, Vec<_>) =
         sources.into_iter().partition(|it| it.import_source.starts_with(SOURCE_PREFIX));
-    for Source { entry, import_source, .. } in sources.iter().filter(|it| !it.import_source.is_empty()) {
-        let name = &entry.name;
-        manifest
-            .warnings
-            .push(format!("topic {name:?} has only the records imported so far from {import_source}"));
-    }
-    add_high_watermarks(&admin, &mut sources).await?;
+    add_bounds(&admin, &mut sources).await?;
+    // A restore to any later time relies on all that was read, however long that or the lock has taken.
+    manifest.time_ms = (options.clock)();
     let open = OpenTransactions::list(&admin).await;
 
     let (waiting, waits) = watch::channel(true);
@@ -114,6 +110,7 @@ pub async fn create(
         std::future::pending().await
     };
     let (topics, mut warnings) = tokio::select! { copied = copy => copied?, never = end_wait => never };
+    manifest.all_topics &= topics.len() + restoring.len() == options.topics.len();
     manifest.topics = topics;
     let blocked = Blocked::all(&manifest);
     if !blocked.is_empty() {
@@ -131,7 +128,7 @@ pub async fn create(
         manifest.queues.values_mut().for_each(queues::Queue::omit_push_url);
     }
     backup.commit(&manifest, passwords.as_deref())?;
-    warnings.extend_from_slice(&manifest.warnings);
+    warnings.extend(manifest.warnings.iter().map(|warning| warning.text.clone()));
     Ok(Created { manifest, warnings })
 }
 
@@ -149,11 +146,20 @@ async fn read_sources(
     if options.groups {
         let failed = |cause| Error::Groups { cause };
         offsets = with_retries(client, || groups::export(&admin)).await.map_err(failed)?;
-        (manifest.queues, manifest.warnings) =
+        let (queues, warnings) =
             with_retries(client, || queues::export(&admin, &ids)).await.map_err(failed)?;
+        manifest.queues = queues;
+        warnings.into_iter().for_each(|text| manifest.warn(None, text));
     }
     let mut sources = describe(&admin, &options.topics, &mut manifest.defaults).await?;
-    for Source { id, entry, partitions, .. } in &mut sources {
+    for Source { id, entry, partitions, import_source } in &mut sources {
+        if !import_source.is_empty() && !import_source.starts_with(SOURCE_PREFIX) {
+            let name = &entry.name;
+            manifest.warn(
+                Some(name),
+                format!("topic {name:?} has only the records imported so far from {import_source}"),
+            );
+        }
         entry.groups = offsets.remove(id).unwrap_or_default();
         for offsets in entry.groups.values_mut() {
             offsets.retain(|partition, _| partitions.binary_search(partition).is_ok());
@@ -169,8 +175,7 @@ fn keep_previous(manifest: &mut Manifest, previous: Option<&Manifest>, partial: 
     let Some((previous, topic)) = found else {
         manifest.all_topics = false;
         return manifest
-            .warnings
-            .push(format!("topic {name:?} is left out, because its restore is unfinished"));
+            .warn(Some(name), format!("topic {name:?} is left out, because its restore is unfinished"));
     };
     let mut topic = topic.clone();
     match manifest.positions {
@@ -179,9 +184,10 @@ fn keep_previous(manifest: &mut Manifest, previous: Option<&Manifest>, partial: 
     }
     manifest.topics.push(topic);
     let run = previous.run;
-    manifest
-        .warnings
-        .push(format!("topic {name:?} is kept as in run {run}, because its restore is unfinished"));
+    manifest.warn(
+        Some(name),
+        format!("topic {name:?} is kept as in run {run}, because its restore is unfinished"),
+    );
 }
 
 /// `None` if a topic or a group has been deleted since it was listed.
@@ -225,6 +231,7 @@ async fn describe(
                 settings,
                 partitions: Vec::new(),
                 high_watermarks: Vec::new(),
+                log_starts: Vec::new(),
                 groups: BTreeMap::new(),
             };
             let partitions = (0..).take(topic.partitions.len()).collect();
@@ -235,15 +242,18 @@ async fn describe(
 }
 
 /// A deleted topic gets zeros here, and is left out when it is fetched.
-async fn add_high_watermarks(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> {
+async fn add_bounds(admin: &Admin, sources: &mut [Source]) -> Result<(), Error> {
     for Source { entry, partitions, .. } in sources {
-        let ends = &mut entry.high_watermarks;
-        let listed = unless_deleted(admin.list_offsets(&entry.name, partitions, OffsetSpec::End).await)?;
-        for (partition, end) in listed.into_iter().flatten() {
-            let failed = |cause| Error::Fetch { topic: entry.name.clone(), partition, cause };
-            ends.push(unless_deleted(end).map_err(failed)?.and_then(|end| end.offset).unwrap_or(0));
+        for (spec, offsets) in
+            [(OffsetSpec::Start, &mut entry.log_starts), (OffsetSpec::End, &mut entry.high_watermarks)]
+        {
+            let listed = unless_deleted(admin.list_offsets(&entry.name, partitions, spec).await)?;
+            for (partition, found) in listed.into_iter().flatten() {
+                let failed = |cause| Error::Fetch { topic: entry.name.clone(), partition, cause };
+                offsets.push(unless_deleted(found).map_err(failed)?.and_then(|it| it.offset).unwrap_or(0));
+            }
+            offsets.resize(partitions.len(), 0);
         }
-        ends.resize(partitions.len(), 0);
     }
     Ok(())
 }

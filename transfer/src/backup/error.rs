@@ -80,10 +80,10 @@ pub enum Error {
     )]
     OtherStart { topic: String },
     #[error(
-        "topic {topic:?} holds an unfinished import of {theirs}, not of {ours}: resume it with the same --run and \
-         --until, or delete the topic"
+        "topic {topic:?} holds an unfinished import of {theirs}, not of {ours}: resume it with {resume}, \
+         or delete the topic"
     )]
-    OtherImport { topic: String, theirs: String, ours: String },
+    OtherImport { topic: String, resume: String, theirs: String, ours: String },
 }
 
 /// What is wrong with a file or a directory of a backup.

@@ -62,7 +62,9 @@ impl Extent {
             let first = files.first().unwrap_or(entry.start);
             match extent.files.last() {
                 None => {
-                    extent.start = first.max(before.map_or(0, |(_, entry)| entry.start));
+                    let start = before.map_or(0, |(version, _)| log_start(version, index, until));
+                    extent.warnings.extend(before.and_then(|(version, _)| trimmed(version, start, first)));
+                    extent.start = first.max(start);
                     extent.end = extent.start;
                 }
                 Some(previous) if previous.copy != entry.copy => {
@@ -73,11 +75,9 @@ impl Extent {
             }
             files.list.retain(|file| file.end > extent.end);
             if let Some(until) = until {
-                let evidence = Evidence {
-                    began_ms: version.run.time_ms,
-                    ended_by_ms: runs.get(at + 1).map_or(until.now_ms, |(next, _)| next.run.time_ms),
-                    high_watermark: high_watermark(version),
-                };
+                let ended_by_ms = runs.get(at + 1).map_or(until.now_ms, |(next, _)| next.run.time_ms);
+                let (began_ms, high_watermark) = (version.run.time_ms, high_watermark(version));
+                let evidence = Evidence { began_ms, ended_by_ms, high_watermark };
                 search(&files, extent.end.max(certain_to), &evidence, &mut boundary)?;
             }
             extent.files.push(files);
@@ -96,6 +96,20 @@ impl Extent {
     pub(super) fn bytes(&self) -> u64 {
         self.files.iter().flat_map(|files| &files.list).map(|file| file.bytes).sum()
     }
+}
+
+/// The log start after a run, or for a point in time the one at its beginning.
+fn log_start(version: &Version, partition: usize, until: Option<Until>) -> i64 {
+    let topic = version.topic();
+    until.and(topic.log_starts.get(partition).copied()).unwrap_or(topic.partitions[partition].start)
+}
+
+/// Reports a copy that begins at `first` instead of the log start.
+fn trimmed(version: &Version, start: i64, first: i64) -> Option<String> {
+    let (last, run) = (first - 1, version.run.run);
+    (start < first).then(|| {
+        format!("offsets {start} to {last} were deleted after run {run} began, and are missing; try an earlier --run")
+    })
 }
 
 /// What may be missing between a copy that ends at `end` and the next one, which begins at `first`.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Error;
 use super::directory::Backup;
+use super::limits::OMITTED_RUNS;
 use super::manifest::{Manifest, Topic};
 
 /// The point in time to which topics are restored. Both values are milliseconds since the epoch.
@@ -42,7 +43,7 @@ pub struct History {
     /// By name and id, the oldest first. Only the first version of an id can be from before the time.
     topics: BTreeMap<String, BTreeMap<String, Vec<Version>>>,
     names: BTreeSet<String>,
-    pub(super) warnings: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl History {
@@ -79,7 +80,6 @@ impl History {
         history
             .names
             .extend([&base, &next, &latest].iter().flat_map(|run| &run.topics).map(|it| it.name.clone()));
-        history.warnings.extend(base.warnings.iter().map(|warning| format!("run {}: {warning}", base.run)));
         Ok(history)
     }
 
@@ -91,6 +91,32 @@ impl History {
     /// The names of the topics that can be restored.
     pub fn topic_names(&self) -> Vec<String> {
         self.names.iter().cloned().collect()
+    }
+
+    /// The oldest run, if even that one began after the time.
+    pub fn first_run_if_later(&self) -> Option<&Manifest> {
+        Some(&*self.base).filter(|run| self.is_later(run))
+    }
+
+    /// The topics that only earlier runs have, and that may still have existed, with the last run that has each.
+    pub fn omitted(&self, backup: &Backup) -> BTreeMap<String, u64> {
+        let runs = backup.runs().unwrap_or_default().into_iter().rev().filter(|run| *run < self.base.run);
+        let mut earlier = runs.take(OMITTED_RUNS).filter_map(|run| backup.manifest(Some(run)).ok());
+        let (mut omitted, mut has_all) = (BTreeMap::new(), self.base.all_topics);
+        while !has_all && let Some(manifest) = earlier.next() {
+            for topic in manifest.topics.iter().filter(|topic| !self.names.contains(&topic.name)) {
+                omitted.entry(topic.name.clone()).or_insert(manifest.run);
+            }
+            has_all = manifest.all_topics;
+        }
+        omitted
+    }
+
+    /// The warnings that concern these topics. With all topics, that includes those about topics that a run lacks.
+    pub(super) fn warnings(&self, selected: &BTreeMap<String, String>, is_all: bool) -> Vec<String> {
+        let concerns = |name: &String| selected.contains_key(name) || (is_all && !self.names.contains(name));
+        let stored = self.base.warnings.iter().filter(|it| it.topic.as_ref().is_none_or(concerns));
+        stored.map(|it| format!("run {}: {}", self.base.run, it.text)).chain(self.warnings.clone()).collect()
     }
 
     /// Whether a run began after the time.

@@ -42,6 +42,9 @@ pub(super) const LOOKAHEAD_RECORDS: u32 = 10_000;
 /// Concurrent producers interleave their timestamps by this much, which needs no warning.
 pub(super) const DISORDER_MS: i64 = 1_000;
 
+/// Earlier runs that a restore searches for topics which its own run has left out. Each costs a read of its manifest.
+pub(super) const OMITTED_RUNS: usize = 100;
+
 /// The pause before a request is repeated.
 pub(super) const POLL: Duration = Duration::from_millis(20);
 

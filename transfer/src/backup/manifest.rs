@@ -21,7 +21,7 @@ pub(super) const FORMAT: u32 = 1;
 pub struct Manifest {
     /// The runs of a directory are numbered from 1.
     pub run: u64,
-    /// When the run began, in milliseconds since the epoch.
+    /// When the run had read the positions, topics and ends and began to copy, in milliseconds since the epoch.
     pub time_ms: i64,
     /// The cluster that was backed up.
     pub cluster_id: String,
@@ -41,7 +41,14 @@ pub struct Manifest {
     pub(super) positions: Positions,
     /// What the run lacks. A restore repeats these.
     #[serde(default)]
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<Warning>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Warning {
+    /// `None` if it can concern any topic.
+    pub(super) topic: Option<String>,
+    pub(super) text: String,
 }
 
 /// A topic in a run.
@@ -62,6 +69,9 @@ pub struct Topic {
     /// By partition, read after the positions at the beginning of the run. Empty in the runs of release 0.3.
     #[serde(default)]
     pub(super) high_watermarks: Vec<i64>,
+    /// Likewise the log start offsets. A trim during the run raises only those in `partitions`.
+    #[serde(default)]
+    pub(super) log_starts: Vec<i64>,
     pub(super) groups: Groups,
 }
 
@@ -123,6 +133,15 @@ impl Manifest {
     /// The number of users; `None` if the run has no users and ACLs.
     pub fn users(&self) -> Option<usize> {
         self.access.as_ref().map(|access| access.users.len())
+    }
+
+    /// Whether it is known to lack records or positions of its topics.
+    pub fn is_incomplete(&self) -> bool {
+        !self.warnings.is_empty()
+    }
+
+    pub(super) fn warn(&mut self, topic: Option<&str>, text: String) {
+        self.warnings.push(Warning { topic: topic.map(str::to_owned), text });
     }
 
     pub(super) fn by_id(&self) -> BTreeMap<&str, &Topic> {

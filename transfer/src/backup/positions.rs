@@ -3,13 +3,13 @@
 //! Any consumer may have written its results to any partition. So positions are valid only together with all records up to
 //! the high watermarks that were read after them. If an open transaction withholds some of those, a run stores older positions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::Error;
 use super::directory::Backup;
-use super::manifest::{GroupOffset, Groups, Manifest};
+use super::manifest::{GroupOffset, Groups, Manifest, Warning};
 use super::queues::Queue;
 use crate::transactions::OpenTransactions;
 
@@ -65,17 +65,18 @@ impl Blocked {
         blocked
     }
 
-    pub(super) fn warning(&self, open: &OpenTransactions) -> String {
+    pub(super) fn warning(&self, open: &OpenTransactions) -> Warning {
         let Blocked { topic, partition, end, .. } = self;
         let ids: Vec<String> = open.ids(topic, *partition).iter().map(|id| format!("{id:?}")).collect();
         let which = match ids.is_empty() {
             true => "it has ended since, or this user may not describe it".to_owned(),
             false => format!("transactional id {}", ids.join(", ")),
         };
-        format!(
+        let text = format!(
             "partition {partition} of topic {topic:?}: the backup ends at offset {end}, where an open transaction \
              begins ({which})"
-        )
+        );
+        Warning { topic: Some(topic.clone()), text }
     }
 }
 
@@ -142,8 +143,10 @@ pub(super) fn hold_back(
     let from = covered.and_then(|snapshot| snapshot.run);
     manifest.positions = Positions::HeldBack { from, pending };
     let which = from.map_or("the log start".to_owned(), |run| format!("those of run {run}"));
-    manifest.warnings.push(format!(
-        "open transactions hold the positions of groups and queues back at {which}, so restored consumers receive \
+    let ids: BTreeSet<&str> = blocked.iter().flat_map(|it| open.ids(&it.topic, it.partition)).collect();
+    let ids = Vec::from_iter(ids.iter().map(|id| format!(" {id:?}"))).join(",");
+    manifest.warn(None, format!(
+        "open transactions{ids} hold the positions of groups and queues back at {which}, so restored consumers receive \
          later records again; see `caudal transaction list`, or increase --wait"
     ));
     Ok(())

@@ -33,6 +33,8 @@ pub struct Pruned {
     pub removed_runs: Vec<u64>,
     /// The runs that remain.
     pub kept_runs: Vec<u64>,
+    /// The names of the topics that only the removed runs have.
+    pub removed_topics: BTreeSet<String>,
     /// The number of deleted files.
     pub files: u64,
     /// Their size.
@@ -72,8 +74,15 @@ impl Plan<'_> {
     fn new<'a>(backup: &'a Backup, options: &PruneOptions) -> Result<Plan<'a>, Error> {
         let mut removed_runs = backup.runs()?;
         let kept_runs = removed_runs.split_off(expired(backup, &removed_runs, options)?);
-        let (needed, first_kept) = (needed(backup, &kept_runs)?, kept_runs[0]);
-        let pruned = Pruned { removed_runs, kept_runs, ..Pruned::default() };
+        let mut removed_topics = BTreeSet::new();
+        for run in &removed_runs {
+            match backup.manifest(Some(*run)) {
+                Err(Error::Damaged { .. }) => {}
+                manifest => removed_topics.extend(manifest?.topics.into_iter().map(|topic| topic.name)),
+            }
+        }
+        let (needed, first_kept) = (needed(backup, &kept_runs, &mut removed_topics)?, kept_runs[0]);
+        let pruned = Pruned { removed_runs, kept_runs, removed_topics, ..Pruned::default() };
         let mut plan = Plan {
             root: backup.root(),
             manifests: Vec::new(),
@@ -171,12 +180,18 @@ fn expired(backup: &Backup, runs: &[u64], options: &PruneOptions) -> Result<usiz
 }
 
 /// For each copy of these runs, its latest entry with the lowest start of any. That covers the files of all its entries.
-fn needed(backup: &Backup, runs: &[u64]) -> Result<BTreeMap<CopyId, Partition>, Error> {
+/// Takes their topics out of `unneeded`.
+fn needed(
+    backup: &Backup,
+    runs: &[u64],
+    unneeded: &mut BTreeSet<String>,
+) -> Result<BTreeMap<CopyId, Partition>, Error> {
     let mut needed = BTreeMap::new();
     for run in runs {
         let manifest = backup.manifest(Some(*run))?;
         backup.passwords(&manifest)?;
         for topic in &manifest.topics {
+            unneeded.remove(&topic.name);
             for (partition, entry) in topic.partitions.iter().enumerate() {
                 let known =
                     needed.entry((format!("{DATA}/{}/{partition}", topic.id), entry.copy)).or_insert(*entry);

@@ -42,6 +42,8 @@ pub enum Queues {
 pub struct RestoreOptions {
     /// The topics: for each name in the backup, its name in the cluster.
     pub topics: BTreeMap<String, String>,
+    /// Whether the user asked for all topics, rather than naming some.
+    pub all_topics: bool,
     /// The replication factor; by default the original one, as far as the cluster has brokers.
     pub replicas: Option<i32>,
     /// Which queues to restore.
@@ -125,7 +127,8 @@ impl<'a> Restore<'a> {
     ) -> Result<Restore<'a>, Error> {
         let (admin, latest) = (client.admin(), &history.latest);
         let cluster = admin.describe_cluster().await?;
-        let (mut specs, mut topics, mut warnings) = (Vec::new(), BTreeMap::new(), history.warnings.clone());
+        let (mut specs, mut topics, mut warnings) =
+            (Vec::new(), BTreeMap::new(), history.warnings(&options.topics, options.all_topics));
         for (original, name) in &options.topics {
             let unfinished = match import::state(client, name).await? {
                 TargetState::Missing => None,
@@ -147,7 +150,12 @@ impl<'a> Restore<'a> {
                 config: state.topic().settings.clone(),
             };
             if let Some(theirs) = unfinished.filter(|source| *source != spec.source) {
-                return Err(Error::OtherImport { topic: spec.name, theirs, ours: spec.source });
+                return Err(Error::OtherImport {
+                    topic: spec.name,
+                    resume: resume(&theirs),
+                    theirs,
+                    ours: spec.source,
+                });
             }
             fit(&mut spec, state.topic().replicas, cluster.brokers.len(), &mut warnings);
             validate(client, &spec).await?;
@@ -261,6 +269,14 @@ impl<'a> Restore<'a> {
 fn source(history: &History, state: &TopicState) -> String {
     let until = history.until.map(|it| format!(",until={}", it.time_ms)).unwrap_or_default();
     format!("{SOURCE_PREFIX}{},run={}{until}", state.topic().id, history.run())
+}
+
+/// How the import with this `import.source` is resumed.
+fn resume(source: &str) -> String {
+    match source.strip_prefix(SOURCE_PREFIX).and_then(|rest| rest.split_once(",run=")) {
+        Some((_, flags)) => format!("--run {}", flags.replace(",until=", " --until ")),
+        None => "the command that began it".to_owned(),
+    }
 }
 
 /// Asks the cluster whether it accepts the topic's name, replication factor and settings.

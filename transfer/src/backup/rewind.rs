@@ -52,6 +52,13 @@ impl TopicState {
             [versions, ..] => {
                 let state = TopicState::read(backup, history, versions).await?;
                 warnings.extend(uncertainty(history, versions).map(|text| format!("topic {name:?}: {text}")));
+                if history.is_later(&versions[0].run)
+                    && state.partitions.iter().all(|it| it.newest_ms.is_none())
+                {
+                    warnings.push(format!(
+                        "topic {name:?} is restored empty: the backup begins with no record that old"
+                    ));
+                }
                 state
             }
         };
