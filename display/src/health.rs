@@ -14,18 +14,32 @@ pub struct Problem {
     pub subject: String,
     /// The problem and its effect.
     pub text: String,
+    #[serde(skip)]
+    warning: bool,
 }
 
 impl Problem {
     /// Whether it does no harm yet. A script that waits for a healthy cluster need not wait for such a problem.
     pub fn is_warning(&self) -> bool {
-        matches!(&*self.kind, "disk-nearly-full" | "control-rebuilt" | "oidc-keys")
+        self.warning || matches!(&*self.kind, "disk-nearly-full" | "control-rebuilt" | "oidc-keys")
     }
 }
 
 /// A problem with these fields.
 pub fn problem(kind: &str, subject: String, text: impl Into<String>) -> Problem {
-    Problem { kind: kind.to_owned(), subject, text: text.into() }
+    Problem { kind: kind.to_owned(), subject, text: text.into(), warning: false }
+}
+
+/// A warning with these fields.
+pub fn warning(kind: &str, subject: String, text: impl Into<String>) -> Problem {
+    Problem { warning: true, ..problem(kind, subject, text) }
+}
+
+/// The warnings that brokers reported.
+pub fn reported_warnings(reported: impl IntoIterator<Item = v1::Problem>) -> Vec<Problem> {
+    let mut found = Vec::new();
+    add_reported(&mut found, reported);
+    found.into_iter().map(|one| Problem { warning: true, ..one }).collect()
 }
 
 /// Adds the problems that brokers reported, except known ones: that a replica is closed can also be seen in the partition's
@@ -40,7 +54,7 @@ pub fn add_reported(problems: &mut Vec<Problem>, reported: impl IntoIterator<Ite
             true => format!("node {}", one.node_id),
             false => format!("{} on node {}", one.subject, one.node_id),
         };
-        problems.push(Problem { kind: one.kind, subject, text: one.text });
+        problems.push(problem(&one.kind, subject, one.text));
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::ShardId;
+use caudal_broker_base::usage::Usage;
 use caudal_broker_runtime::clock::Clock;
 use caudal_broker_runtime::lifecycle::{Lifecycle, Phase};
 use caudal_broker_runtime::meters::ShardMeter;
@@ -76,6 +77,11 @@ impl RequestContext {
             describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
             ..self.clone()
         }
+    }
+
+    /// Reports a listener's shared budgets in the metrics and in health checks. `source` must not own a context.
+    pub fn report_usage(&self, source: impl Fn() -> Vec<Usage> + Send + 'static) {
+        self.views.usage.register(move |_| source());
     }
 
     /// This broker's id; 0 until it is registered.

@@ -281,6 +281,9 @@ pub const PARTITIONS_TOLD_MAX: usize = 200_000;
 /// An answer that describes more partitions waits until its client has read enough of its other answers.
 pub const PARTITIONS_TOLD_UNCOUNTED: usize = 2_000;
 
+/// How long a health check waits for the shards' budgets. A stalled broker must still report its problems in time.
+pub const USAGE_WAIT_MS: u64 = 500;
+
 /// Problems that a broker reports about itself at a time.
 pub const PROBLEMS_TOLD_MAX: usize = 1000;
 

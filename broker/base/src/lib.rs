@@ -8,3 +8,4 @@ pub mod nearest;
 pub mod refusal;
 pub mod rights;
 pub mod trusted_time;
+pub mod usage;

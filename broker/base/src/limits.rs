@@ -29,3 +29,6 @@ pub const CLOCK_HEARD_MS: u64 = 5_000;
 
 /// How long a broker's clock must agree with the others again before the broker gets leaderships.
 pub const CLOCK_CALM_MS: u64 = 30_000;
+
+/// Health warns about a shared budget from this usage on. Reserves must begin above it, so that the warning comes first.
+pub const BUDGET_WARNING_PERCENT: u64 = 80;

@@ -1,6 +1,7 @@
 //! Counters of a shard's state machine, for the metrics. No decision depends on them.
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
+use caudal_broker_base::usage::Usage;
 
 use super::Node;
 use super::election_log::Elections;
@@ -27,6 +28,8 @@ pub struct ShardStats {
     pub oldest_transaction_ms: Option<i64>,
     /// Elections since the start.
     pub elections: Elections,
+    /// The shared budgets of the shard and its partitions.
+    pub usage: Vec<Usage>,
 }
 
 /// A partition that this broker leads.

@@ -238,6 +238,19 @@ impl Handle {
         told.await.ok()
     }
 
+    /// The counters of the shards that respond within `wait`. Several that are stuck cost only one wait.
+    pub async fn all_stats(&self, wait: std::time::Duration) -> Vec<ShardStats> {
+        let requests = (0..self.shards()).map(|number| {
+            let handle = self.clone();
+            async move { tokio::time::timeout(wait, handle.stats(ShardId(number))).await.ok().flatten() }
+        });
+        let (mut requests, mut stats) = (requests.collect::<tokio::task::JoinSet<_>>(), Vec::new());
+        while let Some(response) = requests.join_next().await {
+            stats.extend(response.ok().flatten());
+        }
+        stats
+    }
+
     /// How many calls wait in each shard's inbox, in order.
     pub fn waiting(&self) -> impl Iterator<Item = usize> {
         self.inboxes.iter().map(|inbox| inbox.max_capacity() - inbox.capacity())

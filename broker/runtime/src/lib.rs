@@ -53,6 +53,7 @@ pub mod stalls;
 pub mod system_limits;
 pub mod tickets;
 pub mod tls;
+pub mod usage;
 pub mod views;
 pub mod watchdog;
 pub mod watcher;

@@ -25,6 +25,8 @@ pub enum ProblemKind {
     OidcKeys,
     /// A compacted partition cannot be cleaned.
     CleanerStuck,
+    /// A budget that users share is nearly full.
+    BudgetNearlyFull,
 }
 
 impl ProblemKind {
@@ -39,6 +41,7 @@ impl ProblemKind {
         ProblemKind::ControlRebuilt,
         ProblemKind::OidcKeys,
         ProblemKind::CleanerStuck,
+        ProblemKind::BudgetNearlyFull,
     ];
 
     /// Its public name.
@@ -53,7 +56,13 @@ impl ProblemKind {
             ProblemKind::ControlRebuilt => "control-rebuilt",
             ProblemKind::OidcKeys => "oidc-keys",
             ProblemKind::CleanerStuck => "cleaner-stuck",
+            ProblemKind::BudgetNearlyFull => "budget-nearly-full",
         }
+    }
+
+    /// Whether `ListProblems` returns it in `warnings`. The warnings of 0.3.0 stay in `problems`, where clients expect them.
+    pub fn is_warning(self) -> bool {
+        matches!(self, ProblemKind::BudgetNearlyFull)
     }
 }
 
@@ -89,6 +98,18 @@ impl Problems {
                     tracing::info!(subject, "{name}: resolved");
                 }
             }
+        }
+    }
+
+    /// Replaces all problems of a kind with these texts, by subject.
+    pub fn replace(&self, kind: ProblemKind, current: BTreeMap<String, String>) {
+        for old in self.all() {
+            if old.kind == kind && !current.contains_key(&old.subject) {
+                self.note(kind, &old.subject, None);
+            }
+        }
+        for (subject, text) in current {
+            self.note(kind, &subject, Some(text));
         }
     }
 

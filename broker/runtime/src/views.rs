@@ -17,6 +17,7 @@ use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
 use super::problems::Problems;
 use super::scrub::Scrub;
+use super::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
 
 /// Every partition with a replica here, the catalog, and this broker's number.
@@ -25,6 +26,7 @@ pub struct Views {
     pub shards: u32,
     /// Problems of this broker.
     pub problems: Problems,
+    pub usage: UsageSources,
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
     /// The scrub's progress.
@@ -48,6 +50,7 @@ impl Views {
         Views {
             shards,
             problems: Problems::default(),
+            usage: UsageSources::default(),
             isolation: Isolation::default(),
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),

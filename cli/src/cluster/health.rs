@@ -40,7 +40,7 @@ struct Document {
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
     let (mut cluster, mut partitions, mut problems) = look(&admin).await?;
-    if !problems.is_empty() {
+    if !problems.iter().all(Problem::is_warning) {
         // An election or a new replica is no problem: it takes only a moment.
         tokio::time::sleep(BETWEEN_LOOKS).await;
         let before = std::mem::take(&mut problems);
@@ -52,7 +52,7 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
         warnings.extend(admin.format_level().await?.and_then(inactive_level));
     }
     let count = problems.len() as u64;
-    for Problem { kind, subject, text } in warnings.iter().filter(|_| !context.json) {
+    for Problem { kind, subject, text, .. } in warnings.iter().filter(|_| !context.json) {
         context.note(&format!("warning: {kind}: {subject}: {text}"));
     }
     if context.json {
@@ -84,7 +84,7 @@ fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<
          downgrade, run `caudal cluster upgrade`"
     );
     (active < supported && supported >= UPGRADE_LEVEL)
-        .then(|| health::problem("format-level", "cluster".to_owned(), text))
+        .then(|| health::warning("format-level", "cluster".to_owned(), text))
 }
 
 /// Keeps only problems that were also found before. There may be thousands while a large topic gets its leaders.
@@ -106,19 +106,23 @@ async fn look(admin: &Admin) -> Result<(ClusterState, Vec<PartitionState>, Vec<P
     let cluster = admin.cluster_state().await?;
     let partitions = admin.partition_states(None, true).await?;
     let mut problems = problems(&cluster, &partitions);
-    let reported = told(admin).await?.into_iter().map(|one| v1::Problem {
-        node_id: one.node_id,
-        kind: one.kind,
-        subject: one.subject,
-        text: one.text,
-    });
-    health::add_reported(&mut problems, reported);
+    let (reported, warnings) = tokio::join!(told(admin), admin.warnings());
+    health::add_reported(&mut problems, reported?.into_iter().map(to_wire));
+    problems.extend(health::reported_warnings(if_supported(warnings)?.into_iter().map(to_wire)));
     Ok((cluster, partitions, problems))
+}
+
+fn to_wire(one: caudal_client::Problem) -> v1::Problem {
+    v1::Problem { node_id: one.node_id, kind: one.kind, subject: one.subject, text: one.text }
 }
 
 /// The problems that brokers have found on themselves.
 pub(crate) async fn told(admin: &Admin) -> Result<Vec<caudal_client::Problem>, caudal_client::Error> {
-    match admin.problems().await {
+    if_supported(admin.problems().await)
+}
+
+fn if_supported<T>(reported: Result<Vec<T>, caudal_client::Error>) -> Result<Vec<T>, caudal_client::Error> {
+    match reported {
         // A broker of an earlier release does not report problems.
         Err(error) if error.kind() == ErrorKind::Unsupported => Ok(Vec::new()),
         told => told,

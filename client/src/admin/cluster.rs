@@ -103,6 +103,10 @@ pub struct Problem {
     pub text: String,
 }
 
+fn problem(wire::Problem { node_id, kind, subject, text }: wire::Problem) -> Problem {
+    Problem { node_id, kind, subject, text }
+}
+
 /// How much of its disk a broker has read in search of damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -172,13 +176,17 @@ impl Admin {
     /// `Unsupported` if the broker's release does not report problems; or the call failed.
     pub async fn problems(&self) -> Result<Vec<Problem>, Error> {
         let call = self.client().call(methods::LIST_PROBLEMS, wire::ListProblemsRequest { own: false });
-        let problems = call.await?.problems.into_iter().map(|problem| Problem {
-            node_id: problem.node_id,
-            kind: problem.kind,
-            subject: problem.subject,
-            text: problem.text,
-        });
-        Ok(problems.collect())
+        Ok(call.await?.problems.into_iter().map(problem).collect())
+    }
+
+    /// Conditions that need attention but do not make the cluster unhealthy, such as `budget-nearly-full`. Brokers before
+    /// release 0.4.0 report none.
+    ///
+    /// # Errors
+    /// As for [`Admin::problems`].
+    pub async fn warnings(&self) -> Result<Vec<Problem>, Error> {
+        let call = self.client().call(methods::LIST_PROBLEMS, wire::ListProblemsRequest { own: false });
+        Ok(call.await?.warnings.into_iter().map(problem).collect())
     }
 
     /// How far each broker is with reading its disk in search of damage. With `begin`, they start again, unless an earlier

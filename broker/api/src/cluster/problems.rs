@@ -1,10 +1,14 @@
 //! `ListProblems`: problems that this broker reports about itself, and those of the other brokers.
 
+use std::time::Duration;
+
+use caudal_broker_runtime::problems::Problem;
+use caudal_broker_runtime::usage;
 use caudal_proto::{methods, v1};
 
 use crate::RequestContext;
 use crate::errors::{Failed, Refusal};
-use crate::limits::PROBLEMS_TOLD_MAX;
+use crate::limits::{PROBLEMS_TOLD_MAX, USAGE_WAIT_MS};
 
 impl RequestContext {
     /// The problems of this broker, and unless `own` is set, those of the others.
@@ -13,42 +17,53 @@ impl RequestContext {
     /// The caller lacks the permission on the cluster.
     pub async fn list_problems(&self, own: bool) -> Result<v1::ListProblemsResponse, Refusal> {
         self.on_cluster()?;
-        let mut problems = here(self);
+        let stats = self.shards.all_stats(Duration::from_millis(USAGE_WAIT_MS)).await;
+        usage::measure(&self.views, &stats);
+        let mut response = here(self);
         if !own {
-            problems.extend(elsewhere(self).await);
+            let others = elsewhere(self).await;
+            response.problems.extend(others.problems);
+            response.warnings.extend(others.warnings);
         }
-        Ok(v1::ListProblemsResponse { problems })
+        Ok(response)
     }
 }
 
 /// The problems of this broker.
-fn here(context: &RequestContext) -> Vec<v1::Problem> {
+fn here(context: &RequestContext) -> v1::ListProblemsResponse {
     let tell = |kind: &str, subject, text| v1::Problem {
         node_id: context.node(),
         kind: kind.to_owned(),
         subject,
         text,
     };
-    let noted = context.views.problems.all().into_iter();
-    let noted = noted.map(|problem| tell(problem.kind.name(), problem.subject, problem.text));
+    let (warnings, noted): (Vec<_>, Vec<_>) =
+        context.views.problems.all().into_iter().partition(|problem| problem.kind.is_warning());
+    let convert = |problem: Problem| tell(problem.kind.name(), problem.subject, problem.text);
     let closed = context.views.all().into_iter().filter_map(|view| {
         let why = view.state().closed.clone()?;
         Some(tell("closed", view.place(), why.to_string()))
     });
-    noted.chain(closed).take(PROBLEMS_TOLD_MAX).collect()
+    v1::ListProblemsResponse {
+        problems: noted.into_iter().map(convert).chain(closed).take(PROBLEMS_TOLD_MAX).collect(),
+        warnings: warnings.into_iter().map(convert).take(PROBLEMS_TOLD_MAX).collect(),
+    }
 }
 
 /// The problems of all other brokers that are up.
-async fn elsewhere(context: &RequestContext) -> Vec<v1::Problem> {
+async fn elsewhere(context: &RequestContext) -> v1::ListProblemsResponse {
     let (broker, request, mut found) =
-        (context.as_broker(), v1::ListProblemsRequest { own: true }, Vec::new());
+        (context.as_broker(), v1::ListProblemsRequest { own: true }, v1::ListProblemsResponse::default());
     for (node, response) in
         broker.query_others(methods::LIST_PROBLEMS, &request, |it| broker.is_up(it.id)).await
     {
         match response {
-            Ok(response) => found.extend(response.problems),
+            Ok(response) => {
+                found.problems.extend(response.problems);
+                found.warnings.extend(response.warnings);
+            }
             Err(Failed::Here(Refusal::OldBroker { .. })) => {}
-            Err(failed) => found.push(v1::Problem {
+            Err(failed) => found.problems.push(v1::Problem {
                 node_id: node.0,
                 kind: "no-answer".to_owned(),
                 subject: String::new(),
@@ -59,6 +74,8 @@ async fn elsewhere(context: &RequestContext) -> Vec<v1::Problem> {
             }),
         }
     }
-    found.sort_by(|a, b| (a.node_id, &a.kind, &a.subject).cmp(&(b.node_id, &b.kind, &b.subject)));
+    for list in [&mut found.problems, &mut found.warnings] {
+        list.sort_by(|a, b| (a.node_id, &a.kind, &a.subject).cmp(&(b.node_id, &b.kind, &b.subject)));
+    }
     found
 }

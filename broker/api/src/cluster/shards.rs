@@ -2,10 +2,11 @@
 //! does not compile. The calls and their errors are those of [`Handle`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_node::Acks;
+use caudal_broker_node::{Acks, ShardStats};
 use caudal_broker_runtime::handle::{Handle, Pending};
 use caudal_broker_runtime::tickets::Sent;
 use caudal_broker_state::{GroupReply, GroupRequest, TransactionRequest};
@@ -50,6 +51,10 @@ impl Shards {
     /// Every group of a partition: `coordinator::list` leaves out those that its caller may not see.
     pub(crate) async fn list_groups(&self, home: PartitionId) -> Result<GroupReply, Refusal> {
         self.0.group(home, GroupRequest::List).await
+    }
+
+    pub(crate) async fn all_stats(&self, wait: Duration) -> Vec<ShardStats> {
+        self.0.all_stats(wait).await
     }
 
     pub(crate) fn count(&self) -> u32 {

@@ -48,6 +48,8 @@ families! {
     THREADS Gauge "caudal_process_threads" "Threads of the process";
     DISK_SIZE Gauge "caudal_disk_size_bytes" "Size of the file system that holds the data directory";
     DISK_FREE Gauge "caudal_disk_free_bytes" "Space available to the broker on that file system";
+    BUDGET_USED Gauge "caudal_budget_used" "Usage of a budget that users share; the fullest one, if this broker has several";
+    BUDGET_LIMIT Gauge "caudal_budget_limit" "Size of that budget";
     PROBLEMS Gauge "caudal_problems" "Current problems of this broker, by kind; caudal cluster health describes them";
     CLOCK_AHEAD Gauge "caudal_clock_ahead_seconds" "How far a broker's clock is ahead of the time that this broker uses; negative if it is behind";
     SCRUB_READ Counter "caudal_scrub_read_bytes_total" "Bytes of local logs that the scrub has checked for corruption";

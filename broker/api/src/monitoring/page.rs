@@ -6,13 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use caudal_broker_base::ids::ShardId;
 use caudal_broker_node::ShardStats;
 use caudal_broker_runtime::process::{self, DiskReading};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::families as f;
@@ -53,16 +51,7 @@ pub(super) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
     let wait = Duration::from_millis(HTTP_WAIT_MS);
     let (mut stats, mut disk) = (Vec::new(), None);
     if let Some(broker) = state.running() {
-        // All shards are asked at once: several that are stuck cost only one wait.
-        let mut asking: JoinSet<_> = (0..broker.handle.shards())
-            .map(|number| {
-                let handle = broker.handle.clone();
-                async move { timeout(wait, handle.stats(ShardId(number))).await.ok().flatten() }
-            })
-            .collect();
-        while let Some(told) = asking.join_next().await {
-            stats.extend(told.ok().flatten());
-        }
+        stats = broker.handle.all_stats(wait).await;
         let root = broker.root.clone();
         let looked = tokio::task::spawn_blocking(move || process::disk(&root));
         disk = timeout(wait, looked).await.ok().and_then(|looked| looked.ok().flatten());

@@ -25,6 +25,7 @@ pub(super) async fn find(
     let mut problems = health::of_brokers(cluster.control_leader, &cluster.nodes);
     problems.extend(partitions.iter().flat_map(health::of_partition));
     health::add_reported(&mut problems, reported.problems);
+    problems.extend(health::reported_warnings(reported.warnings));
     Ok(problems)
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use caudal_broker_node::{Led, ShardStats};
 use caudal_broker_runtime::problems::ProblemKind;
+use caudal_broker_runtime::usage;
 use caudal_proto::peer::Class;
 
 use super::{Sums, Writer, f, labelled};
@@ -21,6 +22,12 @@ pub(super) fn write(broker: &RunningBroker, stats: &[ShardStats], writer: &mut W
         })
     })?;
     writer.one(&f::CONTROL_LEADER, f64::from(u8::from(views.leads_control())))?;
+    // This updates the warnings, so it precedes the problems.
+    let budgets = usage::measure(views, stats);
+    let used = budgets.iter().map(|usage| (usage.budget.name, usage.used as f64));
+    labelled(writer, &f::BUDGET_USED, "budget", &used.collect())?;
+    let limits = budgets.iter().map(|usage| (usage.budget.name, usage.limit as f64));
+    labelled(writer, &f::BUDGET_LIMIT, "budget", &limits.collect())?;
     problems(broker, writer)?;
     let scrub = views.scrub.progress();
     writer.one(&f::SCRUB_READ, scrub.bytes_ever as f64)?;
