@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use caudal_broker::consensus::voters_to_peer;
-use caudal_broker::ids::{Index, NodeId, PartitionId, ShardId};
+use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId};
 use caudal_broker::log::{
     Disk, Fatal, Fs, Job, Log, LogConfig, MemoryFolder, MetaLog, Reader, Removals, Round, Voters, WrittenEnds,
 };
 use caudal_broker::node::{
-    Effect, Identity, Input, NO_ROOM_FOR_LOG, Now, Options, Probe, Published, Reply, ShardMessage, Ticket,
-    shard_of,
+    Effect, Identity, Input, NO_ROOM_FOR_LOG, Node, Now, Options, Probe, Published, Reply, ShardMessage,
+    Ticket, shard_of,
 };
 use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
@@ -31,14 +31,28 @@ const REMOVAL_STEP_BYTES: u64 = 20_000;
 /// Until a topic's own is known.
 const CONFIG: LogConfig = LogConfig { segment_bytes: 128 * 1024 * 1024, segment_ms: i64::MAX };
 
+/// The settings that differ between simulations.
+#[derive(Clone, Copy)]
+pub(crate) struct Profile {
+    pub(crate) seed: u64,
+    /// Idle partitions rest, as they do on a broker with thousands.
+    pub(crate) rests: bool,
+    pub(crate) shards: u32,
+    pub(crate) snapshot_entries: u64,
+    /// Whether outputs are hashed, which is most of the cost of an idle broker.
+    pub(crate) traced: bool,
+}
+
 /// What readers of the broker know of a partition.
 pub(crate) struct View {
     pub(crate) reader: Reader,
     pub(crate) published: Option<Published>,
+    replica: Option<ReplicaId>,
 }
 
 /// A running broker. It ends with the first error of its disk.
 pub(crate) struct Broker {
+    profile: Profile,
     shards: Vec<Shard>,
     disk: Disk,
     removals: Removals,
@@ -65,6 +79,8 @@ pub(crate) struct Broker {
     /// How many logs each round makes, and removes.
     pub(crate) made: Vec<usize>,
     pub(crate) removed: Vec<usize>,
+    /// The replicas whose open logs it has deleted.
+    pub(crate) deleted: Vec<ReplicaId>,
     /// How many partitions a pass serves.
     pub(crate) turns: usize,
     identity: Identity,
@@ -117,23 +133,24 @@ fn open_meta(fs: &Arc<dyn Fs>, replaced: bool) -> Result<MetaLog, NoStart> {
 }
 
 /// The logs of each shard.
-fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog) -> Vec<Logs> {
-    let mut recovered: Vec<BTreeMap<_, _>> = (0..SHARDS).map(|_| BTreeMap::new()).collect();
+fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog, shards: u32) -> Vec<Logs> {
+    let mut recovered: Vec<BTreeMap<_, _>> = (0..shards).map(|_| BTreeMap::new()).collect();
     for (id, partition) in meta.partitions().iter().filter(|(_, partition)| !partition.removed) {
         let log = Log::open(Arc::clone(fs), &root(), *id, partition, CONFIG);
-        recovered[shard_of(*id, SHARDS).0 as usize].insert(*id, (partition.clone(), log));
+        recovered[shard_of(*id, shards).0 as usize].insert(*id, (partition.clone(), log));
     }
     recovered
 }
 
-fn options(shard: usize, identity: &Identity, seed: u64, rests: bool) -> Options {
+fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
+    let Profile { seed, rests, shards, snapshot_entries, .. } = profile;
     Options {
         shard: ShardId(shard as u32),
-        shards: SHARDS,
+        shards,
         seed,
         identity: identity.clone(),
         defaults: TopicDefaults::default(),
-        snapshot_entries: 6,
+        snapshot_entries,
         resting_from: if rests { 0 } else { usize::MAX },
         group_partitions: GROUP_PARTITIONS,
         replica_limit: Default::default(),
@@ -146,7 +163,7 @@ impl Broker {
     pub(crate) fn start(
         fs: Arc<dyn Fs>,
         (memory, new_id): (Arc<dyn Fs>, impl FnMut() -> u64),
-        (seed, rests): (u64, bool),
+        profile: Profile,
         identity: &Identity,
         replaced: bool,
         now_ms: i64,
@@ -154,7 +171,7 @@ impl Broker {
         fs.create_dir_all(&root())?;
         fs.sync_dir(Path::new("/"))?;
         let mut meta = open_meta(&fs, replaced)?;
-        let mut recovered = open_logs(&fs, &meta);
+        let mut recovered = open_logs(&fs, &meta, profile.shards);
         let mut rebuilt = false;
         if MetaLog::was_alone(&*fs, &root()) {
             let alone = Alone { fs: &fs, root: &root(), identity, logs: &recovered, now_ms };
@@ -179,7 +196,7 @@ impl Broker {
         let shards =
             recovered.into_iter().zip(ends).enumerate().map(|(number, (recovered, written_ends))| {
                 Shard::new(ShardOptions {
-                    node: options(number, identity, seed, rests),
+                    node: options(number, identity, profile),
                     fs: Arc::clone(&fs),
                     root: root(),
                     recovered,
@@ -187,8 +204,13 @@ impl Broker {
                     written_ends,
                 })
             });
-        Ok(Broker {
-            shards: shards.collect(),
+        Ok(Broker { rebuilt, newest_dates, ..Broker::new(profile, identity, shards.collect(), disk) })
+    }
+
+    fn new(profile: Profile, identity: &Identity, shards: Vec<Shard>, disk: Disk) -> Broker {
+        Broker {
+            profile,
+            shards,
             removals: disk.removals(REMOVAL_STEP_BYTES),
             disk,
             rounds: VecDeque::new(),
@@ -209,15 +231,16 @@ impl Broker {
             removed: Vec::new(),
             turns: usize::MAX,
             identity: identity.clone(),
-            rebuilt,
-            newest_dates,
+            deleted: Vec::new(),
+            rebuilt: false,
+            newest_dates: Vec::new(),
             trace: crc32fast::Hasher::new(),
-        })
+        }
     }
 
     /// Hands an input to the shard of a partition.
     pub(crate) fn input(&mut self, now: Now, partition: PartitionId, input: ShardInput) {
-        self.shards[shard_of(partition, SHARDS).0 as usize].handle(now, input);
+        self.shards[shard_of(partition, self.profile.shards).0 as usize].handle(now, input);
     }
 
     /// Hands an input to every shard.
@@ -229,19 +252,27 @@ impl Broker {
 
     /// What a replica here knows of its group, if it takes part.
     pub(crate) fn probe(&self, partition: PartitionId) -> Option<Probe> {
-        self.shards[shard_of(partition, SHARDS).0 as usize].node().probe(partition)
+        self.shards[shard_of(partition, self.profile.shards).0 as usize].node().probe(partition)
     }
 
     /// The voters that a replica here knows of its group, if it takes part.
     pub(crate) fn voters(&self, partition: PartitionId) -> Option<Voters> {
-        self.shards[shard_of(partition, SHARDS).0 as usize].node().voters(partition).map(|(voters, _)| voters)
+        self.shards[shard_of(partition, self.profile.shards).0 as usize]
+            .node()
+            .voters(partition)
+            .map(|(voters, _)| voters)
+    }
+
+    /// The state machine of a partition's shard.
+    pub(crate) fn machine(&self, partition: PartitionId) -> &Node {
+        self.shards[shard_of(partition, self.profile.shards).0 as usize].node()
     }
 
     /// What is wrong with a snapshot for another replica: it names the last change of voters that this one knows, and not
     /// the voters that it left.
     pub(crate) fn misleads(&self, partition: PartitionId, message: &peer::Message) -> Option<String> {
         let told = message.snapshot.as_ref()?;
-        let shard = &self.shards[shard_of(partition, SHARDS).0 as usize];
+        let shard = &self.shards[shard_of(partition, self.profile.shards).0 as usize];
         let (voters, index) = shard.node().voters(partition)?;
         let wrong = index.0 == told.voters_index
             && told.voters.clone().map(in_order) != Some(in_order(voters_to_peer(&voters)));
@@ -281,7 +312,7 @@ impl Broker {
             }
         }
         for read in std::mem::take(&mut self.reads) {
-            if shard_of(read.partition, SHARDS).0 as usize == number {
+            if shard_of(read.partition, self.profile.shards).0 as usize == number {
                 shard.handle(now, read.run());
             } else {
                 self.reads.push(read);
@@ -289,6 +320,17 @@ impl Broker {
         }
         while self.flush(now, number)? {}
         Ok(())
+    }
+
+    /// One pass of each shard and one sync. Returns whether work remains.
+    pub(crate) fn work(&mut self, now: Now) -> Result<bool, Fatal> {
+        for shard in 0..self.shards.len() {
+            self.pass(now, shard)?;
+        }
+        if self.rounds.is_empty() {
+            return Ok(!self.mail.is_empty() || !self.reads.is_empty());
+        }
+        self.sync(now, true).map(|()| true)
     }
 
     /// The rest of a pass; says whether partitions wait for the next one.
@@ -313,12 +355,13 @@ impl Broker {
     fn carry_out(&mut self, now: Now, effect: ShardEffect) {
         match effect {
             ShardEffect::Machine(Effect::Reply { ticket, reply }) => {
-                self.note(&format!("reply {ticket} {reply:?}"));
+                self.note(format_args!("reply {ticket} {reply:?}"));
                 self.replies.push((ticket, reply));
             }
             ShardEffect::Machine(Effect::ToShard { shard, message }) => self.mail.push_back((shard, message)),
             ShardEffect::Opened { partition, reader, .. } => {
-                self.views.insert(partition, View { reader, published: None });
+                let replica = self.probe(partition).map(|probe| probe.replica);
+                self.views.insert(partition, View { reader, published: None, replica });
             }
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
             ShardEffect::CleanerStuck { .. }
@@ -326,7 +369,7 @@ impl Broker {
             | ShardEffect::Mended { .. }
             | ShardEffect::Damage { .. } => {}
             ShardEffect::Machine(Effect::Publish { partition, view }) => {
-                self.note(&format!("publish {partition} {view:?}"));
+                self.note(format_args!("publish {partition} {view:?}"));
                 // A full disk passes.
                 if let Some(why) = view.closed.clone().filter(|why| **why != *NO_ROOM_FOR_LOG) {
                     self.closed.push((partition, why));
@@ -336,19 +379,21 @@ impl Broker {
                 }
             }
             ShardEffect::Deleted { partition } => {
-                self.views.remove(&partition);
+                self.deleted.extend(self.views.remove(&partition).and_then(|view| view.replica));
             }
             ShardEffect::Machine(Effect::Catalog(catalog)) => self.catalog = Some(catalog),
             ShardEffect::Machine(Effect::Registered(node)) => self.node = Some(node),
             ShardEffect::Machine(Effect::Send { to, class, message }) => {
                 self.fed += usize::from(class == peer::Class::Bulk && !message.entries.is_empty());
-                self.note(&format!("send {to}"));
+                self.note(format_args!("send {to}"));
                 // As text it would be a quarter of a life's time.
-                self.trace.update(&message.encode_to_vec());
+                if self.profile.traced {
+                    self.trace.update(&message.encode_to_vec());
+                }
                 self.letters.push((to, message));
             }
             ShardEffect::Machine(Effect::Heartbeats { to, heartbeats: beats }) => {
-                self.note(&format!("beats for {to} {beats:?}"));
+                self.note(format_args!("beats for {to} {beats:?}"));
                 self.beats.extend(beats.into_iter().map(|beat| (to, beat)));
             }
             ShardEffect::Machine(Effect::Statuses(statuses)) => {
@@ -361,8 +406,10 @@ impl Broker {
         }
     }
 
-    fn note(&mut self, line: &str) {
-        self.trace.update(line.as_bytes());
+    fn note(&mut self, line: std::fmt::Arguments<'_>) {
+        if self.profile.traced {
+            self.trace.update(line.to_string().as_bytes());
+        }
     }
 
     /// One step of the cleaner. Returns the partition and whether its run goes on; `None` if there is no run.

@@ -11,7 +11,7 @@ use caudal_broker::trusted_time::TrustedTime;
 use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op};
 
 use crate::agreement::partitions;
-use crate::broker::{Broker, NoStart, SHARDS};
+use crate::broker::{Broker, NoStart, Profile, SHARDS};
 use crate::network::Letter;
 use crate::world::World;
 
@@ -111,7 +111,7 @@ impl World {
             match Broker::start(
                 fs,
                 (memory.clone(), new_id),
-                (seed, self.rests),
+                Profile { seed, rests: self.rests, shards: SHARDS, snapshot_entries: 6, traced: true },
                 &identity,
                 *replaced,
                 self.now.wall_ms,

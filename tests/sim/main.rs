@@ -26,6 +26,7 @@ mod replies;
 mod rng;
 mod rot;
 mod scenes;
+mod self_healing;
 mod sharing;
 mod trace;
 mod transactions;

@@ -1,0 +1,165 @@
+//! What must hold at all times: no voter's log is deleted, and no replication factor falls unless the operator requests it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker::log::Voters;
+use caudal_broker::state::{Catalog, PartitionPlacement};
+
+use super::cluster::{Cluster, placement_in};
+use super::host::Power;
+
+#[derive(Default)]
+pub(super) struct Observed {
+    /// The node of every replica that has ever existed.
+    pub(super) nodes: BTreeMap<u64, NodeId>,
+    /// The newest Raft configuration that a replica of each partition has applied.
+    pub(super) voters: BTreeMap<PartitionId, (Voters, Index)>,
+    pub(super) deleted: BTreeSet<ReplicaId>,
+    /// The lowest replication factor of each partition for which the operator has requested a different one.
+    pub(super) requested_factors: BTreeMap<PartitionId, usize>,
+    /// How often a partition's target has changed.
+    pub(super) moves: usize,
+    /// How many of these changes replaced the target of a move.
+    pub(super) retargets: usize,
+    /// How many replicas these changes have added.
+    pub(super) copies: usize,
+    /// Whether a broker has written to its disk since the voters were last observed.
+    pub(super) has_writes: bool,
+    /// The commit index of the control partition at which the newest catalog was taken.
+    commit: Index,
+    /// The catalog of each host when it was last observed.
+    catalogs: Vec<Arc<Catalog>>,
+}
+
+pub(super) fn describe(placement: &PartitionPlacement) -> String {
+    let list = |replicas: &[(NodeId, ReplicaId)]| {
+        replicas.iter().map(|(node, replica)| format!("{node}#{replica}")).collect::<Vec<_>>().join(" ")
+    };
+    match &placement.moving {
+        Some(target) => {
+            format!("{} -> {} ({})", list(&placement.replicas), list(target), list(&placement.cancelled))
+        }
+        None => list(&placement.replicas),
+    }
+}
+
+fn members(catalog: &Catalog) -> String {
+    let flag = |is_set, name| if is_set { name } else { "" };
+    let members = catalog.members().map(|it| {
+        format!(
+            "{}#{}{}{}",
+            it.id,
+            it.control,
+            flag(it.draining, " draining"),
+            flag(it.removing, " removing")
+        )
+    });
+    format!("level {}, members {}", catalog.level_in_use(), members.collect::<Vec<_>>().join(", "))
+}
+
+impl Cluster {
+    /// Checks the catalog of a host, if it is the newest. The controller applies each command first.
+    pub(super) fn observe_catalog(&mut self, at: usize) {
+        let Some(broker) = &self.hosts[at].broker else { return };
+        let Some(catalog) = &broker.catalog else { return };
+        if self.observed.catalogs.len() <= at {
+            self.observed.catalogs.resize(at + 1, Arc::default());
+        }
+        if Arc::ptr_eq(catalog, &self.observed.catalogs[at]) {
+            return;
+        }
+        let catalog = Arc::clone(catalog);
+        self.observed.catalogs[at] = Arc::clone(&catalog);
+        let Some(probe) = broker
+            .probe(PartitionId::CONTROL)
+            .filter(|it| it.commit > self.observed.commit || (it.ready && it.commit == self.observed.commit))
+        else {
+            return;
+        };
+        self.observed.commit = probe.commit;
+        let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
+        for (id, placement) in catalog.topics().flat_map(|topic| topic.placements()) {
+            let previous = placement_in(&before, id);
+            if previous != Some(placement) {
+                self.observed.nodes.extend(placement.all().map(|(node, replica)| (replica.0, node)));
+                if id != PartitionId::CONTROL {
+                    self.observe_placement(id, previous.unwrap_or(placement), placement);
+                }
+            }
+        }
+        if members(&before) != members(&catalog) {
+            self.note(members(&catalog));
+            self.links.have_changed = true;
+            // A broker exits when it has been removed, and is rejected if it cannot read the level in use.
+            for at in 0..self.hosts.len() {
+                let host = &self.hosts[at];
+                let is_removed =
+                    host.node().is_some_and(|it| it < catalog.next_node() && catalog.member(it).is_none());
+                if host.power != Power::Dead
+                    && (is_removed || host.volume.identity.level < catalog.level_in_use())
+                {
+                    self.kill(at);
+                }
+            }
+        }
+    }
+
+    fn observe_placement(
+        &mut self,
+        id: PartitionId,
+        before: &PartitionPlacement,
+        after: &PartitionPlacement,
+    ) {
+        self.note(format!("  {id}: {}", describe(after)));
+        if before.wanted() != after.wanted() {
+            self.observed.moves += 1;
+            self.observed.retargets += usize::from(before.moving.is_some());
+            self.observed.copies +=
+                after.wanted().iter().filter(|new| before.all().all(|old| old != **new)).count();
+        }
+        let remaining = self.catalog.members().filter(|member| !member.removing).count();
+        let least = match self.observed.requested_factors.get(&id) {
+            Some(factor) => *factor,
+            None if id.topic == TopicId::GROUPS && remaining < 3 => 1,
+            None => before.wanted().len(),
+        };
+        self.require(after.wanted().len() >= least, &format!("the replication factor of {id} falls"));
+    }
+
+    pub(super) fn observe_voters(&mut self) {
+        if !std::mem::take(&mut self.observed.has_writes) {
+            return;
+        }
+        let mut changed = BTreeSet::new();
+        for broker in self.hosts.iter().flat_map(|host| &host.broker) {
+            for id in broker.views.keys() {
+                if let Some((voters, index)) = broker.machine(*id).voters(*id)
+                    && !voters.voters.is_empty()
+                    && self.observed.voters.get(id).is_none_or(|(_, newest)| index > *newest)
+                {
+                    self.observed.voters.insert(*id, (voters, index));
+                    changed.insert(*id);
+                }
+            }
+        }
+        for id in changed {
+            let Voters { voters, voters_outgoing, learners, .. } = &self.observed.voters[&id].0;
+            self.note(format!("    {id}: voters {voters:?} {voters_outgoing:?}, learners {learners:?}"));
+        }
+        for (id, (voters, _)) in &self.observed.voters {
+            let Some(placement) = placement_in(&self.catalog, *id) else { continue };
+            for voter in voters.voters.iter().chain(&voters.voters_outgoing).map(|it| ReplicaId(*it)) {
+                if self.observed.deleted.contains(&voter) || placement.all().all(|(_, it)| it != voter) {
+                    self.fail(&format!("replica {voter} of {id} is deleted, but votes: {voters:?}"));
+                }
+            }
+        }
+    }
+
+    pub(super) fn voting_nodes(&self, id: PartitionId) -> BTreeSet<NodeId> {
+        let voters = &self.observed.voters[&id].0;
+        voters.voters.iter().chain(&voters.voters_outgoing).map(|it| self.observed.nodes[it]).collect()
+    }
+}

@@ -1,0 +1,92 @@
+//! The operator's requests.
+
+use std::collections::BTreeMap;
+
+use caudal_broker::ids::NodeId;
+use caudal_broker::node::Reply;
+use caudal_broker::refusal::Refusal;
+use caudal_broker::state::{self, NewTopic, Request};
+
+use super::cluster::{Cluster, SECOND, TOPIC, partition};
+use crate::replies::is_passing;
+
+pub(super) fn nodes(ids: &[i32]) -> Vec<NodeId> {
+    ids.iter().copied().map(NodeId).collect()
+}
+
+pub(super) fn move_to(partition: i32, to: &[i32]) -> Request {
+    Request::MovePartition { topic: "t".into(), partition, to: nodes(to), rate: None, validate_only: false }
+}
+
+pub(super) fn cancel_move(partition: i32) -> Request {
+    Request::CancelMove { topic: "t".into(), partition }
+}
+
+pub(super) fn remove(node: i32) -> Request {
+    Request::RemoveNode { node: NodeId(node), validate_only: false }
+}
+
+pub(super) fn drain(node: i32, on: bool) -> Request {
+    Request::Drain { node: NodeId(node), on }
+}
+
+impl Cluster {
+    /// Repeats a request until the controller accepts or rejects it.
+    pub(super) fn try_request(&mut self, request: &Request) -> Result<(), Refusal> {
+        self.note(format!("{request:?}"));
+        for _ in 0..30 {
+            let ticket = self.submit(request.clone());
+            for _ in 0..2 * SECOND {
+                self.tick();
+                match ticket.and_then(|ticket| self.replies.remove(&ticket)) {
+                    Some(Reply::Control(Err(refusal) | Ok(state::Reply::Done(Err(refusal))))) => {
+                        if !is_passing(&refusal) {
+                            return Err(refusal);
+                        }
+                    }
+                    Some(_) => return Ok(()),
+                    None => {}
+                }
+            }
+        }
+        self.fail("the controller does not respond")
+    }
+
+    pub(super) fn request(&mut self, request: &Request) {
+        if let Err(refusal) = self.try_request(request) {
+            self.fail(&format!("the request is rejected: {refusal}"));
+        }
+    }
+
+    /// Creates the topic, with one record in each partition.
+    pub(super) fn create_topic(&mut self, partitions: i32, replicas: i32) {
+        let topic = NewTopic {
+            id: TOPIC,
+            name: "t".into(),
+            partitions: Some(partitions),
+            replicas: Some(replicas),
+            chosen: Vec::new(),
+            configs: BTreeMap::from([
+                ("segment.bytes".to_owned(), (1024 * 1024).to_string()),
+                ("max.message.bytes".to_owned(), (64 * 1024).to_string()),
+            ]),
+        };
+        self.request(&Request::CreateTopics {
+            topics: vec![topic],
+            if_not_exists: true,
+            validate_only: false,
+        });
+        for id in (0..partitions).map(partition) {
+            self.until("the partition has a leader", 30, |it| it.leader(id).is_some());
+            self.produce(id, 20);
+        }
+        self.until("the records are acknowledged", 30, |it| it.load.acknowledged() == partitions as usize);
+    }
+
+    /// Adds hosts, and waits until their brokers run.
+    pub(super) fn grow(&mut self, hosts: usize) {
+        let expected = self.running.len() + hosts;
+        (0..hosts).for_each(|_| self.add_host());
+        self.until("the new brokers join", 30, |it| it.running.len() == expected);
+    }
+}
