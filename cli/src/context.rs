@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use caudal_client::{Client, ClientBuilder, ClientConfig, ErrorKind, Profile};
@@ -9,7 +10,7 @@ use serde::Serialize;
 
 use crate::args::{Form, Global};
 use crate::cluster_key::{self, KeySource};
-use crate::escape::escaped;
+use crate::escape::{escaped, for_terminal};
 use crate::failure::Failure;
 use crate::table::Table;
 use crate::values::{parse_duration, with_port};
@@ -141,8 +142,15 @@ impl Context {
     }
 }
 
-/// Writes to stdout and flushes.
+pub(crate) static STDOUT_IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+
+/// Writes to stdout and flushes. Control characters are escaped for a terminal, but not for a pipe or a file.
 pub(crate) fn print(bytes: &[u8]) -> Result<(), Failure> {
+    if *STDOUT_IS_TERMINAL { print_exact(for_terminal(bytes).as_bytes()) } else { print_exact(bytes) }
+}
+
+/// For formatted records: their fields are already escaped, and the user's own format may contain colours.
+pub(crate) fn print_exact(bytes: &[u8]) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     stdout
         .write_all(bytes)

@@ -13,6 +13,23 @@ pub fn escaped(text: &str) -> String {
     shown
 }
 
+/// Output for a terminal: lines and tabs are kept, and invalid UTF-8 becomes `\xNN`. The other escapes are those of JSON, so a
+/// JSON document keeps its meaning.
+pub fn for_terminal(bytes: &[u8]) -> String {
+    let mut shown = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if is_plain(c) || matches!(c, '\n' | '\t') {
+                shown.push(c);
+            } else {
+                shown.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+            }
+        }
+        shown.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    shown
+}
+
 /// Whether a character is visible in its place and has no other effect.
 pub fn is_plain(c: char) -> bool {
     // A combining mark is plain if it follows a letter, so it is tested after one.

@@ -51,6 +51,7 @@ mod secured;
 mod serve;
 mod share;
 mod streams;
+mod terminal;
 mod tls;
 mod topics;
 mod transactions;

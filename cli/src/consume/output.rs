@@ -3,7 +3,7 @@
 use caudal_client::Record;
 
 use super::{RecordForm, document};
-use crate::context::print;
+use crate::context::{STDOUT_IS_TERMINAL, print, print_exact};
 use crate::failure::Failure;
 use crate::format::View;
 
@@ -43,7 +43,7 @@ impl Output {
                     value: record.value.as_deref(),
                     headers: record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect(),
                 };
-                printer.print(&view, &mut self.bytes);
+                printer.print(&view, *STDOUT_IS_TERMINAL, &mut self.bytes);
                 Ok(())
             }
         }
@@ -66,7 +66,10 @@ impl Output {
 
     /// Writes everything that was added.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        print(&self.bytes)?;
+        match self.form {
+            RecordForm::Json => print(&self.bytes)?,
+            RecordForm::Letters(_) => print_exact(&self.bytes)?,
+        }
         self.bytes.clear();
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::lex::{Token, lex};
 use super::number::{FORMS, Form};
 use super::text::{CODINGS, Coding};
+use crate::escape::for_terminal;
 
 /// The parts of a record that a format can print.
 #[derive(Debug, Clone, Default)]
@@ -74,10 +75,10 @@ impl Printer {
         Printer { null: text.into(), ..self }
     }
 
-    /// Appends a record.
-    pub(crate) fn print(&mut self, record: &View<'_>, out: &mut Vec<u8>) {
+    /// Appends a record. With `escape`, its fields cannot control a terminal.
+    pub(crate) fn print(&mut self, record: &View<'_>, escape: bool, out: &mut Vec<u8>) {
         self.printed += 1;
-        write(&self.pieces, record, self.printed, &self.null, out);
+        write(&self.pieces, record, self.printed, &self.null, escape, out);
     }
 }
 
@@ -159,19 +160,24 @@ fn number_of(letter: char) -> Option<Number> {
     })
 }
 
-fn write(pieces: &[Piece], record: &View<'_>, printed: i64, null: &[u8], out: &mut Vec<u8>) {
+fn write(pieces: &[Piece], record: &View<'_>, printed: i64, null: &[u8], escape: bool, out: &mut Vec<u8>) {
     for piece in pieces {
         match piece {
             Piece::Literal(bytes) => out.extend_from_slice(bytes),
             Piece::Text(Text::Key, _) if record.key.is_none() => out.extend_from_slice(null),
             Piece::Text(Text::Value, _) if record.value.is_none() => out.extend_from_slice(null),
+            Piece::Text(text, coding) if escape => {
+                let mut field = Vec::new();
+                coding.write(text.of(record), &mut field);
+                out.extend_from_slice(for_terminal(&field).as_bytes());
+            }
             Piece::Text(text, coding) => coding.write(text.of(record), out),
             Piece::Number(number, form) => form.write(number.of(record, printed), out),
             Piece::Time(layout) => write_time(layout, record.timestamp, out),
             Piece::Headers(inner) => {
                 for (key, value) in &record.headers {
                     let header = View { key: Some(key), value: *value, ..View::default() };
-                    write(inner, &header, printed, null, out);
+                    write(inner, &header, printed, null, escape, out);
                 }
             }
         }
@@ -234,7 +240,7 @@ mod tests {
 
     fn print(layout: &str, record: &View<'_>) -> Vec<u8> {
         let mut out = Vec::new();
-        Printer::new(layout).unwrap().print(record, &mut out);
+        Printer::new(layout).unwrap().print(record, false, &mut out);
         out
     }
 

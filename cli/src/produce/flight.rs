@@ -10,7 +10,7 @@ use caudal_client::{Delivery, ErrorKind, NewHeader, NewRecord, Producer, Receipt
 use super::ledger::{Ledger, Lines};
 use super::run::Defaults;
 use crate::clock;
-use crate::context::print;
+use crate::context::{STDOUT_IS_TERMINAL, print_exact};
 use crate::failure::Failure;
 use crate::format::{Input, Printer, View};
 
@@ -198,8 +198,8 @@ impl Flight {
                 value: input.value.as_deref(),
                 headers: input.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_slice()))).collect(),
             };
-            printer.print(&view, &mut out);
+            printer.print(&view, *STDOUT_IS_TERMINAL, &mut out);
         }
-        print(&out)
+        print_exact(&out)
     }
 }
