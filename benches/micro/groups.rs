@@ -147,8 +147,8 @@ fn many_small_groups(criterion: &mut Criterion) {
     group.bench_function("nothing is outdated", |bencher| {
         let mut groups = groups.clone();
         let context = GroupsContext { topics: &catalog, now_ms: 0 };
-        while !groups.outdated(&context).is_empty() {}
-        bencher.iter(|| groups.outdated(black_box(&context)));
+        while !groups.outdated(&context, i64::MAX).is_empty() {}
+        bencher.iter(|| groups.outdated(black_box(&context), i64::MAX));
     });
     group.finish();
 }

@@ -212,6 +212,7 @@ fn run_boxed(
     let broker = Broker {
         about: Arc::new(About {
             topic_defaults: config.topic.clone(),
+            budgets: config.budgets,
             cluster: home.cluster_id.to_string(),
             address: address.clone(),
             endpoints,

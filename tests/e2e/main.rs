@@ -12,6 +12,7 @@ mod backup;
 mod batches;
 mod beside;
 mod board;
+mod budgets;
 mod cluster;
 mod compaction;
 mod console;

@@ -67,6 +67,7 @@ impl Broker {
                 seed: 1,
                 identity,
                 defaults,
+                budgets: Default::default(),
                 snapshot_entries: SNAPSHOT_ENTRIES,
                 resting_from: usize::MAX,
                 group_partitions,

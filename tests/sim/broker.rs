@@ -151,6 +151,7 @@ fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
         identity: identity.clone(),
         defaults: TopicDefaults::default(),
         snapshot_entries,
+        budgets: Default::default(),
         resting_from: if rests { 0 } else { usize::MAX },
         group_partitions: GROUP_PARTITIONS,
         replica_limit: Default::default(),

@@ -13,7 +13,7 @@ use caudal_broker_runtime::peers::{Directory, Me};
 use caudal_broker_runtime::readers::Readers;
 use caudal_broker_runtime::tls::Tls;
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{LEVEL, TopicDefaults};
+use caudal_broker_state::{Budgets, LEVEL, TopicDefaults};
 use tokio::task::JoinSet;
 
 use crate::RequestContext;
@@ -26,6 +26,7 @@ use crate::budget::inflating::Inflating;
 use crate::budget::permits::Permits;
 use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
+use crate::budget::usage;
 pub use crate::cluster::members::newcomers;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
@@ -63,6 +64,7 @@ pub struct About {
     pub endpoints: BTreeMap<&'static str, Vec<String>>,
     pub data_dir: PathBuf,
     pub topic_defaults: TopicDefaults,
+    pub budgets: Budgets,
     /// The identity and TLS settings of this broker, and the addresses of the others.
     pub directory: Arc<Directory>,
 }
@@ -89,6 +91,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
+    usage::register(&views, Arc::clone(&meters), Arc::clone(&polling));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
     let (queues, routed_writes) = (Arc::default(), Arc::default());
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
@@ -158,6 +161,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
     let me = Me { uuid, boot: uuid, peer_address: String::new(), kafka_address: String::new(), level: LEVEL };
     let about = About {
         topic_defaults: TopicDefaults::default(),
+        budgets: Budgets::default(),
         cluster: String::new(),
         address: String::new(),
         endpoints: BTreeMap::new(),

@@ -352,6 +352,7 @@ mod tests {
             seed: 1,
             identity: Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()),
             defaults: TopicDefaults::default(),
+            budgets: Default::default(),
             snapshot_entries: 100,
             resting_from: usize::MAX,
             group_partitions: 0,

@@ -15,8 +15,8 @@ use caudal_broker_base::ids::{Index, NodeId, PartitionId, Term};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
 use caudal_broker_state::{
-    Catalog, Commit, GroupCommand, GroupPlan, GroupReply, GroupRequest, GroupRound, Groups, GroupsApplied,
-    GroupsContext, TransactionRequest,
+    Budgets, Catalog, Commit, GroupCommand, GroupPlan, GroupReply, GroupRequest, GroupRound, Groups,
+    GroupsApplied, GroupsContext, TransactionRequest,
 };
 use caudal_proto::peer;
 
@@ -25,8 +25,9 @@ use super::replicated::{Replicated, State};
 use super::reply::Reply;
 use super::shard_state::ShardState;
 use crate::consensus::Replica;
-use crate::limits::{COMMAND_BYTES_MAX, FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
+use crate::limits::{FAILOVER_GRACE_TICKS, GROUP_GATHERED_BYTES_MAX};
 
+mod admission;
 #[cfg(test)]
 mod instance_tests;
 mod participant;
@@ -62,6 +63,8 @@ pub(super) struct Coordinator {
     groups: Replicated<Groups>,
     leads: Leads,
     rounds: Rounds,
+    budgets: Budgets,
+    admitted: admission::Admitted,
     sessions: Sessions,
     /// Set when this broker stood still for so long that another one may coordinate: the last entry that it had proposed by
     /// then. When a later entry commits, this broker still coordinates.
@@ -101,6 +104,8 @@ impl Coordinator {
             groups,
             leads: Leads::No,
             rounds: Rounds::default(),
+            budgets: Budgets::default(),
+            admitted: admission::Admitted::default(),
             sessions: Sessions::default(),
             doubts: None,
             answers: Vec::new(),
@@ -284,17 +289,11 @@ impl Coordinator {
         }
     }
 
-    /// Gathers a change, unless it, or all of the gathered changes, would be too large.
+    /// Gathers a change, unless it exceeds a budget.
     fn gather(&mut self, pending: PendingRequest, ticket: Ticket) {
-        let bytes = pending.bytes();
-        if bytes > COMMAND_BYTES_MAX {
-            let (what, limit) = ("one change of a group, in bytes,", COMMAND_BYTES_MAX as u64);
-            self.answer(ticket, Err(GroupRefusal::Full { what, limit }));
-        } else if self.rounds.gathered_bytes() + bytes > GROUP_GATHERED_BYTES_MAX {
-            let refusal = Refusal::Throttled { limit: "the coordinator's budget for changes that wait" };
-            self.answers.push((ticket, Err(refusal)));
-        } else {
-            self.rounds.gather(pending);
+        match self.admit(&pending, ticket) {
+            Ok(()) => self.rounds.gather(pending),
+            Err(refusal) => self.answers.push((ticket, Err(refusal))),
         }
     }
 
@@ -426,7 +425,9 @@ impl Coordinator {
             self.gather_own(command, context.topics);
         }
         if self.rounds.gathered_bytes() < GROUP_GATHERED_BYTES_MAX {
-            for command in self.groups.state_mut().outdated(context) {
+            let raise = self.groups.capacity_due(self.budgets.group_bytes, context.topics);
+            let outdated = self.groups.state_mut().outdated(context, self.budgets.offset_retention_ms);
+            for command in raise.into_iter().chain(outdated) {
                 self.gather_own(command, context.topics);
             }
         }
@@ -459,6 +460,7 @@ impl Coordinator {
     /// Takes the answers to be sent, as outputs.
     pub(super) fn take_answers(&mut self) -> impl Iterator<Item = Output> {
         let answers = self.answers.drain(..).inspect(|(ticket, _)| self.queues.finished(*ticket));
+        let answers = answers.inspect(|(ticket, _)| self.admitted.finished(*ticket));
         answers.map(|(ticket, answer)| Output::Effect(Effect::Reply { ticket, reply: Reply::Group(answer) }))
     }
 }

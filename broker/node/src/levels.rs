@@ -65,6 +65,7 @@ mod tests {
             seed: 1,
             identity: Identity::alone(Uuid::from_u128(1), "h:7171".into()),
             defaults: TopicDefaults::default(),
+            budgets: Default::default(),
             snapshot_entries: 100,
             resting_from: usize::MAX,
             group_partitions: 0,

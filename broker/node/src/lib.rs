@@ -49,7 +49,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
-use caudal_broker_state::{ReplicaLimit, TopicConfig, TopicDefaults};
+use caudal_broker_state::{Budgets, ReplicaLimit, TopicConfig, TopicDefaults};
 use caudal_proto::peer;
 
 use crate::limits::{EAGER_ANNOUNCEMENT_TICKS, HAND_OVER_TICKS};
@@ -91,6 +91,7 @@ pub struct Options {
     pub identity: Identity,
     /// The defaults of new topics.
     pub defaults: TopicDefaults,
+    pub budgets: Budgets,
     /// How many commands a state machine applies between two snapshots.
     pub snapshot_entries: u64,
     /// From how many replicas on this shard its idle partitions rest.
@@ -122,7 +123,7 @@ impl Node {
     pub fn new(options: Options) -> Node {
         let mut node = Node {
             partitions: BTreeMap::new(),
-            shard: ShardState { shards: options.shards, ..ShardState::default() },
+            shard: ShardState { shards: options.shards, budgets: options.budgets, ..ShardState::default() },
             control: (options.shard == ShardId(0)).then(Control::default),
             incarnations: 0,
             stopped_at: 0,

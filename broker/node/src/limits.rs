@@ -8,6 +8,12 @@ pub const PARTITION_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Batch bytes of one shard that are proposed but not committed, over all its partitions.
 pub const SHARD_UNCOMMITTED_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
+/// Further bytes for partitions with at most [`QUIET_PARTITION_BYTES`], because four that cannot commit fill the shard's budget.
+pub const SHARD_UNCOMMITTED_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
+
+/// Enough for a batch of the default maximum size.
+pub const QUIET_PARTITION_BYTES: u64 = 2 * 1024 * 1024;
+
 /// Ticks between two heartbeats of a partition's leader: half the shortest election timeout. Other brokers notice a dead leader
 /// sooner, because its broker is silent. A single lost heartbeat can start an election only at a replica that drew the shortest
 /// timeout.
@@ -99,6 +105,12 @@ pub const GROUP_ROUND_BYTES: usize = 1024 * 1024;
 
 /// Bytes of commands that gather for the next entries.
 pub const GROUP_GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Further bytes for requests of at most [`GROUP_SMALL_REQUEST_BYTES`], so that large ones do not block joins and commits.
+pub const GROUP_GATHERED_RESERVE_BYTES: usize = 2 * 1024 * 1024;
+
+/// Enough for a commit of a hundred offsets.
+pub const GROUP_SMALL_REQUEST_BYTES: usize = 16 * 1024;
 
 /// Offsets beyond the commit that a leader may show and acknowledge. A later leader skips as many if they may be lost. So all
 /// brokers of all releases must have the same number.

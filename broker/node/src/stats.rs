@@ -1,10 +1,17 @@
 //! Counters of a shard's state machine, for the metrics. No decision depends on them.
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
-use caudal_broker_base::usage::Usage;
+use caudal_broker_base::usage::{SharedBudget, Usage};
 
 use super::Node;
 use super::election_log::Elections;
+use crate::limits::SHARD_UNCOMMITTED_BYTES_MAX;
+
+const UNCOMMITTED: SharedBudget = SharedBudget {
+    name: "uncommitted_bytes",
+    unit: "bytes for the uncommitted batches of a shard",
+    advice: "at the limit, busy partitions are throttled; look for slow disks and followers",
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardStats {
@@ -63,6 +70,11 @@ impl Node {
         for partition in self.partitions.values() {
             partition.count(self.shard.ticks, &mut stats);
         }
+        let is_controller = stats.led.iter().any(|led| led.partition == PartitionId::CONTROL);
+        if let Some(control) = self.control.as_ref().filter(|_| is_controller) {
+            stats.usage.extend(control.catalog.usage(self.options.budgets, &self.options.replica_limit));
+        }
+        stats.usage.push(UNCOMMITTED.usage(stats.uncommitted_bytes, SHARD_UNCOMMITTED_BYTES_MAX));
         stats
     }
 }

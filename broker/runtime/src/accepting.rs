@@ -164,6 +164,7 @@ struct Accepting {
 impl Accepting {
     async fn clients(self: &Arc<Self>, socket: TcpListener, max: usize) {
         let permits = Arc::new(Semaphore::new(max));
+        self.meter.listeners.lock().push((Arc::downgrade(&permits), max));
         let clients = Clients::new(max.div_ceil(2));
         loop {
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };

@@ -9,7 +9,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use caudal_broker_state::{TopicDefaults, check_topic_value};
+use caudal_broker_state::{Budgets, TopicDefaults, check_topic_value};
 use caudal_proto::authority::KEY_PREFIX;
 
 mod console;
@@ -74,6 +74,8 @@ pub struct Config {
     pub cluster_seeds: Vec<String>,
     /// `cluster.move_bytes_per_second`: how many bytes a second new replicas are sent.
     pub move_bytes_per_second: u64,
+    /// The settings that size replicated state.
+    pub budgets: Budgets,
     /// `scrub.bytes_per_second`: how fast the disk is read for damage.
     pub scrub_bytes_per_second: u64,
     /// `compaction.bytes_per_second`: how fast the cleaner reads.
@@ -254,6 +256,7 @@ impl Draft {
             console: Console::default(),
             cluster_seeds: Vec::new(),
             move_bytes_per_second: 0,
+            budgets: Budgets::default(),
             scrub_bytes_per_second: 0,
             compaction_bytes_per_second: 0,
             node_host: None,

@@ -73,6 +73,10 @@ pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 /// [`BATCH_BYTES_CEILING`] fits three times.
 pub const PEER_FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// One frame of bulk traffic, which includes the snapshots of coordinators. Below format level 4 they fit into
+/// [`PEER_FRAME_BYTES_MAX`], which is all that older releases accept.
+pub const PEER_BULK_FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
+
 /// One frame of votes, heartbeats, answers and statuses.
 pub const PEER_CONTROL_FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
 
@@ -271,6 +275,9 @@ pub const ISOLATION_UNREADY_MS: u64 = 5_000;
 /// The default of `stall_timeout_ms`. A connection whose client reads nothing for this long is closed: unread responses pin
 /// segments.
 pub const STALLED_CONNECTION_MS: u64 = 30_000;
+
+/// The valid values of `offset_retention`: up to a hundred years, so that no date overflows.
+pub const OFFSET_RETENTION_MS: std::ops::RangeInclusive<i64> = 1_000..=36_500 * 86_400_000;
 
 /// The valid values of `stall_timeout_ms`.
 pub const STALL_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;

@@ -9,9 +9,12 @@ pub mod kafka;
 pub mod requests;
 pub mod traffic;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 use super::stalls::Stalls;
 use super::watchdog::Progress;
@@ -47,6 +50,8 @@ pub struct ShardMeter {
     pub progress: Progress,
     /// Connections that are open.
     pub connections: AtomicUsize,
+    /// Each listener's free connections, and its limit.
+    pub listeners: Mutex<Vec<(Weak<Semaphore>, usize)>>,
     /// Connections that were ever accepted.
     pub accepted: AtomicU64,
     /// Connections whose socket accepted no bytes for too long.
@@ -82,6 +87,7 @@ impl ShardMeter {
     /// All counters at zero.
     pub fn new(methods: &'static [Method]) -> ShardMeter {
         ShardMeter {
+            listeners: Mutex::default(),
             requests: Requests::new(methods),
             batches: Outcomes::default(),
             commits: Histogram::default(),

@@ -152,6 +152,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         seed: Uuid::new_v4().as_u64_pair().0,
         identity: broker.identity.clone(),
         defaults: broker.config.topic.clone(),
+        budgets: broker.config.budgets,
         snapshot_entries: SNAPSHOT_ENTRIES,
         resting_from: RESTING_FROM_REPLICAS,
         group_partitions: GROUP_PARTITIONS,

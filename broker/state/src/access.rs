@@ -95,6 +95,11 @@ impl Decision<'_> {
 }
 
 impl Access {
+    /// The numbers of users, rules and keys.
+    pub(crate) fn counts(&self) -> (usize, usize, usize) {
+        (self.users.len(), self.rules.count(), self.by_key.len())
+    }
+
     pub fn user(&self, id: UserId) -> Option<&Arc<User>> {
         self.users.get(&id)
     }

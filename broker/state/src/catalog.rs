@@ -41,6 +41,7 @@ mod snapshot;
 mod survivors;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use annotations::{Annotated, AnnotationChange, Annotations};
 pub use bounds::{ReplicaLimit, Takers};

@@ -8,7 +8,8 @@ use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 use super::access::AccessChange;
 use super::catalog::AnnotationChange;
 use super::level::{
-    ANNOTATIONS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
+    ANNOTATIONS_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL,
+    MOVE_RATE_LEVEL,
 };
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
@@ -163,6 +164,7 @@ impl Command {
             Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
             Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,
             Command::Access(change) => change.level(),
+            Command::Annotate(change) if change.limit.is_some() => BUDGETS_LEVEL,
             Command::Annotate(_) => ANNOTATIONS_LEVEL,
             Command::DeleteTopics { .. }
             | Command::AddPartitions(_)

@@ -9,7 +9,7 @@
 //! * `apply.rs`: applies a round; `roster.rs`: joining, heartbeats and leaving; `offsets.rs`: committed offsets;
 //! * `pending.rs`: offsets that are committed in transactions; `queues.rs`: the queues of the same partition;
 //! * `round_end.rs`: the end of a round, when partitions change members; `assign.rs`: the assignors;
-//! * `group.rs`, `membership.rs`: one group, and one member; `room.rs`: limits;
+//! * `group.rs`, `membership.rs`: one group, and one member; `room.rs`: limits; `budget.rs`: the reserve;
 //! * `group_scan.rs`: changes that follow from the catalog, or from time passing;
 //! * `classic.rs`: groups whose members assign the partitions themselves, and changing the protocol of a group with members;
 //! * `describe.rs`: descriptions of groups; `wire.rs`, `snapshot.rs`, `fields.rs`: rounds and the whole state as bytes.
@@ -32,6 +32,7 @@ use super::transactions::{TransactionEvent, Transactions};
 
 mod apply;
 mod assign;
+mod budget;
 mod classic;
 mod command;
 mod describe;
@@ -81,6 +82,8 @@ pub struct Groups {
     past_epoch: i32,
     /// An upper limit for the size of the snapshot.
     bytes: u64,
+    /// The limit of `bytes`; 0 until a command has raised it.
+    raised_capacity: u64,
     pending: PendingOffsets,
     /// The transactional ids that this partition coordinates.
     transactions: Transactions,
@@ -94,6 +97,7 @@ impl PartialEq for Groups {
         (&self.groups, self.level(), self.past_epoch, self.bytes)
             == (&other.groups, other.level(), other.past_epoch, other.bytes)
             && (&self.pending, &self.transactions) == (&other.pending, &other.transactions)
+            && self.raised_capacity == other.raised_capacity
             && self.queues == other.queues
     }
 }

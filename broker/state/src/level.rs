@@ -45,6 +45,9 @@ pub const ANNOTATIONS_LEVEL: u32 = 3;
 /// From this level on, users can have keys.
 pub const USER_KEYS_LEVEL: u32 = 3;
 
+/// From this level on, groups and annotations can take more than their original, fixed sizes.
+pub(super) const BUDGETS_LEVEL: u32 = 4;
+
 /// From this level on, a new cluster starts at the newest level that all its founders support.
 pub(super) const FOUNDING_LEVEL: u32 = 4;
 

@@ -26,6 +26,7 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod access;
+mod budgets;
 mod catalog;
 mod command;
 mod groups;
@@ -47,6 +48,7 @@ pub use access::{
     AUDIT_TOPIC, Access, AccessChange, AccessChanged, Credential, Decision, EVERY, KeyKind, NewCredential,
     Password, Quota, Rule, Rules, SaltKey, SubjectKind, User, UserChange, UserKey,
 };
+pub use budgets::Budgets;
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
     ReplicaLimit, SnapshotError, Takers,

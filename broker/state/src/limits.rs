@@ -69,16 +69,29 @@ pub const ANNOTATION_OVERHEAD_BYTES: u64 = 32;
 /// The annotations of one topic, which each change copies.
 pub const TOPIC_ANNOTATIONS_BYTES_MAX: u64 = 64 * 1024;
 
-/// The annotations of all topics: a snapshot of the catalog must fit into one frame between brokers.
+/// The annotations of all topics, for a command that carries no limit.
 pub const ANNOTATIONS_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// The valid values of `max_annotation_bytes`.
+pub const ANNOTATION_BUDGET_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(32 << 20);
+
+/// The annotations of all topics, including the reserve. A backup reads them in one gRPC message.
+pub const ANNOTATIONS_BYTES_CEILING: u64 = 48 * 1024 * 1024;
+
+/// A state annotation up to this size may be created in the reserve: the first shard history of a stream fits.
+pub const ANNOTATION_FIRST_STATE_BYTES: usize = 256;
 
 /// Groups of one coordinator partition.
 pub const GROUPS_MAX: usize = 50_000;
 
-/// Bytes of one coordinator partition's state. A snapshot of it goes to a replica in one frame
-/// (`PEER_FRAME_BYTES_MAX`(PEER_FRAME_BYTES_MAX)), with room for the commands that are already under way when the
-/// limit is reached.
+/// Bytes of one coordinator partition's groups, until a command raises its capacity.
 pub const GROUPS_BYTES_MAX: u64 = 32 * 1024 * 1024;
+
+/// The valid values of `max_group_bytes`. With the reserve, transactions and queues, a snapshot fits into `PEER_BULK_FRAME_BYTES_MAX`.
+pub const GROUP_BUDGET_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(128 << 20);
+
+/// Offset metadata up to this size may use the reserve. Kafka Streams stores a timestamp there.
+pub const GROUP_SMALL_METADATA_BYTES: usize = 128;
 
 /// Members of one group: each change computes a new assignment.
 pub const GROUP_MEMBERS_MAX: usize = 5_000;
@@ -116,10 +129,10 @@ pub const GROUP_REBALANCE_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
 /// The longest heartbeat interval that a coordinator asks of a member.
 pub const GROUP_HEARTBEAT_MS_MAX: u32 = 3_000;
 
-/// A group that was not used for this long loses its offsets: a week, as in Kafka.
+/// The default of `offset_retention`: a week, as in Kafka.
 pub const GROUP_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 
-/// How often a coordinator looks for such groups.
+/// How often a coordinator looks for groups whose offsets have expired.
 pub const GROUP_IDLE_CHECK_MS: i64 = 60 * 1000;
 
 /// The metadata that a member of a classic group sends for its protocols, and its assignment, in bytes each.

@@ -3,6 +3,7 @@
 mod access;
 mod admin;
 mod bad_input;
+mod budgets;
 mod client;
 mod growth;
 mod records;

@@ -318,7 +318,7 @@ impl World {
     }
 
     pub(super) fn look(&mut self) -> bool {
-        let commands = self.groups.outdated(&GroupsContext { topics: &self.catalog, now_ms: 0 });
+        let commands = self.groups.outdated(&GroupsContext { topics: &self.catalog, now_ms: 0 }, i64::MAX);
         let found = !commands.is_empty();
         self.planned.extend(commands.into_iter().map(|command| (GroupRequest::List, command)));
         found

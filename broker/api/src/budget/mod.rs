@@ -9,10 +9,12 @@ pub(crate) mod sent_ahead;
 pub(crate) mod slots;
 pub(crate) mod steps;
 pub(crate) mod turns;
+pub(crate) mod usage;
 
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
+pub use caudal_broker_base::usage::SharedBudget;
 pub use caudal_broker_runtime::stalls::Progress;
 
 pub use self::sent_ahead::LOOK;

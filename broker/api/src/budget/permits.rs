@@ -28,6 +28,10 @@ impl Permits {
         Permits { of_one, all: Arc::new(Semaphore::new(of_all)), clients: ByClient::default() }
     }
 
+    pub(crate) fn available(&self) -> usize {
+        self.all.available_permits()
+    }
+
     /// Waits for a permit. The client's own limit comes first, so that other clients wait only for a few of its requests.
     pub(crate) async fn take(&self, client: IpAddr) -> Permit {
         let own = acquired(self.clients.of(client, || Semaphore::new(self.of_one))).await;

@@ -228,7 +228,7 @@ impl RequestSlot {
         let all = all.fetch_add(partial, Ordering::Relaxed) + partial;
         let more = if partial > limits::SHORT_MESSAGE_BYTES { 0 } else { limits::INCOMPLETE_BYTES_FOR_SHORT };
         let is_full = self.share.partial.bytes() > limits::INCOMPLETE_BYTES_PER_CLIENT_MAX + more
-            || all > limits::INCOMPLETE_BYTES_MAX;
+            || all > limits::INCOMPLETE_BYTES_MAX + more;
         match partial > 0 && is_full {
             true => Err(Refusal::Throttled { limit: "the memory for messages that are not whole yet" }),
             false => Ok(()),
@@ -339,6 +339,9 @@ mod tests {
             })
             .collect();
         assert_eq!(full.len(), limits::INCOMPLETE_BYTES_MAX / (2 * half));
+        let [last, other] = [251, 252].map(|host| slots.take(&origin(host)).unwrap());
+        last.holds(limits::INCOMPLETE_BYTES_MAX % (2 * half)).unwrap();
+        assert!(other.holds(short + 1).is_err() && other.holds(short).is_ok(), "the shard has a reserve too");
     }
 
     #[tokio::test]

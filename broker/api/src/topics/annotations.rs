@@ -54,13 +54,16 @@ impl RequestContext {
                 return decode(response);
             }
             let v1::AnnotateTopicRequest { name, topic_id, set, expected } = request;
-            let id = context.topic_by_name(&name)?.id;
+            let topic = context.topic_by_name(&name)?;
+            let id = topic.id;
             context.check_topic_id(Some(id))?;
             if !topic_id.is_empty() && topic_id != locate::topic_id(id) {
                 context.with_topic_id(&name, &topic_id)?.check_topic_id(Some(id))?;
             }
-            let (set, expected) = (set.into_iter().collect(), expected.into_iter().collect());
-            let request = Request::Annotate(Box::new(AnnotationChange { id, name, set, expected }));
+            let (set, expected): (Annotations, _) =
+                (set.into_iter().collect(), expected.into_iter().collect());
+            let limit = Some(context.views.catalog().annotation_limit(&topic, &set, context.about.budgets));
+            let request = Request::Annotate(Box::new(AnnotationChange { id, name, set, expected, limit }));
             let Reply::Annotated(result) = control::decide(context, allowed, request).await? else {
                 return Err(mismatched_reply().into());
             };

@@ -76,6 +76,7 @@ struct Settings {
     new_topics: NewTopics,
     /// The defaults of new topics.
     topics: TopicDefaults,
+    offset_retention_ms: i64,
 }
 
 /// What happens when a client names a topic that does not exist.
@@ -123,7 +124,11 @@ impl KafkaListener {
         }
         let new_topics =
             NewTopics { create: config.kafka_auto_create_topics, partitions: config.kafka_partitions };
-        let settings = Arc::new(Settings { new_topics, topics: config.topic.clone() });
+        let settings = Arc::new(Settings {
+            new_topics,
+            topics: config.topic.clone(),
+            offset_retention_ms: config.budgets.offset_retention_ms,
+        });
         KafkaListener {
             endpoints,
             settings,
@@ -147,6 +152,7 @@ impl Listener for KafkaListener {
         let (settings, beginnings) = (Arc::clone(&self.settings), Arc::clone(&self.beginnings));
         let share_groups = Arc::clone(&self.share_groups);
         let sessions = FetchSession::default();
+        sessions.report_usage(&context);
         let destinations = Arc::clone(&self.destinations);
         let moved = destinations.register(context.shard());
         Box::pin(serve(context, connections, moved, move |context| Kafka {

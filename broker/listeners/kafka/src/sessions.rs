@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
+use caudal_broker_api::budget::SharedBudget;
 use caudal_broker_api::records::{Item, PartitionHandle, ReadAhead, Visibility, Watch, Watcher};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Topic, TopicResult};
@@ -20,6 +21,12 @@ use super::fetch_turns::Turns;
 use super::limits::SESSION_PARTITIONS_MAX;
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topic_lookup;
+
+const PARTITIONS: SharedBudget = SharedBudget {
+    name: "fetch_session_partitions",
+    unit: "partitions in the Kafka fetch sessions of a shard",
+    advice: "at the limit, further consumers fetch without a session, which is slower; add shards or brokers",
+};
 
 /// The session of one connection, if its client has begun one.
 #[derive(Default)]
@@ -34,6 +41,11 @@ pub(crate) struct FetchSession {
 }
 
 impl FetchSession {
+    pub(super) fn report_usage(&self, context: &RequestContext) {
+        let (used, limit) = (Arc::clone(&self.partitions), SESSION_PARTITIONS_MAX as u64);
+        context.report_usage(move || vec![PARTITIONS.usage(used.load(Ordering::Relaxed) as u64, limit)]);
+    }
+
     /// The session of the shard's next connection.
     pub(super) fn of_next(&self) -> FetchSession {
         FetchSession { partitions: Arc::clone(&self.partitions), ..FetchSession::default() }

@@ -246,6 +246,7 @@ fn bytes_of_command(command: &GroupCommand) -> usize {
         GroupCommand::Leave { .. }
         | GroupCommand::Expire { .. }
         | GroupCommand::Delete { .. }
+        | GroupCommand::RaiseCapacity(_)
         | GroupCommand::Forget { .. } => 0,
     }
 }

@@ -14,7 +14,6 @@ use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
 use crate::coordinator::Coordinator;
 use crate::event::{DiskSpace, Now, Ticket};
-use crate::limits::GROUP_IDLE_MS;
 use crate::placement::ReplicaPlacement;
 use crate::reply::Reply;
 use crate::shard_state::ShardState;
@@ -80,6 +79,7 @@ impl Partition {
         let coordinator = self.live_mut()?.coordinator.as_deref_mut()?;
         let none = Arc::default();
         let topics: &Catalog = shard.topics.as_ref().unwrap_or(&none);
+        coordinator.set_budgets(shard.budgets.effective(topics));
         let done = act(coordinator, &GroupsContext { topics, now_ms: now.wall_ms }, shard.ticks);
         coordinator.flush(shard);
         Some(done)
@@ -142,8 +142,10 @@ impl Partition {
         if stood_still {
             coordinator.doubt();
         }
+        coordinator.set_budgets(shard.budgets.effective(topics));
+        let retention_ms = shard.budgets.offset_retention_ms;
         // Only for how long groups were unused: time that a clock has skipped does not count.
-        let context = GroupsContext { topics, now_ms: now.ago(GROUP_IDLE_MS) + GROUP_IDLE_MS };
+        let context = GroupsContext { topics, now_ms: now.ago(retention_ms) + retention_ms };
         if coordinator.tick(&context, shard.ticks) {
             shard.dirty.insert(id);
         }

@@ -133,7 +133,7 @@ impl Partition {
         if shard.stopping {
             return Err(Refusal::ShuttingDown);
         }
-        if shard.is_over_budget(bytes) {
+        if shard.is_over_budget(bytes, live.uncommitted.bytes()) {
             return Err(Refusal::Throttled { limit: "the shard's budget for uncommitted bytes" });
         }
         if live.uncommitted.bytes() + bytes > PARTITION_UNCOMMITTED_BYTES_MAX {

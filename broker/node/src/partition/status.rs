@@ -167,6 +167,7 @@ impl Partition {
             .chain(live.producers.oldest_open_ms())
             .chain(stats.oldest_transaction_ms)
             .min();
+        stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.group_usage()));
         let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {

@@ -1,12 +1,12 @@
 //! The table of the broker's configuration keys.
 
 use crate::limits::{
-    CLEANER_BYTES_PER_SECOND_MIN, MOVE_BYTES_PER_SECOND_MIN, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN,
-    SHARDS_MAX, STALL_TIMEOUT_MS,
+    ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MOVE_BYTES_PER_SECOND_MIN,
+    OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
 };
 
 use super::error::unknown;
-use super::values::{boolean, host, host_and_port, listen, not_blank, one_of, path, seed};
+use super::values::{boolean, host, host_and_port, listen, not_blank, one_of, path, seed, size_in};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
     push,
@@ -49,6 +49,9 @@ pub(super) const KAFKA_LISTEN: &str = "kafka.listen";
 
 /// Commented out in the shipped file, so that release 0.2.0 can still read that file.
 pub(super) const STALL_TIMEOUT: &str = "stall_timeout_ms";
+
+/// Likewise for release 0.3.0, which would also reject a new section.
+pub(super) const BUDGETS: &[&str] = &["offset_retention", "max_group_bytes", "max_annotation_bytes"];
 
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
@@ -349,6 +352,42 @@ pub(super) const KEYS: &[Key] = &[
                 STALL_TIMEOUT_MS.start(),
                 STALL_TIMEOUT_MS.end()
             )),
+        },
+    },
+    Key {
+        name: "offset_retention",
+        kind: Kind::Text,
+        default: Some("7d"),
+        example: "",
+        doc: "How long a consumer group without members or commits keeps its offsets. Use the same value \
+              on all brokers: that of the group's current coordinator applies.",
+        set: |config, text| {
+            let ms = i64::try_from(parse_duration(text)?.as_millis()).ok();
+            config.budgets.offset_retention_ms = ms
+                .filter(|ms| OFFSET_RETENTION_MS.contains(ms))
+                .ok_or("expected a duration from 1s to 36500d")?;
+            Ok(())
+        },
+    },
+    Key {
+        name: "max_group_bytes",
+        kind: Kind::Size,
+        default: Some("67108864"),
+        example: "",
+        doc: "The size of the consumer groups in each of the 16 coordinator partitions, above which new \
+              groups are rejected. Existing groups have a reserve. At most 28 MiB apply below format level \
+              4.",
+        set: |config, text| size_in(text, GROUP_BUDGET_BYTES).map(|bytes| config.budgets.group_bytes = bytes),
+    },
+    Key {
+        name: "max_annotation_bytes",
+        kind: Kind::Size,
+        default: Some("16777216"),
+        example: "",
+        doc: "The size of all topic annotations, above which new labels and tags are rejected. Kinesis \
+              streams and standbys have a reserve. At most 7 MiB apply below format level 4.",
+        set: |config, text| {
+            size_in(text, ANNOTATION_BUDGET_BYTES).map(|bytes| config.budgets.annotation_bytes = bytes)
         },
     },
     Key {

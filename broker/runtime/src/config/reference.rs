@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{KEYS, Key, Kind, STALL_TIMEOUT};
+use super::keys::{BUDGETS, KEYS, Key, Kind, STALL_TIMEOUT};
 
 const HEAD: &str = "\
 # The configuration of a Caudal broker: every setting, with its default.
@@ -56,6 +56,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
     // Using a copy of the file must be the same as using no file.
     let is_comment = key.default.is_none()
         || key.name.ends_with(".listen")
+        || BUDGETS.contains(&key.name)
         || ["security.require", "security.disabled", STALL_TIMEOUT].contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });
 }

@@ -94,3 +94,10 @@ pub(super) fn is_host_name(host: &str) -> bool {
     };
     host.len() <= 253 && host != "0.0.0.0" && host.trim_end_matches('.').split('.').all(label)
 }
+
+/// A size within a range of whole MiB.
+pub(super) fn size_in(text: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
+    let bytes = super::parse_size(text).ok().filter(|bytes| range.contains(bytes));
+    bytes
+        .ok_or_else(|| format!("expected a size from {}MiB to {}MiB", range.start() >> 20, range.end() >> 20))
+}

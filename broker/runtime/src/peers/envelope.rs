@@ -31,7 +31,8 @@ pub(super) fn is_small(class: Class) -> bool {
 pub(super) fn frame_bytes_max(class: Class) -> usize {
     match class {
         Class::Unspecified | Class::Control | Class::Answers => limits::PEER_CONTROL_FRAME_BYTES_MAX,
-        Class::Appends | Class::Bulk => limits::PEER_FRAME_BYTES_MAX,
+        Class::Appends => limits::PEER_FRAME_BYTES_MAX,
+        Class::Bulk => limits::PEER_BULK_FRAME_BYTES_MAX,
     }
 }
 

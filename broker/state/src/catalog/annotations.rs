@@ -7,14 +7,21 @@ use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 
 use super::{Catalog, Delta};
+use crate::Budgets;
 use crate::command::Command;
+use crate::level::BUDGETS_LEVEL;
 use crate::limits::{
-    ANNOTATION_NAME_BYTES_MAX, ANNOTATION_OVERHEAD_BYTES, ANNOTATIONS_BYTES_MAX, TOPIC_ANNOTATIONS_BYTES_MAX,
+    ANNOTATION_FIRST_STATE_BYTES, ANNOTATION_NAME_BYTES_MAX, ANNOTATION_OVERHEAD_BYTES,
+    ANNOTATIONS_BYTES_CEILING, ANNOTATIONS_BYTES_MAX, TOPIC_ANNOTATIONS_BYTES_MAX,
 };
 use crate::request::{Answered, Plan, Reply};
 use crate::topic::Topic;
 
 pub type Annotations = BTreeMap<String, String>;
+
+/// Annotations that a running stream or standby must be able to update. They may use the reserve.
+const STATE: [&str; 4] =
+    ["kinesis.shards", "kinesis.consumers", "caudal.migrate.status", "caudal.migrate.users"];
 
 /// A compare-and-set. In both maps, an empty value stands for an absent annotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +31,8 @@ pub struct AnnotationChange {
     pub name: String,
     pub set: Annotations,
     pub expected: Annotations,
+    /// The size to which this change may grow all annotations; `None` for [`ANNOTATIONS_BYTES_MAX`].
+    pub limit: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,10 +53,27 @@ pub(super) fn size(annotations: &Annotations) -> u64 {
 }
 
 impl Catalog {
+    /// The limit of a change that sets these annotations.
+    pub fn annotation_limit(&self, topic: &Topic, set: &Annotations, budgets: Budgets) -> u64 {
+        let is_state = |(name, value): (&String, &String)| {
+            STATE.contains(&name.as_str())
+                && (topic.annotations.contains_key(name) || value.len() <= ANNOTATION_FIRST_STATE_BYTES)
+        };
+        if !set.iter().all(is_state) {
+            budgets.effective(self).annotation_bytes
+        } else if self.level_in_use() >= BUDGETS_LEVEL {
+            ANNOTATIONS_BYTES_CEILING
+        } else {
+            ANNOTATIONS_BYTES_MAX
+        }
+    }
+
     /// A comparison that fails here is still proposed, because commands that are not applied yet may change its result.
-    pub(super) fn plan_annotation(&self, change: AnnotationChange) -> Plan {
+    pub(super) fn plan_annotation(&self, mut change: AnnotationChange) -> Plan {
         match self.annotated(&change) {
             Ok(_) if !change.set.is_empty() => {
+                // An older release would ignore the limit, so only the leader can check it.
+                change.limit = change.limit.filter(|_| self.level_in_use() >= BUDGETS_LEVEL);
                 Plan::Propose { command: Command::Annotate(Box::new(change)), answered: Answered::default() }
             }
             result => Plan::Answer(Reply::Annotated(result)),
@@ -81,10 +107,12 @@ impl Catalog {
         after.extend(change.set.clone());
         after.retain(|_, value| !value.is_empty());
         check(&after)?;
-        if self.annotation_bytes - size(&before) + size(&after) > ANNOTATIONS_BYTES_MAX {
+        let (added, limit) =
+            (size(&after).saturating_sub(size(&before)), change.limit.unwrap_or(ANNOTATIONS_BYTES_MAX));
+        if added > 0 && self.annotation_bytes + added > limit {
             return Err(invalid(format!(
-                "the annotations of all topics would exceed {ANNOTATIONS_BYTES_MAX} bytes: remove some, or delete \
-                 unused topics"
+                "the annotations of all topics would exceed {limit} bytes: remove some, delete unused topics, or \
+                 raise max_annotation_bytes"
             )));
         }
         Ok(Annotated { applied: true, annotations: Arc::new(after), revision: self.revision })

@@ -69,6 +69,8 @@ struct WireAnnotate {
     set: Annotations,
     #[prost(btree_map = "string, string", tag = "4")]
     expected: Annotations,
+    #[prost(uint64, optional, tag = "5")]
+    limit: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -206,8 +208,8 @@ pub(super) fn encode(command: &Command) -> Bytes {
             from: growth.from,
         }),
         Command::Annotate(change) => {
-            let AnnotationChange { id, name, set, expected } = AnnotationChange::clone(change);
-            WireKind::Annotate(WireAnnotate { id: write_id(id), name, set, expected })
+            let AnnotationChange { id, name, set, expected, limit } = AnnotationChange::clone(change);
+            WireKind::Annotate(WireAnnotate { id: write_id(id), name, set, expected, limit })
         }
         Command::InitProducer => WireKind::InitProducer(WireInitProducer {}),
         Command::RegisterNode(member) => WireKind::RegisterNode(write_member(member)),
@@ -259,8 +261,14 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
             partitions: read_placed(topic.partitions)?,
             from: topic.from,
         }),
-        WireKind::Annotate(WireAnnotate { id, name, set, expected }) => {
-            Command::Annotate(Box::new(AnnotationChange { id: read_id(&id).ok_or(ID)?, name, set, expected }))
+        WireKind::Annotate(WireAnnotate { id, name, set, expected, limit }) => {
+            Command::Annotate(Box::new(AnnotationChange {
+                id: read_id(&id).ok_or(ID)?,
+                name,
+                set,
+                expected,
+                limit,
+            }))
         }
         WireKind::InitProducer(WireInitProducer {}) => Command::InitProducer,
         WireKind::RegisterNode(member) => Command::RegisterNode(read_member(member)?),

@@ -133,6 +133,10 @@ impl Groups {
                 }
                 done(Ok(()))
             }
+            GroupCommand::RaiseCapacity(bytes) => {
+                self.raised_capacity = self.raised_capacity.max(bytes);
+                done(Ok(()))
+            }
             GroupCommand::Forget { group, idle_since_ms } => {
                 self.forget(&group, idle_since_ms);
                 done(Ok(()))

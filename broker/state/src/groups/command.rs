@@ -12,7 +12,8 @@ use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, New
 use super::subscription::Resolution;
 use super::wire;
 use crate::level::{
-    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, QUEUES_LEVEL, TRANSACTIONS_LEVEL,
+    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, BUDGETS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, QUEUES_LEVEL,
+    TRANSACTIONS_LEVEL,
 };
 use crate::transactions::TransactionCommand;
 
@@ -94,6 +95,8 @@ pub enum GroupCommand {
         resolution: Resolution,
         members: Vec<ConvertedMember>,
     },
+    /// Allows the groups to take this many bytes. The capacity never shrinks.
+    RaiseCapacity(u64),
     /// Deletes a group that was unused for too long, with its offsets. Has no effect if it was used since.
     Forget {
         group: GroupName,
@@ -167,6 +170,7 @@ impl GroupCommand {
             GroupCommand::Transaction(_) => TRANSACTIONS_LEVEL,
             GroupCommand::Queue(_) => QUEUES_LEVEL,
             GroupCommand::Import { .. } => IMPORT_LEVEL,
+            GroupCommand::RaiseCapacity(_) => BUDGETS_LEVEL,
             GroupCommand::Convert { .. } => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Beat(update)
                 if update.subscription.as_ref().is_some_and(|of| of.reader.is_some()) =>

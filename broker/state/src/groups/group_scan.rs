@@ -12,7 +12,7 @@ use super::command::GroupCommand;
 use super::group::{Group, ResolvedSubscription};
 use super::subscription::{Reader, Resolution, ResolvedTopic};
 use super::{Groups, GroupsContext};
-use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_IDLE_MS, GROUP_PARTITIONS_MAX};
+use crate::limits::{GROUP_IDLE_CHECK_MS, GROUP_PARTITIONS_MAX};
 
 /// The work of one call, in looked-up names: it takes a few milliseconds.
 const WORK_AT_ONCE: usize = 5_000;
@@ -40,10 +40,11 @@ impl GroupScan {
         }
     }
 
-    fn begin(&mut self, context: &GroupsContext<'_>, groups: usize) {
+    fn begin(&mut self, context: &GroupsContext<'_>, groups: usize, retention_ms: i64) {
         let revision = context.topics.revision();
         let new = revision != self.revision;
-        let aged = context.now_ms.abs_diff(self.began_ms) >= GROUP_IDLE_CHECK_MS.unsigned_abs();
+        let aged =
+            context.now_ms.abs_diff(self.began_ms) >= GROUP_IDLE_CHECK_MS.min(retention_ms).unsigned_abs();
         if new || (aged && self.left == 0) {
             (self.revision, self.began_ms, self.left) = (revision, context.now_ms, groups);
             self.catalog = new;
@@ -54,8 +55,8 @@ impl GroupScan {
 impl Groups {
     /// Commands that follow from changes of the catalog, or from time passing. The leader proposes them. To be called with
     /// every tick or pass: each call does a limited part of the work, or none if nothing has changed.
-    pub fn outdated(&mut self, context: &GroupsContext<'_>) -> Vec<GroupCommand> {
-        self.scan.begin(context, self.groups.len());
+    pub fn outdated(&mut self, context: &GroupsContext<'_>, retention_ms: i64) -> Vec<GroupCommand> {
+        self.scan.begin(context, self.groups.len(), retention_ms);
         let mut commands = Vec::new();
         let mut reader = Reader::new(context.topics);
         while self.scan.left > 0 && reader.work < WORK_AT_ONCE {
@@ -64,7 +65,7 @@ impl Groups {
             let Some((name, group)) = next else { break };
             reader.work += 1;
             let mut command = group
-                .forgotten(name, context.now_ms)
+                .forgotten(name, context.now_ms, retention_ms)
                 .filter(|_| self.pending.partitions(name).next().is_none());
             if command.is_none() && self.scan.catalog {
                 command = group.resolved(name, context, &mut reader);
@@ -78,9 +79,9 @@ impl Groups {
 }
 
 impl Group {
-    fn forgotten(&self, name: &GroupName, now_ms: i64) -> Option<GroupCommand> {
+    fn forgotten(&self, name: &GroupName, now_ms: i64, retention_ms: i64) -> Option<GroupCommand> {
         let idle_since_ms = self.idle_since_ms;
-        let forgotten = self.members.is_empty() && now_ms.saturating_sub(idle_since_ms) >= GROUP_IDLE_MS;
+        let forgotten = self.members.is_empty() && now_ms.saturating_sub(idle_since_ms) >= retention_ms;
         forgotten.then(|| GroupCommand::Forget { group: name.clone(), idle_since_ms })
     }
 

@@ -12,7 +12,6 @@ use super::apply::Change;
 use super::group::Group;
 use super::request::{Commit, CommittedOffset, GroupReply, NewOffset};
 use super::room::full_of_bytes;
-use crate::limits::GROUPS_BYTES_MAX;
 
 /// The size of a committed offset in a snapshot besides its metadata, at most: its numbers, and its topic's id if no other
 /// offset shares that.
@@ -39,12 +38,13 @@ impl Groups {
         let Commit { group: name, member: Some((member, epoch)), offsets } = commit else {
             return self.seek(&commit.group, commit.offsets, time_ms);
         };
+        let capacity = self.capacity();
         let (mut refused, overridden) = (Vec::new(), self.with_pending(&name, &offsets));
         if let Some(group) = self.groups.get_mut(&name) {
             for new in offsets {
                 let partition = new.partition;
                 let result = if group.may_commit(&member, epoch, partition) {
-                    group.set(new, time_ms, &mut self.bytes)
+                    group.set(new, time_ms, &mut self.bytes, capacity)
                 } else {
                     Err(GroupRefusal::NotAssigned { member: member.to_string(), partition })
                 };
@@ -106,12 +106,13 @@ impl Groups {
             Some(known) => known.check_empty(name)?,
             None => self.check_room(name, "", None)?,
         }
+        let capacity = self.capacity();
         let (mut refused, overridden) = (Vec::new(), self.with_pending(name, &offsets));
         self.group_or_new(name, time_ms).idle_since_ms = time_ms;
         let Some(group) = self.groups.get_mut(name) else { return Ok(GroupReply::Committed(refused)) };
         for new in offsets {
             let partition = new.partition;
-            let result = group.set(new, time_ms, &mut self.bytes);
+            let result = group.set(new, time_ms, &mut self.bytes, capacity);
             refused.extend(result.err().map(|refusal| (partition, refusal)));
         }
         if group.is_nothing() {
@@ -134,6 +135,7 @@ impl Groups {
         if group.members.is_empty() {
             group.idle_since_ms = time_ms;
         }
+        let capacity = self.capacity();
         let mut refused = Vec::new();
         let Some(group) = self.groups.get_mut(name) else { return Ok(GroupReply::Committed(refused)) };
         for new in offsets {
@@ -143,7 +145,7 @@ impl Groups {
                     Err(GroupRefusal::OffsetCommitted { partition, offset: own.offset.0 })
                 }
                 // The epochs of another cluster would make consumers see a truncation here.
-                _ => group.set(NewOffset { leader_epoch: -1, ..new }, time_ms, &mut self.bytes),
+                _ => group.set(NewOffset { leader_epoch: -1, ..new }, time_ms, &mut self.bytes, capacity),
             };
             match result {
                 Ok(()) => drop(group.offsets.entry(partition).and_modify(|offset| offset.imported = true)),
@@ -219,12 +221,18 @@ impl Group {
     }
 
     /// Commits one offset. `used` is the size of all groups.
-    fn set(&mut self, new: NewOffset, time_ms: i64, used: &mut u64) -> Result<(), GroupRefusal> {
+    fn set(
+        &mut self,
+        new: NewOffset,
+        time_ms: i64,
+        used: &mut u64,
+        capacity: u64,
+    ) -> Result<(), GroupRefusal> {
         let NewOffset { partition, offset, leader_epoch, metadata } = new;
         let before = self.offsets.get(&partition).map_or(0, |known| bytes(&known.metadata));
         let after = bytes(&metadata);
-        if after > before && *used + after - before >= GROUPS_BYTES_MAX {
-            return Err(full_of_bytes());
+        if after > before && *used + after - before >= capacity {
+            return Err(full_of_bytes(capacity));
         }
         *used = *used + after - before;
         self.offsets.insert(

@@ -15,7 +15,7 @@ use super::fields::{WireOffsets, read_offsets, write_offsets};
 use super::offsets::bytes;
 use super::request::{Commit, GroupReply, GroupRequest, NewOffset};
 use super::room::full_of_bytes;
-use crate::limits::{GROUPS_BYTES_MAX, MARKER_REMEMBERED_MS};
+use crate::limits::MARKER_REMEMBERED_MS;
 use crate::transactions::{OffsetCommit, TransactionCommand, TransactionEvent, TransactionReply, is_newer};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(super) struct PendingOffsets {
     markers: BTreeMap<i64, (i32, i64)>,
     markers_by_age: BTreeSet<(i64, i64)>,
     /// An upper limit for the size of the offsets in a snapshot.
-    bytes: u64,
+    pub(super) bytes: u64,
 }
 
 fn size(group: &GroupName, offset: &NewOffset) -> u64 {
@@ -146,8 +146,8 @@ impl Groups {
         }
         self.check_transactional_committer(&commit, instance)?;
         let added: u64 = commit.offsets.iter().map(|offset| size(&commit.group, offset)).sum();
-        if self.bytes + self.pending.bytes + added >= GROUPS_BYTES_MAX {
-            return Err(full_of_bytes());
+        if self.used_bytes() + added >= self.capacity() {
+            return Err(full_of_bytes(self.capacity()));
         }
         self.check_room(&commit.group, "", None)
             .or_else(|full| self.groups.get(&commit.group).map(drop).ok_or(full))?;

@@ -8,7 +8,7 @@ use caudal_proto::name::GroupName;
 use super::Groups;
 use super::group::Group;
 use super::subscription::{Resolution, check_partitions};
-use crate::limits::{GROUP_MEMBERS_MAX, GROUP_PATTERNS_MAX, GROUPS_BYTES_MAX, GROUPS_MAX};
+use crate::limits::{GROUP_MEMBERS_MAX, GROUP_PATTERNS_MAX, GROUPS_MAX};
 
 impl Groups {
     /// Errors: this member, its group or their bytes would exceed a limit. An empty `member` stands for a group without
@@ -53,7 +53,7 @@ impl Groups {
     }
 
     pub(super) fn check_bytes(&self) -> Result<(), GroupRefusal> {
-        if self.bytes >= GROUPS_BYTES_MAX { Err(full_of_bytes()) } else { Ok(()) }
+        if self.bytes >= self.capacity() { Err(full_of_bytes(self.capacity())) } else { Ok(()) }
     }
 
     /// The group; it is created if it does not exist.
@@ -67,7 +67,7 @@ impl Groups {
     }
 }
 
-pub(super) fn full_of_bytes() -> GroupRefusal {
+pub(super) fn full_of_bytes(limit: u64) -> GroupRefusal {
     let what = "what this coordinator keeps of its groups, in bytes,";
-    GroupRefusal::Full { what, limit: GROUPS_BYTES_MAX }
+    GroupRefusal::Full { what, limit }
 }

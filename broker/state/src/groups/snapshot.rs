@@ -42,6 +42,8 @@ struct WireGroups {
     transactions: Option<WireTransactions>,
     #[prost(message, optional, tag = "6")]
     queues: Option<Snapshot>,
+    #[prost(uint64, tag = "10")]
+    raised_capacity: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -160,7 +162,8 @@ impl Groups {
         let groups = self.groups.iter().map(|(name, group)| write_group(name, group)).collect();
         let (pending, transactions) = (self.pending.to_wire(), self.transactions.to_wire());
         let queues = self.queues.snapshot();
-        WireGroups { level: self.level(), past_epoch: self.past_epoch, groups, pending, transactions, queues }
+        let (past_epoch, raised_capacity) = (self.past_epoch, self.raised_capacity);
+        WireGroups { level: self.level(), past_epoch, raised_capacity, groups, pending, transactions, queues }
             .encode_to_vec()
             .into()
     }
@@ -174,6 +177,7 @@ impl Groups {
         let mut groups = Groups {
             level: wire.level,
             past_epoch: wire.past_epoch,
+            raised_capacity: wire.raised_capacity,
             pending: PendingOffsets::from_wire(wire.pending.unwrap_or_default())
                 .ok_or(field("pending offset"))?,
             transactions: Transactions::from_wire(wire.transactions.unwrap_or_default())

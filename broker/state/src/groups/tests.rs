@@ -204,7 +204,7 @@ impl Coordinator {
     fn look(&mut self) {
         loop {
             let context = GroupsContext { topics: &self.catalog, now_ms: self.now_ms };
-            let commands = self.groups.outdated(&context);
+            let commands = self.groups.outdated(&context, crate::limits::GROUP_IDLE_MS);
             if commands.is_empty() {
                 return;
             }

@@ -35,7 +35,7 @@ struct WireRound {
 struct WireCommand {
     #[prost(string, tag = "1")]
     group: String,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]
     kind: Option<WireKind>,
 }
 
@@ -73,6 +73,8 @@ enum WireKind {
     /// It names its queue itself.
     #[prost(message, boxed, tag = "16")]
     Queue(Box<caudal_broker_queues::Command>),
+    #[prost(uint64, tag = "20")]
+    RaiseCapacity(u64),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -203,6 +205,9 @@ fn write_command(command: &GroupCommand) -> WireCommand {
         GroupCommand::Queue(command) => {
             return WireCommand { group: String::new(), kind: Some(WireKind::Queue(command.clone())) };
         }
+        GroupCommand::RaiseCapacity(bytes) => {
+            return WireCommand { group: String::new(), kind: Some(WireKind::RaiseCapacity(*bytes)) };
+        }
         GroupCommand::Beat(update) => (&update.group, WireKind::Beat(Box::new(write_update(update)))),
         GroupCommand::Leave { group, member, returns } => {
             (group, WireKind::Leave(WireLeave { member: member.to_string(), returns: *returns }))
@@ -258,9 +263,14 @@ fn read_command(wire: WireCommand) -> Result<GroupCommand, GroupsError> {
             .then_some(GroupCommand::Queue(command))
             .ok_or(GroupsError::UnknownKind);
     }
+    if let Some(WireKind::RaiseCapacity(bytes)) = wire.kind {
+        return Ok(GroupCommand::RaiseCapacity(bytes));
+    }
     let group = GroupName::new(&wire.group).map_err(|_| field("group"))?;
     Ok(match wire.kind.ok_or(GroupsError::UnknownKind)? {
-        WireKind::Transaction(_) | WireKind::Queue(_) => return Err(GroupsError::UnknownKind),
+        WireKind::Transaction(_) | WireKind::Queue(_) | WireKind::RaiseCapacity(_) => {
+            return Err(GroupsError::UnknownKind);
+        }
         WireKind::Beat(update) => GroupCommand::Beat(Box::new(read_update(group, *update)?)),
         WireKind::Leave(WireLeave { member, returns }) => {
             GroupCommand::Leave { group, member: member.into(), returns }

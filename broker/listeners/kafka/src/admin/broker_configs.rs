@@ -7,7 +7,7 @@ use caudal_kafka::PRODUCE_FRAME_MAX;
 
 use super::configs::Entry;
 use crate::Kafka;
-use crate::limits::{GROUP_IDLE_MS, GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX, IDLE_MS, SESSION_MS};
+use crate::limits::{GROUP_MEMBERS_MAX, GROUP_METADATA_BYTES_MAX, IDLE_MS, SESSION_MS};
 
 /// The Kafka release that this broker claims to be: some tools only send requests that it supports.
 const LIKE_RELEASE: &str = "3.9";
@@ -53,7 +53,7 @@ pub(super) fn entries(kafka: &Kafka) -> Vec<Entry> {
         ("group.min.session.timeout.ms", SESSION_MS.start().to_string().into()),
         ("inter.broker.protocol.version", LIKE_RELEASE.into()),
         ("offset.metadata.max.bytes", GROUP_METADATA_BYTES_MAX.to_string().into()),
-        ("offsets.retention.minutes", (GROUP_IDLE_MS / 60_000).to_string().into()),
+        ("offsets.retention.minutes", (kafka.settings.offset_retention_ms / 60_000).to_string().into()),
         ("socket.request.max.bytes", PRODUCE_FRAME_MAX.to_string().into()),
     ];
     let set = set.into_iter().map(|(name, value)| Entry::of_broker(name, value, ConfigSource::Broker));

@@ -4,7 +4,13 @@ use super::*;
 use crate::limits::{ANNOTATION_OVERHEAD_BYTES, ANNOTATIONS_BYTES_MAX, TOPIC_ANNOTATIONS_BYTES_MAX};
 
 fn change(id: TopicId, set: &[(&str, &str)], expected: &[(&str, &str)]) -> Box<AnnotationChange> {
-    Box::new(AnnotationChange { id, name: "t".into(), set: configs(set), expected: configs(expected) })
+    Box::new(AnnotationChange {
+        id,
+        name: "t".into(),
+        set: configs(set),
+        expected: configs(expected),
+        limit: None,
+    })
 }
 
 fn result((reply, _): (Reply, Vec<Delta>)) -> Result<Annotated, Refusal> {
@@ -60,4 +66,27 @@ fn annotations_are_limited_per_topic_and_in_total() {
     assert!(set(TopicId::CONTROL, "b", "x").unwrap_err().contains("internal"));
     set(ids[1], "a", "").unwrap();
     set(ids[0], "a", &full).unwrap();
+}
+
+#[test]
+fn a_shard_history_has_a_reserve_and_only_level_4_replicates_the_limit() {
+    for (level, budget) in [(3, 7 << 20), (4, 16 << 20)] {
+        let mut control = Control::with_brokers(0);
+        control.ask(Request::RegisterNode(NewMember { level, ..said(1, "host:7171") }));
+        control.catalog.apply(Command::UseLevel(level));
+        control.create("t");
+        let set = |control: &mut Control, name: &str, bytes: usize| {
+            let topic = control.catalog.topic("t").unwrap();
+            let mut change = change(topic.id, &[(name, &"x".repeat(bytes))], &[]);
+            change.limit = Some(control.catalog.annotation_limit(topic, &change.set, Default::default()));
+            let Plan::Propose { command, .. } = control.plan(Request::Annotate(change)) else { return false };
+            assert_eq!(command.level(), level);
+            result(control.catalog.apply(Command::decode(&command.encode()).unwrap())).unwrap().applied
+        };
+        control.catalog.annotation_bytes = budget - 100;
+        assert!(set(&mut control, "label", 50) && !set(&mut control, "label", 100));
+        assert!(!set(&mut control, "kinesis.shards", 9000), "a restored stream is new work");
+        assert!(set(&mut control, "kinesis.shards", 100) && set(&mut control, "kinesis.shards", 9000));
+        assert!(set(&mut control, "label", 10), "shrinking is always allowed");
+    }
 }

@@ -80,6 +80,7 @@ fn one_of_each() -> Vec<GroupCommand> {
         GroupCommand::Delete { group: group.clone() },
         GroupCommand::DeleteOffsets { group: group.clone(), partitions: vec![part(1, 0)] },
         GroupCommand::Resolve { group: group.clone(), resolution, deleted: vec![topic(3)] },
+        GroupCommand::RaiseCapacity(1 << 26),
         GroupCommand::Forget { group: group.clone(), idle_since_ms: 77 },
         GroupCommand::ClassicJoin(Box::new(classic::joining("m"))),
         GroupCommand::ClassicSync {

@@ -1,0 +1,37 @@
+//! The settings that size replicated state. Only a leader reads them, so brokers whose settings differ still apply each
+//! command identically. See `docs/internals/adr/0036-shared-budgets.md`.
+
+use crate::Catalog;
+use crate::level::BUDGETS_LEVEL;
+use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Budgets {
+    /// `offset_retention`.
+    pub offset_retention_ms: i64,
+    /// `max_group_bytes`.
+    pub group_bytes: u64,
+    /// `max_annotation_bytes`.
+    pub annotation_bytes: u64,
+}
+
+impl Default for Budgets {
+    fn default() -> Budgets {
+        Budgets {
+            offset_retention_ms: GROUP_IDLE_MS,
+            group_bytes: 2 * GROUPS_BYTES_MAX,
+            annotation_bytes: 2 * ANNOTATIONS_BYTES_MAX,
+        }
+    }
+}
+
+impl Budgets {
+    /// The sizes that apply at the cluster's format level. While the capacities are fixed, an eighth of each is the reserve.
+    pub fn effective(mut self, catalog: &Catalog) -> Budgets {
+        if catalog.level_in_use() < BUDGETS_LEVEL {
+            self.group_bytes = self.group_bytes.min(GROUPS_BYTES_MAX / 8 * 7);
+            self.annotation_bytes = self.annotation_bytes.min(ANNOTATIONS_BYTES_MAX / 8 * 7);
+        }
+        self
+    }
+}

@@ -1,0 +1,86 @@
+//! What a leader needs to keep a reserve for existing groups: new work stops at the budget, and all work at the capacity.
+
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::usage::{SharedBudget, Usage};
+
+use super::Groups;
+use super::command::GroupCommand;
+use super::group::{EMPTY_GROUP_BYTES, Group};
+use super::offsets::bytes;
+use super::request::NewOffset;
+use crate::Catalog;
+use crate::level::BUDGETS_LEVEL;
+use crate::limits::{GROUP_SMALL_METADATA_BYTES, GROUPS_BYTES_MAX, GROUPS_MAX};
+use crate::transactions::TransactionCommand;
+
+const BYTES: SharedBudget = SharedBudget {
+    name: "group_bytes",
+    unit: "bytes for the groups of a coordinator",
+    advice: "at the limit, new groups are rejected; delete unused groups, lower offset_retention, or raise \
+             max_group_bytes (which needs format level 4)",
+};
+
+const COUNT: SharedBudget = SharedBudget {
+    name: "groups",
+    unit: "groups of a coordinator",
+    advice: "at the limit, new groups are rejected; delete unused groups, or lower offset_retention",
+};
+
+impl Groups {
+    /// The size at which replicas reject all growth.
+    pub(super) fn capacity(&self) -> u64 {
+        self.raised_capacity.max(GROUPS_BYTES_MAX)
+    }
+
+    pub fn used_bytes(&self) -> u64 {
+        self.bytes + self.pending.bytes
+    }
+
+    pub fn group_usage(&self, budget: u64) -> [Usage; 2] {
+        [BYTES.usage(self.used_bytes(), budget), COUNT.usage(self.groups.len() as u64, GROUPS_MAX as u64)]
+    }
+
+    /// The command that makes space for `budget` and its reserve, long before it is needed. Most partitions never need it.
+    pub fn capacity_due(&self, budget: u64, catalog: &Catalog) -> Option<GroupCommand> {
+        let wanted = budget + budget / 2;
+        let is_due = wanted > self.capacity() && self.used_bytes() >= self.capacity() / 4;
+        (is_due && catalog.level_in_use() >= BUDGETS_LEVEL).then_some(GroupCommand::RaiseCapacity(wanted))
+    }
+
+    /// About how many bytes a command adds that may not use the reserve.
+    pub fn new_work_bytes(&self, command: &GroupCommand) -> u64 {
+        let (name, offsets): (_, &[NewOffset]) = match command {
+            GroupCommand::Beat(update) => (&update.group, &[]),
+            GroupCommand::ClassicJoin(joining) => (&joining.group, &[]),
+            GroupCommand::Commit(commit) => (&commit.group, &commit.offsets),
+            GroupCommand::Seek { group, offsets } | GroupCommand::Import { group, offsets } => {
+                (group, offsets)
+            }
+            GroupCommand::Transaction(command) => match &**command {
+                TransactionCommand::PendOffsets { offsets, .. } => {
+                    (&offsets.commit.group, &offsets.commit.offsets)
+                }
+                _ => return 0,
+            },
+            _ => return 0,
+        };
+        match self.groups.get(name) {
+            Some(group) => offsets.iter().map(|new| group.new_work_bytes(new)).sum(),
+            None => EMPTY_GROUP_BYTES + offsets.iter().map(|new| bytes(&new.metadata)).sum::<u64>(),
+        }
+    }
+}
+
+impl Group {
+    /// Large metadata is new work, and so is another topic in a group without members.
+    fn new_work_bytes(&self, new: &NewOffset) -> u64 {
+        let topic = new.partition.topic;
+        let of_topic = PartitionId { topic, partition: 0 }..=PartitionId { topic, partition: i32::MAX };
+        let is_running = !self.members.is_empty() || self.offsets.range(of_topic).next().is_some();
+        if is_running && new.metadata.len() <= GROUP_SMALL_METADATA_BYTES {
+            return 0;
+        }
+        let before = self.offsets.get(&new.partition).map_or(0, |old| bytes(&old.metadata));
+        bytes(&new.metadata).saturating_sub(before)
+    }
+}
