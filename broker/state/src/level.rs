@@ -48,6 +48,9 @@ pub const USER_KEYS_LEVEL: u32 = 3;
 /// From this level on, groups and annotations can take more than their original, fixed sizes.
 pub(super) const BUDGETS_LEVEL: u32 = 4;
 
+/// From this level on, the sequence numbers of a new Kinesis stream identify that stream.
+pub const KINESIS_EPOCHS_LEVEL: u32 = 4;
+
 /// From this level on, a new cluster starts at the newest level that all its founders support.
 pub(super) const FOUNDING_LEVEL: u32 = 4;
 

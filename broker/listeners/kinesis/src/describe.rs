@@ -12,7 +12,7 @@ use crate::annotations::{self, CONSUMERS, ON_DEMAND};
 use crate::error::{Kind, Result};
 use crate::generations::Generations;
 use crate::limits::{DESCRIBE_WAIT, LISTED_SHARDS_MAX, PAGE_ITEMS_MAX, PUT_BYTES_MAX, RETENTION_HOURS};
-use crate::names::{Token, sequence_number, shard_id, shard_number};
+use crate::names::{Token, shard_id, shard_number};
 use crate::operations::{Call, Reply};
 use crate::stream::Stream;
 use crate::wire::{Field, ITEM, Writer};
@@ -150,10 +150,9 @@ fn write_shards(
         for (name, parent) in ["ParentShardId", "AdjacentParentShardId"].into_iter().zip(shard.parents) {
             out.ascii(name, &shard_id(parent));
         }
-        out.object("SequenceNumberRange")
-            .ascii("StartingSequenceNumber", &sequence_number(shard.number, shard.start));
+        shard.numbering.write(out.object("SequenceNumberRange"), "StartingSequenceNumber", shard.start);
         if let Some(end) = shard.end {
-            out.ascii("EndingSequenceNumber", &sequence_number(shard.number, end));
+            shard.numbering.write(out, "EndingSequenceNumber", end);
         }
         out.end().end();
     }

@@ -1,6 +1,7 @@
 //! The history of a stream's shards. Each growth or restore of the topic closes all shards, and opens a new one for each partition.
 //!
 //! The annotation is `TOPIC_ID FIRST_SHARD`, followed by ` PARTITIONS,SINCE_MS,START,START…` for each generation.
+//! `/FIRST_SHARD:EPOCH` is appended to the id for each epoch (`sequence.rs`). Release 0.3.0 takes that for a restore, and removes it.
 
 use std::fmt::{self, Display};
 use std::ops::{Range, RangeInclusive};
@@ -8,12 +9,15 @@ use std::ops::{Range, RangeInclusive};
 use crate::hash_space::HashSpace;
 use crate::limits::GENERATIONS_BYTES_MAX;
 use crate::names::SHARD_NUMBERS;
+use crate::sequence::{EPOCHS, Numbering};
 use crate::wire::Writer;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Generations {
     /// Differs from the topic's id after a restore from a backup.
     pub(crate) topic_id: String,
+    /// Each epoch after its first shard, in order. Empty for a stream that was first used below format level 4.
+    epochs: Vec<(u64, u64)>,
     /// Never empty; the oldest is first.
     all: Vec<Generation>,
 }
@@ -31,6 +35,7 @@ pub(crate) struct Generation {
 #[derive(Debug, Clone)]
 pub(crate) struct Shard {
     pub(crate) number: u64,
+    pub(crate) numbering: Numbering,
     pub(crate) partition: i32,
     pub(crate) start: i64,
     /// The offset after its last record, if it is closed.
@@ -71,9 +76,10 @@ impl Generation {
 }
 
 impl Generations {
-    pub(crate) fn new(topic_id: String, partitions: u32, since_ms: i64) -> Generations {
+    pub(crate) fn new(topic_id: String, epoch: Option<u64>, partitions: u32, since_ms: i64) -> Generations {
         Generations {
             topic_id,
+            epochs: Vec::from_iter(epoch.map(|epoch| (0, epoch))),
             all: vec![Generation { first_shard: 0, partitions, since_ms, starts: Vec::new() }],
         }
     }
@@ -81,7 +87,13 @@ impl Generations {
     /// Generations with more than `partitions_max` are left out: a backup may have been taken during a growth.
     pub(crate) fn parse(text: &str, partitions_max: u32) -> Option<Generations> {
         let mut words = text.split(' ');
-        let (topic_id, mut all) = (words.next()?.to_owned(), Vec::new());
+        let mut identity = words.next()?.split('/');
+        let (topic_id, mut all) = (identity.next()?.to_owned(), Vec::new());
+        let epochs = identity.map(|pair| {
+            let (first, epoch) = pair.split_once(':')?;
+            Some((first.parse().ok()?, epoch.parse().ok().filter(|epoch| *epoch < EPOCHS)?))
+        });
+        let mut epochs: Vec<(u64, u64)> = epochs.collect::<Option<_>>()?;
         let mut first_shard = words.next()?.parse().ok().filter(|first| *first < SHARD_NUMBERS / 2)?;
         for word in words {
             let mut numbers = word.split(',').map(|number| number.parse::<i64>().ok());
@@ -94,7 +106,8 @@ impl Generations {
             first_shard = generation.shards().end;
             all.push(Some(generation).filter(|generation| generation.follows(all.last()))?);
         }
-        (!all.is_empty()).then_some(Generations { topic_id, all })
+        epochs.retain(|(first, _)| *first < first_shard);
+        (!all.is_empty()).then_some(Generations { topic_id, epochs, all })
     }
 
     pub(crate) fn oldest(&self) -> &Generation {
@@ -114,6 +127,10 @@ impl Generations {
         self.oldest().first_shard..self.newest().shards().end
     }
 
+    pub(crate) fn numbering(&self, shard: u64) -> Numbering {
+        Numbering::new(self.epochs.iter().rfind(|(first, _)| *first <= shard).map(|(_, epoch)| *epoch), shard)
+    }
+
     pub(crate) fn shard(&self, number: u64) -> Option<Shard> {
         let index = self.all.iter().position(|generation| generation.shards().contains(&number))?;
         let (previous, own, next) = (self.all[..index].last(), &self.all[index], self.all.get(index + 1));
@@ -121,6 +138,7 @@ impl Generations {
         let hashes = HashSpace::new(own.partitions).range(partition as u32);
         Some(Shard {
             number,
+            numbering: self.numbering(number),
             partition: partition as i32,
             start: own.start(partition),
             end: next.map(|next| next.start(partition)),
@@ -130,9 +148,16 @@ impl Generations {
         })
     }
 
-    /// Starts a generation. `ends` has the end offset of each partition of the newest generation.
-    pub(crate) fn update(&mut self, topic_id: String, partitions: u32, ends: Vec<i64>, since_ms: i64) {
+    /// Takes over a restored history. The original may have used the next shard ids, so they get a new epoch.
+    pub(crate) fn adopt(&mut self, topic_id: String, epoch: u64) {
         self.topic_id = topic_id;
+        if let Some(&(_, previous)) = self.epochs.last() {
+            self.epochs.push((self.shards().end, epoch.max(previous + 1).min(EPOCHS - 1)));
+        }
+    }
+
+    /// Starts a generation. `ends` has the end offset of each partition of the newest generation.
+    pub(crate) fn update(&mut self, partitions: u32, ends: Vec<i64>, since_ms: i64) {
         // A restored partition may be shorter, and new records must not go to a closed shard.
         for generation in &mut self.all {
             generation.starts.iter_mut().zip(&ends).for_each(|(start, end)| *start = (*start).min(*end));
@@ -142,13 +167,18 @@ impl Generations {
         while self.to_string().len() > GENERATIONS_BYTES_MAX {
             let removed = self.all.remove(0);
             (self.all[0].starts, self.all[0].since_ms) = (removed.starts, removed.since_ms);
+            while self.epochs.get(1).is_some_and(|(first, _)| *first <= self.oldest().first_shard) {
+                self.epochs.remove(0);
+            }
         }
     }
 }
 
 impl Display for Generations {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} {}", self.topic_id, self.oldest().first_shard)?;
+        out.write_str(&self.topic_id)?;
+        self.epochs.iter().try_for_each(|(first, epoch)| write!(out, "/{first}:{epoch}"))?;
+        write!(out, " {}", self.oldest().first_shard)?;
         for generation in &self.all {
             write!(out, " {},{}", generation.partitions, generation.since_ms)?;
             generation.starts.iter().try_for_each(|start| write!(out, ",{start}"))?;
@@ -182,10 +212,11 @@ mod tests {
     }
 
     fn grown(first: u32, steps: &[(u32, i64)]) -> Generations {
-        let mut history = Generations::new("id".to_owned(), first, 5);
+        let mut history = Generations::new("id".to_owned(), Some(7), first, 5);
         for (added, end) in steps {
             let before = history.newest().partitions;
-            history.update("id".to_owned(), before + added, (*end..).take(before as usize).collect(), 9);
+            history.adopt("id".to_owned(), 3);
+            history.update(before + added, (*end..).take(before as usize).collect(), 9);
         }
         history
     }
@@ -213,6 +244,7 @@ mod tests {
     fn a_long_history_loses_its_oldest_shards_but_no_records() {
         let history = grown(SHARDS_MAX as u32 - 2, &[(1, 1 << 45), (1, 1 << 46)]);
         assert_eq!((history.all.len(), history.shards().start, history.oldest().since_ms), (2, 1998, 5));
+        assert_eq!(history.epochs, [(1998, 8), (3997, 9)]);
         assert_covers_every_offset(&history);
     }
 }

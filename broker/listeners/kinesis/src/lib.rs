@@ -24,6 +24,7 @@ mod page;
 mod position;
 mod put;
 mod read;
+mod sequence;
 mod stream;
 mod subscribe;
 mod tags;

@@ -1,4 +1,4 @@
-//! Stream names, ARNs, shard ids, sequence numbers and tokens.
+//! Stream names, ARNs, shard ids and tokens.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use caudal_broker_api::topics::{TopicId, topic_id_bytes};
@@ -46,21 +46,7 @@ pub(crate) fn shard_number(id: &str) -> Option<u64> {
     read_digits(id.strip_prefix("shardId-")?, 12)
 }
 
-/// Names the record before `next_offset`, so there is also a number for the position before the first record.
-pub(crate) fn sequence_number(shard: u64, next_offset: i64) -> [u8; 32] {
-    let mut number = [b'0'; 32];
-    number[0] = b'1';
-    write_digits(&mut number[1..13], shard);
-    write_digits(&mut number[13..], next_offset.unsigned_abs());
-    number
-}
-
-pub(crate) fn parse_sequence_number(text: &str) -> Option<(u64, i64)> {
-    let (shard, offset) = text.strip_prefix('1')?.split_at_checked(12)?;
-    Some((read_digits(shard, 12)?, read_digits(offset, 19)?.try_into().ok()?))
-}
-
-fn write_digits(zeros: &mut [u8], mut number: u64) {
+pub(crate) fn write_digits(zeros: &mut [u8], mut number: u64) {
     for digit in zeros.iter_mut().rev() {
         if number == 0 {
             break;
@@ -70,7 +56,7 @@ fn write_digits(zeros: &mut [u8], mut number: u64) {
     }
 }
 
-fn read_digits(text: &str, count: usize) -> Option<u64> {
+pub(crate) fn read_digits(text: &str, count: usize) -> Option<u64> {
     text.parse().ok().filter(|_| text.len() == count && !text.starts_with('+'))
 }
 
@@ -115,12 +101,8 @@ mod tests {
         #![proptest_config(crate::seeded())]
 
         #[test]
-        fn sequence_numbers_sort_as_text(a in (0..SHARD_NUMBERS, 0..i64::MAX), b in (0..SHARD_NUMBERS, 0..i64::MAX)) {
-            let number = sequence_number(a.0, a.1);
-            prop_assert_eq!(parse_sequence_number(str::from_utf8(&number).unwrap()), Some(a));
-            prop_assert_eq!(shard_number(str::from_utf8(&shard_id(a.0)).unwrap()), Some(a.0));
-            prop_assert_eq!(number.cmp(&sequence_number(b.0, b.1)), a.cmp(&b));
-            prop_assert_eq!(number.cmp(&sequence_number(a.0, b.1)), a.1.cmp(&b.1));
+        fn a_shard_id_is_read_as_it_was_written(number in 0..SHARD_NUMBERS) {
+            prop_assert_eq!(shard_number(str::from_utf8(&shard_id(number)).unwrap()), Some(number));
         }
 
         #[test]
@@ -134,8 +116,8 @@ mod tests {
         }
 
         #[test]
-        fn other_text_names_nothing(text in "(1|shardId-|arn:aws:kinesis:::stream/)[0-9]{0,11}[^0-9].{0,30}") {
-            prop_assert_eq!((parse_sequence_number(&text), shard_number(&text), consumer(&text)), (None, None, None));
+        fn other_text_names_nothing(text in "(shardId-|arn:aws:kinesis:::stream/)[0-9]{0,11}[^0-9].{0,30}") {
+            prop_assert_eq!((shard_number(&text), consumer(&text)), (None, None));
         }
     }
 }

@@ -9,13 +9,14 @@ use caudal_proto::batch::{self, INFLATE_BYTES_MAX, Record};
 
 use crate::error::Result;
 use crate::limits::RESPONSE_BYTES_MAX;
-use crate::names::sequence_number;
 use crate::position::Position;
+use crate::sequence::Numbering;
 use crate::wire::{Encoding, ITEM, Writer};
 
 pub(crate) struct Page {
     pub(crate) out: Writer,
     pub(crate) next: Position,
+    pub(crate) numbering: Numbering,
     pub(crate) records: usize,
     limit: usize,
     /// The timestamp of the first record that did not fit.
@@ -26,10 +27,10 @@ pub(crate) struct Page {
 
 impl Page {
     /// Begins the list of records.
-    pub(crate) fn new(encoding: Encoding, next: Position, limit: usize) -> Page {
+    pub(crate) fn new(encoding: Encoding, next: Position, numbering: Numbering, limit: usize) -> Page {
         let mut out = Writer::new(encoding);
         out.list("Records");
-        Page { out, next, records: 0, limit, unread_ms: None, is_last: false }
+        Page { out, next, numbering, records: 0, limit, unread_ms: None, is_last: false }
     }
 
     /// Adds the records before the offset `end`. An unreadable batch is an error only once the reader has reached it.
@@ -77,7 +78,7 @@ impl Page {
             Err(_) => BASE64_STANDARD.encode(key).into(),
         };
         (self.records, self.next.offset) = (self.records + 1, record.offset + 1);
-        self.out.object(ITEM).ascii("SequenceNumber", &sequence_number(self.next.shard, self.next.offset));
+        self.numbering.write(self.out.object(ITEM), "SequenceNumber", self.next.offset);
         self.out.time("ApproximateArrivalTimestamp", record.timestamp);
         self.out.binary("Data", data).text("PartitionKey", &key).end();
         true
@@ -92,8 +93,14 @@ mod tests {
 
     #[test]
     fn a_page_advances_over_removed_records_but_not_over_damage() {
-        let page =
-            |offset| Page::new(Encoding::Json, Position { topic: TopicId::GROUPS, shard: 0, offset }, 9);
+        let page = |offset| {
+            Page::new(
+                Encoding::Json,
+                Position { topic: TopicId::GROUPS, shard: 0, offset },
+                Numbering::new(None, 0),
+                9,
+            )
+        };
         let batches = [batch::gap(0..7, 1), Bytes::from_static(b"damaged"), batch::gap(8..9, 1)];
         assert_eq!(page(3).filled(&batches, 99).unwrap().next.offset, 7);
         assert!(page(7).filled(&batches[1..], 99).is_err());

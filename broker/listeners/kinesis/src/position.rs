@@ -43,14 +43,14 @@ pub(crate) async fn resolve(
             let found = find(At::TimestampMs(ms.max(0))).await?;
             if found.offset < 0 { found.high_watermark } else { found.offset }
         }
-        _ => match sequence.optional(Field::text)?.and_then(names::parse_sequence_number) {
+        _ => match sequence.optional(Field::text)?.and_then(|text| shard.numbering.parse(text)) {
             // After a restore, a checkpoint can lie beyond the end of its closed shard.
-            Some((of, next)) if of == number && (shard.end.is_some() || next <= find(END).await?.offset) => {
+            Some(next) if shard.end.is_some() || next <= find(END).await?.offset => {
                 next - i64::from(kind == "AT_SEQUENCE_NUMBER")
             }
             _ => {
                 return Err(
-                    sequence.invalid(&format!("must be a sequence number of {id} in stream {}", topic.name))
+                    sequence.invalid(&format!("must be a sequence number of {id} in stream {}: if the stream was recreated, delete the consumer's checkpoints", topic.name))
                 );
             }
         },

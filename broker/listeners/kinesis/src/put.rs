@@ -7,15 +7,25 @@ use caudal_broker_api::records::{SplitWrite, Written};
 
 use crate::entries::Entries;
 use crate::error::{Error, Kind, Result};
+use crate::generations::Generations;
 use crate::hash_space::HashSpace;
 use crate::limits::{INLINE_BYTES_MAX, PUT_RECORDS_MAX};
-use crate::names::{sequence_number, shard_id};
+use crate::names::shard_id;
 use crate::operations::{Call, Reply};
+use crate::sequence::Numbering;
 use crate::stream::{Stream, Streams};
 use crate::wire::{Document, ITEM, Writer};
 
-/// The shard and the offset of an entry's first record. An entry fails if any of its records does.
-type Outcome = Result<(u64, i64), Arc<Error>>;
+/// An entry fails if any of its records does.
+type Outcome = Result<Receipt, Arc<Error>>;
+
+/// Where an entry's first record is stored.
+#[derive(Clone, Copy)]
+struct Receipt {
+    shard: u64,
+    numbering: Numbering,
+    offset: i64,
+}
 
 pub(crate) async fn record(call: Call) -> Result<Reply> {
     let mut out = call.writer();
@@ -57,8 +67,9 @@ pub(crate) async fn records(call: Call) -> Result<Reply> {
     Ok(out.into())
 }
 
-fn write_receipt(out: &mut Writer, (shard, offset): (u64, i64)) {
-    out.ascii("SequenceNumber", &sequence_number(shard, offset + 1)).ascii("ShardId", &shard_id(shard));
+fn write_receipt(out: &mut Writer, Receipt { shard, numbering, offset }: Receipt) {
+    numbering.write(out, "SequenceNumber", offset + 1);
+    out.ascii("ShardId", &shard_id(shard));
 }
 
 /// Nothing is written unless all entries are valid.
@@ -99,7 +110,7 @@ impl Put {
             let mut batches = self.route(streams, &stream).await?;
             while !batches.is_finished() {
                 for written in batches.write_next(&context, streams.time_left()).await? {
-                    self.note(stream.generations.newest().shards().start, written);
+                    self.note(&stream.generations, written);
                 }
             }
             if !self.is_pending.contains(&true) {
@@ -129,13 +140,18 @@ impl Put {
         Ok(batches)
     }
 
-    fn note(&mut self, first_shard: u64, Written { partition, positions, base_offset }: Written) {
+    fn note(&mut self, generations: &Generations, Written { partition, positions, base_offset }: Written) {
         match base_offset.map_err(Error::from) {
             Ok(base_offset) => {
+                let shard = generations.newest().shards().start + partition as u64;
+                let numbering = generations.numbering(shard);
                 for (record, offset) in positions.into_iter().zip(base_offset..) {
                     self.is_pending[record] = false;
-                    self.outcomes[self.entries.records[record].0]
-                        .get_or_insert(Ok((first_shard + partition as u64, offset)));
+                    self.outcomes[self.entries.records[record].0].get_or_insert(Ok(Receipt {
+                        shard,
+                        numbering,
+                        offset,
+                    }));
                 }
             }
             Err(error) if error.is_growth() => {}

@@ -73,8 +73,10 @@ impl Read {
                     Err(error) => return Err(error),
                 }
             };
-            let (page, end) =
-                (Page::new(self.encoding, self.from, self.limit), shard.end.unwrap_or(i64::MAX));
+            let (page, end) = (
+                Page::new(self.encoding, self.from, shard.numbering, self.limit),
+                shard.end.unwrap_or(i64::MAX),
+            );
             let mut page = fill(&streams.context, page, fetched.batches, end).await?;
             page.next.offset = fetched.next_offset.unwrap_or(page.next.offset);
             page.is_last = page.next.offset >= end;

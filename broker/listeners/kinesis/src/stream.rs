@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use caudal_broker_api::errors::{Refusal, shown};
 use caudal_broker_api::limits::{RELAY_MS, RELAY_PAUSE_MS};
-use caudal_broker_api::topics::{Topic, TopicId, topic_id_bytes, topic_ref};
+use caudal_broker_api::topics::{KINESIS_EPOCHS_LEVEL, Topic, TopicId, topic_id_bytes, topic_ref};
 use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use crate::annotations::{self, GENERATIONS};
 use crate::error::{Error, Kind, Result, check};
 use crate::generations::{Generations, Shard};
+use crate::sequence::new_epoch;
 
 pub(crate) const END: At = At::Anchor(v1::OffsetAnchor::End as i32);
 
@@ -157,14 +158,22 @@ impl Streams {
         let _only = self.updates.lock_of(id).lock_owned().await;
         let topic = self.context.topic_by_id(id)?;
         let (partitions, clock) = (topic.partitions.len() as u32, self.context.clock());
+        let epoch = new_epoch(id, clock.now().wall_ms);
         let generations = match Stream::stored(&topic) {
-            None => Generations::new(id.to_string(), partitions, clock.now().wall_ms),
+            None => {
+                let has_epochs = self.context.active_format_level() >= KINESIS_EPOCHS_LEVEL;
+                Generations::new(id.to_string(), has_epochs.then_some(epoch), partitions, clock.now().wall_ms)
+            }
             Some(stream) if stream.is_current() => return Ok(()),
             Some(stream) if stream.is_restored() && topic.config.importing => {
                 let why = format!("stream {} is being restored: try again afterwards", topic.name);
                 return Err(Kind::ResourceInUse.error(why));
             }
-            Some(Stream { mut generations, .. }) => {
+            Some(stream) => {
+                let (is_restored, mut generations) = (stream.is_restored(), stream.generations);
+                if is_restored {
+                    generations.adopt(id.to_string(), epoch);
+                }
                 let items =
                     (0..generations.newest().partitions).map(|at| lookup(id, at as i32, END)).collect();
                 let (context, mut ends) =
@@ -177,7 +186,7 @@ impl Streams {
                     check(result.error)?;
                     ends.push(result.offset);
                 }
-                generations.update(id.to_string(), partitions, ends, clock.now().wall_ms);
+                generations.update(partitions, ends, clock.now().wall_ms);
                 generations
             }
         };

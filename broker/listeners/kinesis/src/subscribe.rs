@@ -6,7 +6,6 @@ use std::task::{Context, Waker};
 use crate::consumers::{self, Consumer};
 use crate::error::Result;
 use crate::limits::{GET_RECORDS_MAX, IDLE_EVENT_MS, POLL_MS, SUBSCRIPTION_MS};
-use crate::names::sequence_number;
 use crate::operations::{Call, NextPart, Reply};
 use crate::page::Page;
 use crate::position;
@@ -44,14 +43,14 @@ struct Subscription {
 impl Subscription {
     fn next_event(mut self) -> NextPart {
         Box::pin(async move {
-            let Page { mut out, next, is_last, .. } = match self.next_page().await {
+            let Page { mut out, next, numbering, is_last, .. } = match self.next_page().await {
                 Ok(page) => page,
                 Err(error) => {
                     return Reply { bytes: events::exception(&error, self.read.encoding), next: None };
                 }
             };
             if !is_last {
-                out.ascii("ContinuationSequenceNumber", &sequence_number(next.shard, next.offset));
+                numbering.write(&mut out, "ContinuationSequenceNumber", next.offset);
             }
             self.event_due_ms = self.now_ms() + IDLE_EVENT_MS;
             let bytes = events::event("SubscribeToShardEvent", self.read.encoding, &out.finish());
