@@ -51,7 +51,10 @@ pub(crate) const BATCH_OVERHEAD_BYTES: usize = 512;
 /// More bytes are hashed, parsed or encoded on the reader pool, so that the thread serves other clients meanwhile.
 pub(crate) const INLINE_BYTES_MAX: usize = 256 * 1024;
 
-/// Batches that one read fetches: a kilobyte for each requested record, within this range.
+/// The fetches of one GetRecords. Their least size doubles, so this many fill a response even if every estimate is too low.
+pub(crate) const FETCHES_MAX: u32 = 10;
+
+/// The batches of one fetch. The first has a kilobyte for each requested record, within this range.
 pub(crate) const FETCH_BYTES: RangeInclusive<usize> = 64 * 1024..=2 * 1024 * 1024;
 
 /// Records in one response, unless there is only one.

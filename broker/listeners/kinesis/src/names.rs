@@ -79,7 +79,8 @@ impl Token {
     }
 
     pub(crate) fn read(self, field: Field<'_>) -> Result<(TopicId, [u64; 2])> {
-        self.decode(field.text()?)
+        // Scripts pass on the AWS CLI's output with its quotes, which Kinesis ignores.
+        self.decode(field.text()?.trim().trim_matches('"'))
             .ok_or_else(|| field.invalid("is invalid: use the value from an earlier response"))
     }
 

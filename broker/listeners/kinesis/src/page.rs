@@ -33,11 +33,20 @@ impl Page {
         Page { out, next, numbering, records: 0, limit, unread_ms: None, is_last: false }
     }
 
+    /// Estimates how many more bytes of batches fit, if its records came from `fetched` bytes. `None` if it is full or empty.
+    pub(crate) fn missing_bytes(&self, fetched: usize) -> Option<usize> {
+        let by_count = (fetched * (self.limit - self.records)).checked_div(self.records)?;
+        let by_size = fetched * RESPONSE_BYTES_MAX.saturating_sub(self.out.bytes()) / self.out.bytes();
+        let is_full =
+            self.unread_ms.is_some() || self.records == self.limit || self.out.bytes() >= RESPONSE_BYTES_MAX;
+        (!is_full).then_some(by_count.min(by_size))
+    }
+
     /// Adds the records before the offset `end`. An unreadable batch is an error only once the reader has reached it.
     pub(crate) fn filled(mut self, batches: &[Bytes], end: i64) -> Result<Page> {
         let from = self.next.offset;
         match self.fill(batches, end) {
-            Err(error) if self.next.offset == from => Err(Refusal::from(error).into()),
+            Err(error) if self.next.offset == from && self.records == 0 => Err(Refusal::from(error).into()),
             _ => Ok(self),
         }
     }

@@ -1,15 +1,18 @@
 //! GetShardIterator and GetRecords, and the read that subscriptions share with them.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::batch::{Codec, Header};
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
+use tokio::time::timeout;
 
 use crate::error::{Result, check};
 use crate::generations::Shard;
-use crate::limits::{FETCH_BYTES, GET_RECORDS_MAX, INLINE_BYTES_MAX, RESPONSE_BYTES_MAX};
+use crate::limits::{FETCH_BYTES, FETCHES_MAX, GET_RECORDS_MAX, INLINE_BYTES_MAX, RESPONSE_BYTES_MAX};
 use crate::names::{Token, shard_id};
 use crate::operations::{Call, Reply};
 use crate::page::Page;
@@ -31,6 +34,7 @@ pub(crate) async fn get_records(call: Call) -> Result<Reply> {
     let read = Read {
         from,
         limit: call.limit("Limit", GET_RECORDS_MAX)?,
+        fetches: FETCHES_MAX,
         wait_ms: 0,
         encoding: call.request.encoding,
     };
@@ -49,6 +53,8 @@ fn iterator(position: Position) -> String {
 pub(crate) struct Read {
     pub(crate) from: Position,
     pub(crate) limit: usize,
+    /// How many fetches may fill the page.
+    pub(crate) fetches: u32,
     pub(crate) wait_ms: u32,
     pub(crate) encoding: Encoding,
 }
@@ -60,7 +66,7 @@ impl Read {
             let (stream, shard, fetched) = loop {
                 let (stream, shard) = streams.shard(self.from.topic, self.from.shard).await?;
                 self.from.offset = self.from.offset.max(shard.start);
-                let mut fetched = self.fetch(streams, &stream, &shard).await?;
+                let mut fetched = self.fetch(streams, &stream, &shard, self.limit * 1024).await?;
                 match check(fetched.error.take()) {
                     Ok(()) => break (stream, shard, fetched),
                     Err(error) if error.is_growth() => drop(streams.open_grown(&stream.topic).await?),
@@ -73,14 +79,10 @@ impl Read {
                     Err(error) => return Err(error),
                 }
             };
-            let (page, end) = (
-                Page::new(self.encoding, self.from, shard.numbering, self.limit),
-                shard.end.unwrap_or(i64::MAX),
-            );
-            let mut page = fill(&streams.context, page, fetched.batches, end).await?;
-            page.next.offset = fetched.next_offset.unwrap_or(page.next.offset);
+            let (end, stable) = (shard.end.unwrap_or(i64::MAX), fetched.last_stable_offset);
+            let mut page = self.collect(streams, &stream, &shard, fetched).await?;
             page.is_last = page.next.offset >= end;
-            let is_behind = page.next.offset < fetched.last_stable_offset.min(end);
+            let is_behind = page.next.offset < stable.min(end);
             let behind_ms = if is_behind { unread_age_ms(streams, &shard, &page).await } else { 0 };
             page.out.end().number("MillisBehindLatest", behind_ms);
             if page.is_last {
@@ -90,7 +92,49 @@ impl Read {
         })
     }
 
-    async fn fetch(&self, streams: &Streams, stream: &Stream, shard: &Shard) -> Result<v1::FetchResult> {
+    /// Fills a page from the first fetch and from further ones. If one of those fails, the next request reports it.
+    async fn collect(
+        mut self,
+        streams: &Streams,
+        stream: &Stream,
+        shard: &Shard,
+        mut fetched: v1::FetchResult,
+    ) -> Result<Page> {
+        let (end, mut bytes) = (shard.end.unwrap_or(i64::MAX), 0);
+        let mut page = Page::new(self.encoding, self.from, shard.numbering, self.limit);
+        for round in 1..=self.fetches {
+            let before = page.records;
+            bytes += fetched.batches.iter().map(Bytes::len).sum::<usize>();
+            page = fill(&streams.context, page, fetched.batches, end).await?;
+            page.next.offset = fetched.next_offset.unwrap_or(page.next.offset);
+            // A fetch without records has met a quota, or as many aborted records as one request may read.
+            let has_more = page.records > before && page.next.offset < fetched.last_stable_offset.min(end);
+            let Some(missing) = page.missing_bytes(bytes).filter(|_| has_more && round < self.fetches) else {
+                break;
+            };
+            // A request that waits for the client's memory budget is not counted in it, so it must not hold a page.
+            if let Some(slot) = streams.context.slot()
+                && timeout(Duration::ZERO, slot.builds(page.out.bytes())).await.is_err()
+            {
+                break;
+            }
+            self.from = page.next;
+            fetched =
+                match self.fetch(streams, stream, shard, missing.max(FETCH_BYTES.start() << round)).await {
+                    Ok(more) if more.error.is_none() => more,
+                    _ => break,
+                };
+        }
+        Ok(page)
+    }
+
+    async fn fetch(
+        &self,
+        streams: &Streams,
+        stream: &Stream,
+        shard: &Shard,
+        bytes: usize,
+    ) -> Result<v1::FetchResult> {
         let Position { topic, offset, .. } = self.from;
         if shard.end.is_some_and(|end| offset >= end) {
             return Ok(v1::FetchResult::default());
@@ -103,7 +147,7 @@ impl Read {
         };
         let request = v1::FetchRequest {
             items: vec![item],
-            max_bytes: (self.limit * 1024).clamp(*FETCH_BYTES.start(), *FETCH_BYTES.end()) as u32,
+            max_bytes: bytes.clamp(*FETCH_BYTES.start(), *FETCH_BYTES.end()) as u32,
             max_wait_ms: self.wait_ms,
             min_bytes: 1,
             format: v1::FetchFormat::Batches.into(),

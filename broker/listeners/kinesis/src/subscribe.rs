@@ -21,7 +21,7 @@ pub(crate) async fn subscribe(call: Call) -> Result<Reply> {
     let bytes = events::event("initial-response", encoding, &call.writer().finish());
     let now_ms = call.streams.context.clock().now().mono_ms;
     // The first event is sent at once, so that the client has a position to continue from.
-    let read = Read { from, limit: GET_RECORDS_MAX, wait_ms: 0, encoding };
+    let read = Read { from, limit: GET_RECORDS_MAX, fetches: 1, wait_ms: 0, encoding };
     let subscription = Subscription {
         streams: call.streams,
         consumer,
