@@ -84,6 +84,13 @@ impl RequestContext {
         self.views.usage.register(move |_| source());
     }
 
+    /// As [`RequestContext::report_usage`], for budgets that each topic has.
+    pub fn report_topic_usage(&self, source: fn(&crate::topics::Topic) -> Vec<Usage>) {
+        self.views
+            .usage
+            .register(move |views| views.catalog().topics().flat_map(|topic| source(topic)).collect());
+    }
+
     /// The format level that is active, as far as this broker knows.
     pub fn active_format_level(&self) -> u32 {
         self.views.catalog().level_in_use()

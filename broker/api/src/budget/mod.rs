@@ -14,7 +14,7 @@ pub(crate) mod usage;
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
-pub use caudal_broker_base::usage::SharedBudget;
+pub use caudal_broker_base::usage::{SharedBudget, Usage};
 pub use caudal_broker_runtime::stalls::Progress;
 
 pub use self::sent_ahead::LOOK;

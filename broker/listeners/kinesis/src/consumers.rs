@@ -7,23 +7,31 @@ use caudal_broker_api::access::{Operation, ResourceType, Right};
 use caudal_broker_api::errors::shown;
 use caudal_broker_api::topics::Topic;
 
-use crate::annotations::{self, CONSUMERS, Map};
+use crate::details::{self, CONSUMERS, Details, Map};
 use crate::error::{Error, Kind, Result};
-use crate::limits::{CONSUMER_NAME_CHARS, CONSUMERS_MAX, PAGE_ITEMS_MAX};
-use crate::names;
+use crate::limits::{CONSUMER_NAME_CHARS, CONSUMER_TAGS_BYTES_MAX, CONSUMERS_MAX, PAGE_ITEMS_MAX};
 use crate::operations::{Call, Reply};
 use crate::wire::{Field, ITEM, Writer};
+use crate::{annotations, names, tags};
 
 pub(crate) struct Consumer {
-    name: String,
+    pub(crate) name: String,
     /// In seconds. It is part of the ARN, which so does not name a later consumer.
     created: String,
 }
 
 impl Consumer {
     pub(crate) fn check_registered(&self, topic: &Topic) -> Result<()> {
-        let is_registered = annotations::map(topic, CONSUMERS).get(&self.name) == Some(&self.created);
+        self.check_among(topic, &details::consumers(topic))
+    }
+
+    pub(crate) fn check_among(&self, topic: &Topic, registered: &Map) -> Result<()> {
+        let is_registered = registered.get(&self.name) == Some(&self.created);
         if is_registered { Ok(()) } else { Err(not_found(topic, &self.name)) }
+    }
+
+    pub(crate) fn tags<'a>(&self, all: &'a mut Details) -> &'a mut Map {
+        all.consumer_tags.entry(format!("{}:{}", self.name, self.created)).or_default()
     }
 
     fn write(&self, out: &mut Writer, stream_arn: &str) {
@@ -36,9 +44,9 @@ impl Consumer {
 }
 
 /// The consumer that a request names, by its ARN or by its stream and name.
-pub(crate) fn find(call: &Call) -> Boxed<'_, Result<(Arc<Topic>, Consumer)>> {
+pub(crate) fn find<'a>(call: &'a Call, arn_field: &'static str) -> Boxed<'a, Result<(Arc<Topic>, Consumer)>> {
     Box::pin(async move {
-        let (arn, name) = (call.request.get("ConsumerARN"), call.request.get("ConsumerName"));
+        let (arn, name) = (call.request.get(arn_field), call.request.get("ConsumerName"));
         let (stream, name, wanted) =
             match (arn.optional(Field::text)?.map(names::consumer), name.optional(Field::text)?) {
                 (Some(Some((stream, name, created))), _) => (stream, name, Some(created)),
@@ -48,7 +56,7 @@ pub(crate) fn find(call: &Call) -> Boxed<'_, Result<(Arc<Topic>, Consumer)>> {
             };
         loop {
             let topic = call.streams.topic(stream).await?;
-            let created = annotations::map(&topic, CONSUMERS).remove(name);
+            let created = details::consumers(&topic).remove(name);
             if let Some(created) = created.filter(|created| wanted.is_none_or(|wanted| wanted == created)) {
                 return Ok((topic, Consumer { name: name.to_owned(), created }));
             }
@@ -60,50 +68,49 @@ pub(crate) fn find(call: &Call) -> Boxed<'_, Result<(Arc<Topic>, Consumer)>> {
 }
 
 pub(crate) async fn register(call: Call) -> Result<Reply> {
-    let (field, tags) = (call.request.get("ConsumerName"), call.request.get("Tags"));
+    let (field, new_tags) = (call.request.get("ConsumerName"), call.request.get("Tags"));
     let name = field.text_within(CONSUMER_NAME_CHARS)?;
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
         return Err(field.must(&"consist of letters, digits, '_', '.' and '-'"));
     }
-    if tags.is_set() && tags.members()?.next().is_some() {
-        return Err(tags.invalid("are supported for streams, but not for consumers"));
-    }
     let topic = call.topic().await?;
     let created = (call.streams.context.clock().now().wall_ms / 1000).to_string();
-    let add = |all: &mut Map| match all.insert(name.to_owned(), created.clone()) {
+    let consumer = Consumer { name: name.to_owned(), created };
+    let add = |all: &mut Details| match all.consumers.insert(name.to_owned(), consumer.created.clone()) {
         Some(_) => {
             Err(Kind::ResourceInUse.error(format!("consumer {name} of stream {} already exists", topic.name)))
         }
-        None if all.len() > CONSUMERS_MAX => Err(Kind::LimitExceeded
+        None if all.consumers.len() > CONSUMERS_MAX => Err(Kind::LimitExceeded
             .error(format!("stream {} already has {CONSUMERS_MAX} consumers: deregister one", topic.name))),
+        None if new_tags.is_set() => tags::insert(consumer.tags(all), new_tags, CONSUMER_TAGS_BYTES_MAX),
         None => Ok(()),
     };
     let change = format!("registered Kinesis consumer {name:?}");
-    annotations::edit_map(&call.streams, topic.id, CONSUMERS, &change, &add).await?;
+    details::edit(&call.streams, topic.id, Some(&change), &add).await?;
     let mut out = call.writer();
-    Consumer { name: name.to_owned(), created }.write(out.object("Consumer"), &call.arn(&topic));
+    consumer.write(out.object("Consumer"), &call.arn(&topic));
     Ok(out.into())
 }
 
 pub(crate) async fn deregister(call: Call) -> Result<Reply> {
-    let (topic, Consumer { name, created }) = find(&call).await?;
+    let (topic, Consumer { name, created }) = find(&call, "ConsumerARN").await?;
     // Otherwise any reader could end the subscriptions of the others.
     call.streams.context.check(Right {
         operation: Operation::Read,
         resource: ResourceType::Group,
         name: &name,
     })?;
-    let remove = |all: &mut Map| match all.remove(&name) {
+    let remove = |all: &mut Details| match all.consumers.remove(&name) {
         Some(removed) if removed == created => Ok(()),
         _ => Err(not_found(&topic, &name)),
     };
     let change = format!("deregistered Kinesis consumer {name:?}");
-    annotations::edit_map(&call.streams, topic.id, CONSUMERS, &change, &remove).await?;
+    details::edit(&call.streams, topic.id, Some(&change), &remove).await?;
     Ok(call.writer().into())
 }
 
 pub(crate) async fn describe(call: Call) -> Result<Reply> {
-    let (topic, consumer) = find(&call).await?;
+    let (topic, consumer) = find(&call, "ConsumerARN").await?;
     let (mut out, arn) = (call.writer(), call.arn(&topic));
     consumer.write(out.object("ConsumerDescription").text("StreamARN", &arn), &arn);
     Ok(out.into())
@@ -112,7 +119,7 @@ pub(crate) async fn describe(call: Call) -> Result<Reply> {
 pub(crate) async fn list(call: Call) -> Result<Reply> {
     let (topic, limit) = (call.topic().await?, call.limit("MaxResults", PAGE_ITEMS_MAX)?);
     let first = call.request.get("NextToken").optional(Field::text)?.unwrap_or_default();
-    let mut rest = annotations::map(&topic, CONSUMERS).into_iter().filter(|(name, _)| name.as_str() >= first);
+    let mut rest = details::consumers(&topic).into_iter().filter(|(name, _)| name.as_str() >= first);
     let mut out = call.writer();
     out.list("Consumers");
     for (name, created) in rest.by_ref().take(limit) {

@@ -8,7 +8,7 @@ use caudal_broker_api::topics::Topic;
 use tokio::time::timeout;
 
 use crate::admin::HOUR_MS;
-use crate::annotations::{self, CONSUMERS, ON_DEMAND};
+use crate::details::{self, Details, ON_DEMAND};
 use crate::error::{Kind, Result};
 use crate::generations::Generations;
 use crate::limits::{DESCRIBE_WAIT, LISTED_SHARDS_MAX, PAGE_ITEMS_MAX, PUT_BYTES_MAX, RETENTION_HOURS};
@@ -33,7 +33,7 @@ pub(crate) async fn summary(call: Call) -> Result<Reply> {
     let (stream, mut out) = (described(&call, call.topic().await?).await?, call.writer());
     write_details(out.object("StreamDescriptionSummary"), &call, &stream);
     out.number("OpenShardCount", stream.generations.newest().partitions.into());
-    out.number("ConsumerCount", annotations::map(&stream.topic, CONSUMERS).len() as u64);
+    out.number("ConsumerCount", details::consumers(&stream.topic).len() as u64);
     out.number(
         "MaxRecordSizeInKiB",
         (stream.topic.config.max_message_bytes.min(PUT_BYTES_MAX) / 1024) as u64,
@@ -52,11 +52,8 @@ pub(crate) async fn list_streams(call: Call) -> Result<Reply> {
     if rest.len() > limit {
         out.text("NextToken", &page[limit - 1].name);
     }
-    out.flag("HasMoreStreams", rest.len() > limit).list("StreamNames");
-    for topic in page {
-        out.text(ITEM, &topic.name);
-    }
-    out.end().list("StreamSummaries");
+    out.flag("HasMoreStreams", rest.len() > limit).texts("StreamNames", page.iter().map(|topic| &topic.name));
+    out.list("StreamSummaries");
     for topic in page {
         write_summary(out.object(ITEM), &call, topic, Stream::stored(topic).as_ref());
         out.end();
@@ -133,7 +130,11 @@ fn write_details(out: &mut Writer, call: &Call, stream: &Stream) {
     write_summary(out, call, &stream.topic, Some(stream));
     let hours = stream.topic.config.retention_ms.unwrap_or(i64::MAX) / HOUR_MS;
     out.number("RetentionPeriodHours", hours.clamp(1, *RETENTION_HOURS.end()).unsigned_abs());
-    out.list("EnhancedMonitoring").object(ITEM).list("ShardLevelMetrics").end().end().end();
+    out.list("EnhancedMonitoring")
+        .object(ITEM)
+        .texts("ShardLevelMetrics", Details::of(&stream.topic).metrics)
+        .end()
+        .end();
     out.text("EncryptionType", "NONE");
 }
 

@@ -7,17 +7,20 @@
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+mod account;
 mod admin;
 mod aggregate;
 mod annotations;
 mod consumers;
 mod describe;
+mod details;
 mod entries;
 mod error;
 mod generations;
 mod hash_space;
 mod http;
 mod limits;
+mod monitoring;
 mod names;
 mod operations;
 mod page;
@@ -34,7 +37,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::listener::{Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving};
+use caudal_broker_api::listener::{
+    Accepted, Config, Endpoint, Greeting, Listener, Port, Protocol, Serving, Task,
+};
 
 pub use self::operations::methods;
 
@@ -70,6 +75,11 @@ impl Listener for KinesisListener {
     fn serve(&self, _: usize, context: RequestContext, connections: Accepted) -> Serving {
         let server = http::Server::new(context, self.hosts.clone(), Arc::clone(&self.updates));
         Box::pin(http::serve(Arc::new(server), connections))
+    }
+
+    fn background_tasks(&self, broker: &RequestContext) -> Vec<Task<()>> {
+        broker.report_topic_usage(details::usage);
+        Vec::new()
     }
 }
 

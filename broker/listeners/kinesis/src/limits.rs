@@ -66,6 +66,15 @@ pub(crate) const GENERATIONS_BYTES_MAX: usize = 32 * 1024;
 /// A stream's tags, so that they leave space for that history. Fifty of the longest ASCII tags fit.
 pub(crate) const TAGS_BYTES_MAX: usize = 20 * 1024;
 
+/// A consumer's tags, so that one reader cannot use up [`ALL_TAGS_BYTES_MAX`].
+pub(crate) const CONSUMER_TAGS_BYTES_MAX: usize = 2 * 1024;
+
+/// The tags of a stream and its consumers: what the history and the consumers' names leave of a topic's annotations.
+pub(crate) const ALL_TAGS_BYTES_MAX: usize = 28 * 1024;
+
+/// The largest number in a response to DescribeLimits, by the API's model.
+pub(crate) const DESCRIBED_LIMIT_MAX: u64 = 1_000_000;
+
 /// The end offsets of this many shards fit in [`GENERATIONS_BYTES_MAX`].
 pub(crate) const SHARDS_MAX: i64 = 2000;
 

@@ -11,7 +11,7 @@ use crate::error::{Kind, Result};
 use crate::limits::PAGE_LIMIT;
 use crate::stream::Streams;
 use crate::wire::{Document, Writer};
-use crate::{admin, consumers, describe, names, put, read, subscribe, tags};
+use crate::{account, admin, consumers, describe, monitoring, names, put, read, subscribe, tags};
 
 pub(crate) const SERVICE: &str = "Kinesis";
 
@@ -39,6 +39,12 @@ operations! {
     UpdateShardCount Alter admin::update_shard_count;
     IncreaseStreamRetentionPeriod AlterConfigs admin::increase_retention;
     DecreaseStreamRetentionPeriod AlterConfigs admin::decrease_retention;
+    UpdateStreamMode AlterConfigs admin::update_mode;
+    UpdateMaxRecordSize AlterConfigs admin::update_max_record_size;
+    EnableEnhancedMonitoring AlterConfigs monitoring::enable;
+    DisableEnhancedMonitoring AlterConfigs monitoring::disable;
+    DescribeLimits Describe account::limits;
+    DescribeAccountSettings Describe account::settings;
     DescribeStream Describe describe::stream;
     DescribeStreamSummary Describe describe::summary;
     ListStreams Describe describe::list_streams;

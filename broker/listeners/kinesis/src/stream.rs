@@ -190,7 +190,7 @@ impl Streams {
                 generations
             }
         };
-        annotations::replace(self, &topic, GENERATIONS, Some(generations.to_string()), None).await.map(drop)
+        annotations::replace(self, &topic, vec![(GENERATIONS, generations.to_string())], None).await.map(drop)
     }
 }
 

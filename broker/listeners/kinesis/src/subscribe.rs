@@ -14,7 +14,7 @@ use crate::stream::Streams;
 use crate::wire::events;
 
 pub(crate) async fn subscribe(call: Call) -> Result<Reply> {
-    let (topic, consumer) = consumers::find(&call).await?;
+    let (topic, consumer) = consumers::find(&call, "ConsumerARN").await?;
     let fields =
         ["Type", "SequenceNumber", "Timestamp"].map(|name| call.request.get("StartingPosition").get(name));
     let (from, encoding) = (position::resolve(&call, &topic, fields).await?, call.request.encoding);

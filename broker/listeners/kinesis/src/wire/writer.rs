@@ -56,6 +56,15 @@ impl Writer {
         self
     }
 
+    /// A list of strings.
+    pub(crate) fn texts(
+        &mut self,
+        name: &'static str,
+        texts: impl IntoIterator<Item: AsRef<str>>,
+    ) -> &mut Writer {
+        texts.into_iter().fold(self.list(name), |out, text| out.text(ITEM, text.as_ref())).end()
+    }
+
     /// A string of ASCII characters that need no escaping.
     pub(crate) fn ascii(&mut self, name: &'static str, text: &[u8]) -> &mut Writer {
         self.name(name);
