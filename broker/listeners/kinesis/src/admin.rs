@@ -30,8 +30,7 @@ pub(crate) async fn create(call: Call) -> Result<Reply> {
     let mode = request.get("StreamModeDetails").optional(is_on_demand_mode)?;
     let count = request.get("ShardCount");
     let is_on_demand = mode.unwrap_or(!count.is_set());
-    let shards =
-        if is_on_demand && !count.is_set() { ON_DEMAND_SHARDS } else { count.integer(1..=SHARDS_MAX)? };
+    let shards = if is_on_demand && !count.is_set() { ON_DEMAND_SHARDS } else { shard_count(count)? };
     let mut tags = Map::new();
     request.get("Tags").optional(|new| tags::insert(&mut tags, new, TAGS_BYTES_MAX))?;
     let creation =
@@ -55,6 +54,16 @@ pub(crate) async fn create(call: Call) -> Result<Reply> {
     }
     call.streams.open(id).await.map_err(incomplete)?;
     Ok(call.writer().into())
+}
+
+fn shard_count(field: Field<'_>) -> Result<i64> {
+    match field.integer(1..=i64::from(i32::MAX))? {
+        count @ ..=SHARDS_MAX => Ok(count),
+        count => {
+            Err(Kind::LimitExceeded
+                .error(format!("{count} shards exceed the limit of {SHARDS_MAX} per stream")))
+        }
+    }
 }
 
 fn is_on_demand_mode(mode: Field<'_>) -> Result<bool> {
@@ -94,7 +103,7 @@ pub(crate) async fn delete(call: Call) -> Result<Reply> {
 pub(crate) async fn update_shard_count(call: Call) -> Result<Reply> {
     call.request.get("ScalingType").one_of(&["UNIFORM_SCALING"])?;
     let field = call.request.get("TargetShardCount");
-    let target = field.integer(1..=SHARDS_MAX)? as i32;
+    let target = shard_count(field)? as i32;
     let topic = call.streams.open(call.topic().await?.id).await?.topic;
     let (name, current) = (&*topic.name, topic.partition_count());
     if target < current {

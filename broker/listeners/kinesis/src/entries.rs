@@ -34,10 +34,7 @@ impl Entries {
     }
 
     pub(crate) fn of_put_records(request: &Document) -> Result<Entries> {
-        let items = request.get("Records").items()?;
-        if !(1..=PUT_RECORDS_MAX).contains(&items.len()) {
-            return Err(request.get("Records").must(&format_args!("have 1 to {PUT_RECORDS_MAX} entries")));
-        }
+        let items = items(request)?;
         let mut entries = Entries {
             buffer: Vec::with_capacity(request.bytes()),
             routes: Vec::with_capacity(items.len()),
@@ -79,12 +76,7 @@ impl Entries {
             Some(Ok(hash)) => Route::Explicit(hash),
             Some(Err(_)) => return Err(explicit.invalid("must be a decimal integer from 0 to 2^128 - 1")),
         });
-        data.append_binary(&mut self.buffer)?;
-        if self.buffer.len() > PUT_BYTES_MAX {
-            return Err(
-                data.must(&format_args!("have at most {PUT_BYTES_MAX} bytes per request, including keys"))
-            );
-        }
+        append_data(&mut self.buffer, data)?;
         match aggregate::unpack(
             &self.buffer,
             key.end,
@@ -103,6 +95,28 @@ impl Entries {
         self.records.push((entry, record));
         if self.unpacked_bytes > UNPACKED_BYTES_MAX { Err(expands_too_far()) } else { Ok(()) }
     }
+}
+
+/// Decodes a record's data into the buffer of its request.
+pub(crate) fn append_data(buffer: &mut Vec<u8>, data: Field<'_>) -> Result<()> {
+    let start = buffer.len();
+    data.append_binary(buffer)?;
+    if buffer.len() - start > PUT_BYTES_MAX {
+        return Err(data.must(&format_args!("have at most {PUT_BYTES_MAX} bytes")));
+    }
+    if buffer.len() > PUT_BYTES_MAX {
+        return Err(
+            data.invalid(&format!("must have at most {PUT_BYTES_MAX} bytes per request, including keys"))
+        );
+    }
+    Ok(())
+}
+
+/// The entries of a batch put.
+pub(crate) fn items(request: &Document) -> Result<Vec<Field<'_>>> {
+    let field = request.get("Records");
+    let items = Some(field.items()?).filter(|items| (1..=PUT_RECORDS_MAX).contains(&items.len()));
+    items.ok_or_else(|| field.must(&format_args!("have 1 to {PUT_RECORDS_MAX} entries")))
 }
 
 fn expands_too_far() -> Error {

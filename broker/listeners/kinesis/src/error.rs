@@ -21,9 +21,28 @@ pub(crate) enum Kind {
     ResourceInUse,
     ResourceNotFound,
     Serialization,
+    ServiceUnavailable,
     UnknownOperation,
     UnrecognizedClient,
     Validation,
+}
+
+/// Operations that declare the same error types in AWS's service model. SDKs have no class and no retry rule for other types,
+/// except for those that are common to all operations, such as `Validation` and `AccessDenied`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Model {
+    /// Declares `ProvisionedThroughputExceeded`.
+    Data,
+    /// Declares `LimitExceeded`.
+    Lookup,
+    /// Declares `LimitExceeded` and `ResourceInUse`.
+    Control,
+    /// The events of a subscription. Declares `ResourceInUse`.
+    Events,
+    /// Declares `ServiceUnavailable`, which Firehose uses for throttling too.
+    FirehosePut,
+    /// Does not even declare `InvalidArgument`.
+    FirehoseLookup,
 }
 
 #[derive(Debug, Clone)]
@@ -58,6 +77,30 @@ impl Error {
         self.reason == Reason::InvalidPartitions
     }
 
+    /// Whether the same request may succeed soon.
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self.kind, Kind::InternalFailure | Kind::ProvisionedThroughputExceeded)
+    }
+
+    /// Replaces a type that the operation does not declare.
+    pub(crate) fn within(self, model: Model) -> Error {
+        let kind = match (self.kind, model) {
+            (Kind::ResourceInUse, Model::Control | Model::Events)
+            | (Kind::ProvisionedThroughputExceeded, Model::Data) => self.kind,
+            (Kind::ProvisionedThroughputExceeded, Model::Control | Model::Lookup) => Kind::LimitExceeded,
+            (Kind::InvalidArgument, Model::Control) if self.reason == Reason::InvalidPartitions => {
+                Kind::LimitExceeded
+            }
+            (Kind::InvalidArgument, Model::FirehoseLookup) => Kind::Validation,
+            (Kind::ResourceInUse, _) if self.reason == Reason::ImportMode => Kind::InvalidArgument,
+            (_, Model::FirehosePut) if self.is_transient() => Kind::ServiceUnavailable,
+            // Kinesis reports a stream that is not active as not found, but KCL would then consider its shards finished.
+            (Kind::ResourceInUse | Kind::ProvisionedThroughputExceeded, _) => Kind::InternalFailure,
+            (kind, _) => kind,
+        };
+        Error { kind, ..self }
+    }
+
     pub(crate) fn encode(&self, encoding: Encoding) -> Vec<u8> {
         let mut out = Writer::new(encoding);
         out.text("__type", &self.kind.name()).text("message", &self.message);
@@ -85,6 +128,7 @@ impl From<PartitionError> for Error {
             | Reason::InvalidPartitions
             | Reason::InvalidReplicas
             | Reason::InvalidConfigValue
+            | Reason::KeyRequired
             | Reason::MessageTooLarge
             | Reason::OffsetOutOfRange => Kind::InvalidArgument,
             _ => Kind::InternalFailure,

@@ -1,4 +1,4 @@
-//! The Amazon Kinesis Data Streams listener. A stream is a topic, and a shard is a partition in one generation (`generations.rs`).
+//! The Amazon Kinesis Data Streams and Firehose listener. A stream is a topic, and a shard is a partition in one generation (`generations.rs`).
 //!
 //! # Invariants
 //! * All state is in the topics and their annotations, so any broker serves any request.
@@ -16,6 +16,7 @@ mod describe;
 mod details;
 mod entries;
 mod error;
+mod firehose;
 mod generations;
 mod hash_space;
 mod http;

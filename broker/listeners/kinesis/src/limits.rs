@@ -21,6 +21,9 @@ pub(crate) const PAGE_ITEMS_MAX: usize = 100;
 pub(crate) const LISTED_SHARDS_MAX: usize = 1000;
 pub(crate) const SUBSCRIPTION_MS: u64 = 5 * 60 * 1000;
 
+/// As in Firehose, if the request has no limit.
+pub(crate) const LISTED_DELIVERY_STREAMS: usize = 10;
+
 /// An idle subscription gets an event after this time and the end of its poll: within Kinesis's five seconds.
 pub(crate) const IDLE_EVENT_MS: u64 = 3_500;
 

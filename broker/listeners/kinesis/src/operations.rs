@@ -1,4 +1,4 @@
-//! The table of operations, with the permission that each needs on its topic.
+//! The table of operations, with the permission that each needs on its topic and the error types that it declares.
 
 use std::sync::Arc;
 
@@ -7,58 +7,73 @@ use caudal_broker_api::errors::shown;
 use caudal_broker_api::listener::{Method, Task};
 use caudal_broker_api::topics::Topic;
 
-use crate::error::{Kind, Result};
+use crate::error::{Kind, Model, Result};
 use crate::limits::PAGE_LIMIT;
 use crate::stream::Streams;
 use crate::wire::{Document, Writer};
-use crate::{account, admin, consumers, describe, monitoring, names, put, read, subscribe, tags};
+use crate::{account, admin, consumers, describe, firehose, monitoring, names, put, read, subscribe, tags};
 
 pub(crate) const SERVICE: &str = "Kinesis";
 
+// The APIs, as they are named in signatures and metrics.
+const KINESIS: &str = "kinesis";
+const FIREHOSE: &str = "firehose";
+
 pub(crate) struct Operation {
+    pub(crate) api: &'static str,
     name: &'static str,
     pub(crate) needs: Permission,
+    pub(crate) errors: Model,
     pub(crate) run: fn(Call) -> Task<Result<Reply>>,
 }
 
 macro_rules! operations {
-    ($($name:ident $needs:ident $run:path;)*) => {
-        pub(crate) static OPERATIONS: &[Operation] =
-            &[$(Operation { name: stringify!($name), needs: Permission::$needs, run: |call| Box::pin($run(call)) }),*];
+    ($($api:ident $name:ident $needs:ident $errors:ident $run:path;)*) => {
+        pub(crate) static OPERATIONS: &[Operation] = &[$(Operation {
+            api: $api,
+            name: stringify!($name),
+            needs: Permission::$needs,
+            errors: Model::$errors,
+            run: |call| Box::pin($run(call)),
+        }),*];
     };
 }
 
 operations! {
-    PutRecords Write put::records;
-    PutRecord Write put::record;
-    GetRecords Read read::get_records;
-    GetShardIterator Read read::get_iterator;
-    SubscribeToShard Read subscribe::subscribe;
-    CreateStream Create admin::create;
-    DeleteStream Delete admin::delete;
-    UpdateShardCount Alter admin::update_shard_count;
-    IncreaseStreamRetentionPeriod AlterConfigs admin::increase_retention;
-    DecreaseStreamRetentionPeriod AlterConfigs admin::decrease_retention;
-    UpdateStreamMode AlterConfigs admin::update_mode;
-    UpdateMaxRecordSize AlterConfigs admin::update_max_record_size;
-    EnableEnhancedMonitoring AlterConfigs monitoring::enable;
-    DisableEnhancedMonitoring AlterConfigs monitoring::disable;
-    DescribeLimits Describe account::limits;
-    DescribeAccountSettings Describe account::settings;
-    DescribeStream Describe describe::stream;
-    DescribeStreamSummary Describe describe::summary;
-    ListStreams Describe describe::list_streams;
-    ListShards Describe describe::list_shards;
-    AddTagsToStream AlterConfigs tags::add;
-    RemoveTagsFromStream AlterConfigs tags::remove;
-    ListTagsForStream Describe tags::list;
-    TagResource AlterConfigs tags::add;
-    UntagResource AlterConfigs tags::remove;
-    ListTagsForResource Describe tags::list;
-    RegisterStreamConsumer Read consumers::register;
-    DeregisterStreamConsumer Read consumers::deregister;
-    DescribeStreamConsumer Describe consumers::describe;
-    ListStreamConsumers Describe consumers::list;
+    KINESIS PutRecords Write Data put::records;
+    KINESIS PutRecord Write Data put::record;
+    KINESIS GetRecords Read Data read::get_records;
+    KINESIS GetShardIterator Read Data read::get_iterator;
+    KINESIS SubscribeToShard Read Control subscribe::subscribe;
+    KINESIS CreateStream Create Control admin::create;
+    KINESIS DeleteStream Delete Control admin::delete;
+    KINESIS UpdateShardCount Alter Control admin::update_shard_count;
+    KINESIS IncreaseStreamRetentionPeriod AlterConfigs Control admin::increase_retention;
+    KINESIS DecreaseStreamRetentionPeriod AlterConfigs Control admin::decrease_retention;
+    KINESIS UpdateStreamMode AlterConfigs Control admin::update_mode;
+    KINESIS UpdateMaxRecordSize AlterConfigs Control admin::update_max_record_size;
+    KINESIS EnableEnhancedMonitoring AlterConfigs Control monitoring::enable;
+    KINESIS DisableEnhancedMonitoring AlterConfigs Control monitoring::disable;
+    KINESIS DescribeLimits Describe Lookup account::limits;
+    KINESIS DescribeAccountSettings Describe Lookup account::settings;
+    KINESIS DescribeStream Describe Lookup describe::stream;
+    KINESIS DescribeStreamSummary Describe Lookup describe::summary;
+    KINESIS ListStreams Describe Lookup describe::list_streams;
+    KINESIS ListShards Describe Control describe::list_shards;
+    KINESIS AddTagsToStream AlterConfigs Control tags::add;
+    KINESIS RemoveTagsFromStream AlterConfigs Control tags::remove;
+    KINESIS ListTagsForStream Describe Lookup tags::list;
+    KINESIS TagResource AlterConfigs Control tags::add;
+    KINESIS UntagResource AlterConfigs Control tags::remove;
+    KINESIS ListTagsForResource Describe Control tags::list;
+    KINESIS RegisterStreamConsumer Read Control consumers::register;
+    KINESIS DeregisterStreamConsumer Read Lookup consumers::deregister;
+    KINESIS DescribeStreamConsumer Describe Lookup consumers::describe;
+    KINESIS ListStreamConsumers Describe Control consumers::list;
+    FIREHOSE PutRecordBatch Write FirehosePut firehose::put_batch;
+    FIREHOSE PutRecord Write FirehosePut firehose::put_record;
+    FIREHOSE DescribeDeliveryStream Describe FirehoseLookup firehose::describe;
+    FIREHOSE ListDeliveryStreams Describe FirehoseLookup firehose::list;
 }
 
 impl Operation {
@@ -69,18 +84,36 @@ impl Operation {
 
 /// The methods whose requests are counted: one for each operation, and one for all that are not supported.
 pub fn methods() -> Vec<Method> {
-    let method = |name| Method {
+    let method = |(api, name)| Method {
         service: SERVICE.to_owned(),
-        name: format!("kinesis.{name}"),
+        name: format!("{api}.{name}"),
         is_stream: name == "SubscribeToShard",
     };
-    OPERATIONS.iter().map(|operation| operation.name).chain(["other"]).map(method).collect()
+    OPERATIONS
+        .iter()
+        .map(|operation| (operation.api, operation.name))
+        .chain([(KINESIS, "other")])
+        .map(method)
+        .collect()
 }
 
-/// The position of an operation in [`OPERATIONS`].
-pub(crate) fn find(name: &str) -> Result<usize> {
-    OPERATIONS.iter().position(|operation| operation.name == name).ok_or_else(|| {
+/// The position in [`OPERATIONS`] of the operation that an `X-Amz-Target` names.
+pub(crate) fn find(target: &str) -> Result<usize> {
+    let (api, name) = match target.split_once('.') {
+        Some(("Kinesis_20131202", name)) => (KINESIS, name),
+        Some(("Firehose_20150804", name)) => (FIREHOSE, name),
+        _ => {
+            return Err(Kind::UnknownOperation.error(
+                "this port serves Kinesis Data Streams and Firehose: expected POST / with X-Amz-Target: \
+             Kinesis_20131202.OPERATION or Firehose_20150804.OPERATION",
+            ));
+        }
+    };
+    OPERATIONS.iter().position(|operation| operation.name == name && operation.api == api).ok_or_else(|| {
         let (kind, advice) = match name {
+            "CreateDeliveryStream" | "UpdateDestination" => {
+                (Kind::InvalidArgument, "create a topic, and deliver it with caudal-lake")
+            }
             "SplitShard" => (Kind::InvalidArgument, "use UpdateShardCount to add shards"),
             "MergeShards" => (Kind::InvalidArgument, "the number of shards can only increase"),
             "StartStreamEncryption" | "StopStreamEncryption" => {

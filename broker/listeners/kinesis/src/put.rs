@@ -40,11 +40,8 @@ pub(crate) async fn records(call: Call) -> Result<Reply> {
     let mut out = call.writer();
     let outcomes = put(call, Entries::of_put_records).await?;
     // Clients retry failed entries without looking at the error.
-    let is_permanent = |error: &Arc<Error>| {
-        !matches!(error.kind, Kind::InternalFailure | Kind::ProvisionedThroughputExceeded)
-    };
     if let Some(Err(error)) = outcomes.first()
-        && outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(is_permanent))
+        && outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(|error| !error.is_transient()))
     {
         return Err(Error::clone(error));
     }
@@ -134,7 +131,7 @@ impl Put {
             if self.is_pending[index] {
                 let (key, data) = (&buffer[record.key.clone()], &buffer[record.data.clone()]);
                 let pushed = batches.push(partitions[*entry], index, Some(key), data, std::iter::empty());
-                pushed.map_err(|why| Kind::Validation.error(format!("record {entry}: {why}")))?;
+                pushed.map_err(|why| Kind::InvalidArgument.error(format!("record {entry}: {why}")))?;
             }
         }
         Ok(batches)

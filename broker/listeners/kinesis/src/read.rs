@@ -10,7 +10,7 @@ use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{self, Reason};
 use tokio::time::timeout;
 
-use crate::error::{Result, check};
+use crate::error::{Error, Kind, Result, check};
 use crate::generations::Shard;
 use crate::limits::{FETCH_BYTES, FETCHES_MAX, GET_RECORDS_MAX, INLINE_BYTES_MAX, RESPONSE_BYTES_MAX};
 use crate::names::{Token, shard_id};
@@ -33,7 +33,9 @@ pub(crate) async fn get_records(call: Call) -> Result<Reply> {
     let from = Position { topic, shard, offset: offset.cast_signed() };
     let read = Read {
         from,
-        limit: call.limit("Limit", GET_RECORDS_MAX)?,
+        limit: call
+            .limit("Limit", GET_RECORDS_MAX)
+            .map_err(|error| Error { kind: Kind::InvalidArgument, ..error })?,
         fetches: FETCHES_MAX,
         wait_ms: 0,
         encoding: call.request.encoding,

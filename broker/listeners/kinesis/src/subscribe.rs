@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 
 use crate::consumers::{self, Consumer};
-use crate::error::Result;
+use crate::error::{Model, Result};
 use crate::limits::{GET_RECORDS_MAX, IDLE_EVENT_MS, POLL_MS, SUBSCRIPTION_MS};
 use crate::operations::{Call, NextPart, Reply};
 use crate::page::Page;
@@ -46,7 +46,10 @@ impl Subscription {
             let Page { mut out, next, numbering, is_last, .. } = match self.next_page().await {
                 Ok(page) => page,
                 Err(error) => {
-                    return Reply { bytes: events::exception(&error, self.read.encoding), next: None };
+                    return Reply {
+                        bytes: events::exception(&error.within(Model::Events), self.read.encoding),
+                        next: None,
+                    };
                 }
             };
             if !is_last {

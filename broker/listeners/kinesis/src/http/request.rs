@@ -53,7 +53,9 @@ impl Server {
             let encoding = if is_cbor { Encoding::Cbor } else { Encoding::Json };
             let (index, result) = match operation(&head) {
                 Ok(index) => {
-                    (index, self.serve(&client, &OPERATIONS[index], &head, encoding, &mut incoming).await)
+                    let result =
+                        self.serve(&client, &OPERATIONS[index], &head, encoding, &mut incoming).await;
+                    (index, result.map_err(|error| error.within(OPERATIONS[index].errors)))
                 }
                 Err(error) => (OPERATIONS.len(), Err(error)),
             };
@@ -67,6 +69,7 @@ impl Server {
                     body::discard(incoming).await;
                     let status = match error.kind {
                         Kind::InternalFailure => StatusCode::INTERNAL_SERVER_ERROR,
+                        Kind::ServiceUnavailable => StatusCode::SERVICE_UNAVAILABLE,
                         _ => StatusCode::BAD_REQUEST,
                     };
                     (status, ResponseBody::new(Reply { bytes: error.encode(encoding), next: None }, None))
@@ -117,7 +120,7 @@ impl Server {
         head: &'h Parts,
         incoming: &mut Incoming,
     ) -> Result<(RequestContext, Vec<u8>, &'h str)> {
-        let signature = Signature::parse(head);
+        let signature = Signature::parse(head, operation.api);
         let claim = signature.as_ref().map(Signature::claim).map_err(|why| *why);
         let unverified =
             self.context.begin_signed_request(client, Needs::Topic(operation.needs), claim).await?;
@@ -163,10 +166,5 @@ fn slot(context: &RequestContext) -> Arc<RequestSlot> {
 fn operation(head: &Parts) -> Result<usize> {
     let is_call =
         head.method == Method::POST && head.uri.path() == "/" && head.uri.query().is_none_or(str::is_empty);
-    match header(head, "x-amz-target").strip_prefix("Kinesis_20131202.").filter(|_| is_call) {
-        Some(name) => operations::find(name),
-        None => Err(Kind::UnknownOperation.error(
-            "this port serves Kinesis Data Streams: expected POST / with X-Amz-Target: Kinesis_20131202.OPERATION",
-        )),
-    }
+    operations::find(if is_call { header(head, "x-amz-target") } else { "" })
 }

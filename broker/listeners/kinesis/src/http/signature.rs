@@ -13,7 +13,7 @@ const REGION_BYTES_MAX: usize = 63;
 
 pub(super) struct Signature<'a> {
     key_id: &'a str,
-    /// DATE/REGION/kinesis/aws4_request
+    /// DATE/REGION/SERVICE/aws4_request
     pub(super) scope: &'a str,
     pub(super) region: &'a str,
     signed_headers: &'a str,
@@ -23,7 +23,7 @@ pub(super) struct Signature<'a> {
 }
 
 impl<'a> Signature<'a> {
-    pub(super) fn parse(head: &'a Parts) -> Result<Signature<'a>, &'static str> {
+    pub(super) fn parse(head: &'a Parts, service: &str) -> Result<Signature<'a>, &'static str> {
         let parameters = header(head, "authorization").strip_prefix(ALGORITHM);
         let parameters = parameters.ok_or("expected an Authorization header with AWS4-HMAC-SHA256")?;
         let parameter = |name: &str| {
@@ -34,14 +34,16 @@ impl<'a> Signature<'a> {
         let (signed_headers, hex) = (parameter("SignedHeaders=")?, parameter("Signature=")?);
         let time = header(head, "x-amz-date");
         let signed_ms = time_ms(time).ok_or("X-Amz-Date must have the form 20260131T235959Z")?;
-        let date_and_region = scope.strip_suffix("/kinesis/aws4_request").and_then(|it| it.split_once('/'));
+        let date_and_region = scope
+            .strip_suffix("/aws4_request")
+            .and_then(|it| it.strip_suffix(service)?.strip_suffix('/')?.split_once('/'));
         let (_, region) = date_and_region
             .filter(|(date, region)| {
                 Some(*date) == time.get(..8)
                     && region.len() <= REGION_BYTES_MAX
                     && !region.contains([':', '/'])
             })
-            .ok_or("Credential must be KEY/DATE/REGION/kinesis/aws4_request, with the date of X-Amz-Date")?;
+            .ok_or("Credential must be KEY/DATE/REGION/SERVICE/aws4_request, matching X-Amz-Date and X-Amz-Target")?;
         // Without repeats, the canonical request is no larger than the headers.
         if !signed_headers.split(';').is_sorted_by(|first, second| first < second)
             || signed_headers.bytes().any(|byte| byte.is_ascii_uppercase())
@@ -120,7 +122,7 @@ mod tests {
         let request =
             hyper::Request::post("/").header("authorization", authorization).header("x-amz-date", time);
         let head = request.body(()).unwrap().into_parts().0;
-        let parsed = Signature::parse(&head)?;
+        let parsed = Signature::parse(&head, "kinesis")?;
         Ok((parsed.signed_ms, [parsed.key_id, parsed.hex, &parsed.string_to_sign(&head, "")].join(" ")))
     }
 
@@ -128,7 +130,7 @@ mod tests {
     fn a_signature_must_cover_the_service_host_date_and_operation() {
         assert_eq!(verified(VALID, TIME).unwrap().0, 1_767_323_045_000);
         let changes = [
-            ("kinesis", "s3"),
+            ("kinesis", "firehose"),
             ("0102", "0103"),
             ("host;", ""),
             ("host", "host;host"),
