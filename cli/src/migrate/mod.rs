@@ -87,10 +87,10 @@ struct Source {
     /// From a Caudal source, also copy queues and their positions
     #[arg(long)]
     queues: bool,
-    /// For --users and --queues, the profile with the source's gRPC brokers and credentials
+    /// For --users, --queues and Kinesis streams, the profile with the source's gRPC brokers and credentials
     #[arg(long, value_name = "NAME")]
     source_profile: Option<String>,
-    /// For --users and --queues, the source's gRPC brokers [default: those of --source-profile]
+    /// For --users, --queues and Kinesis streams, the source's gRPC brokers [default: those of --source-profile]
     #[arg(long, value_name = "HOST[:PORT][,…]")]
     source_brokers: Option<String>,
 }
@@ -106,12 +106,7 @@ impl Source {
 
     /// Connects to the source's gRPC port. The environment and the cluster key belong to the target, and are not used.
     async fn caudal(&self, context: &Context) -> Result<Option<CaudalSource>, Failure> {
-        if !self.users && !self.queues {
-            if self.source_profile.is_some() || self.source_brokers.is_some() {
-                return Err(Failure::usage(
-                    "--source-profile and --source-brokers require --users or --queues",
-                ));
-            }
+        if !self.users && !self.queues && self.source_profile.is_none() && self.source_brokers.is_none() {
             return Ok(None);
         }
         let profile = self.source_profile.as_deref().map(Profile::named).transpose()?.unwrap_or_default();

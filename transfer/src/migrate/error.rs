@@ -87,6 +87,8 @@ pub enum Error {
         "copied ACLs could lock out user {user:?}: with --users, connect to the target as an administrator or with the cluster key"
     )]
     NotAdministrator { user: String },
+    #[error("cannot copy the Kinesis shards, tags and consumers of topic {topic}: {cause}")]
+    Kinesis { topic: String, cause: caudal_client::Error },
     #[error("cannot save the status of topic {topic} for a failover: {cause}")]
     Status { topic: String, cause: caudal_client::Error },
 }

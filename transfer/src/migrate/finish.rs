@@ -12,7 +12,7 @@ use super::plan::{Status, TargetTopics, TopicPlan, migration_source, target_topi
 use super::queues::{self, QueueCopy};
 use super::snapshot::Snapshot;
 use super::users::{self, UserCopy};
-use super::{Error, Event, Migration, Problem, saved};
+use super::{Error, Event, Migration, Problem, kinesis, saved};
 use crate::import::{self, Target};
 
 /// The result of a cutover.
@@ -70,6 +70,7 @@ impl Migration {
                 .filter_map(|(_, result)| result.err()),
         );
         errors.extend(self.copy_queues(&before, &ends).await);
+        errors.extend(kinesis::copy(self, plans.iter().collect()).await.err());
         errors.extend(UserCopy::default().update(self, &importing).await);
         self.fail_with(errors)?;
         self.compare(&plans, &before, &names).await?;

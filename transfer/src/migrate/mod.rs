@@ -15,6 +15,7 @@ mod finish;
 mod follow;
 mod groups;
 mod inherited;
+mod kinesis;
 mod limits;
 mod once;
 mod origin;
@@ -145,7 +146,7 @@ impl Migration {
             skipped: AtomicU64::new(0),
             warnings: Mutex::default(),
         };
-        migration.source_admin(|source| source.queues).await?;
+        migration.source_admin(|_| true).await?;
         users::read(&migration).await?;
         Ok(Arc::new(migration))
     }

@@ -7,7 +7,7 @@ use super::consumers::Consumers;
 use super::copies::{Copies, SourceOffsets, TopicCopy};
 use super::plan::{Status, TargetTopics, TopicPlan, import_source, target_topics};
 use super::users::UserCopy;
-use super::{Error, Event, Migration, Problem, ProblemKind, Progress, Summary};
+use super::{Error, Event, Migration, Problem, ProblemKind, Progress, Summary, kinesis};
 
 pub(super) struct Standby {
     migration: Arc<Migration>,
@@ -15,6 +15,7 @@ pub(super) struct Standby {
     pub(super) consumers: Consumers,
     users: UserCopy,
     user_errors: Vec<Error>,
+    kinesis_error: Option<Error>,
     /// The selected topics of the target that are imported from this source, whether their copies run or not.
     pub(super) importing: BTreeSet<String>,
     /// The topics that left import mode meanwhile, with their numbers of partitions.
@@ -33,6 +34,7 @@ impl Standby {
             consumers: Consumers::default(),
             users: UserCopy::default(),
             user_errors: Vec::new(),
+            kinesis_error: None,
             importing: BTreeSet::new(),
             finished: BTreeMap::new(),
             rejected: BTreeMap::new(),
@@ -85,6 +87,8 @@ impl Standby {
                 Err(error) => drop(self.rejected.insert(plan.name.clone(), error)),
             }
         }
+        let copied = plans.iter().filter(|plan| self.copies.0.contains_key(&plan.name)).collect();
+        self.kinesis_error = kinesis::copy(&self.migration, copied).await.err();
         Ok(())
     }
 
@@ -122,6 +126,7 @@ impl Standby {
         ] {
             problems.extend(errors.iter().map(|error| Problem::new(kind, error)));
         }
+        problems.extend(self.kinesis_error.iter().map(|error| Problem::new(ProblemKind::Request, error)));
         problems.extend(self.consumers.risks().cloned());
         problems.sort();
         problems.dedup();
@@ -136,7 +141,13 @@ impl Standby {
         let Consumers { groups, group_errors, queue_errors, .. } = self.consumers;
         // Otherwise `finish` has resolved or reported them.
         if !is_finished {
-            errors.extend(group_errors.into_iter().chain(queue_errors).chain(self.user_errors));
+            errors.extend(
+                group_errors
+                    .into_iter()
+                    .chain(queue_errors)
+                    .chain(self.user_errors)
+                    .chain(self.kinesis_error),
+            );
         }
         Summary { progress, groups: groups.copied.len(), errors }
     }

@@ -6,7 +6,7 @@ use caudal_proto::v1::list_offsets_item::At;
 use crate::error::Result;
 use crate::names;
 use crate::operations::Call;
-use crate::stream::{END, no_shard};
+use crate::stream::{END, importing, no_shard};
 use crate::wire::Field;
 
 const TYPES: [&str; 5] =
@@ -48,6 +48,7 @@ pub(crate) async fn resolve(
             Some(next) if shard.end.is_some() || next <= find(END).await?.offset => {
                 next - i64::from(kind == "AT_SEQUENCE_NUMBER")
             }
+            Some(_) if topic.config.importing => return Err(importing(topic)),
             _ => {
                 return Err(
                     sequence.invalid(&format!("must be a sequence number of {id} in stream {}: if the stream was recreated, delete the consumer's checkpoints", topic.name))

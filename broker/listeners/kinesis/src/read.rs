@@ -17,7 +17,7 @@ use crate::names::{Token, shard_id};
 use crate::operations::{Call, Reply};
 use crate::page::Page;
 use crate::position::{self, Position};
-use crate::stream::{Stream, Streams, by_id};
+use crate::stream::{Stream, Streams, by_id, importing};
 use crate::wire::{Encoding, ITEM, Writer};
 
 pub(crate) async fn get_iterator(call: Call) -> Result<Reply> {
@@ -77,6 +77,11 @@ impl Read {
                             && self.from.offset < fetched.log_start =>
                     {
                         self.from.offset = fetched.log_start
+                    }
+                    Err(error)
+                        if error.reason == Reason::OffsetOutOfRange && stream.topic.config.importing =>
+                    {
+                        return Err(importing(&stream.topic));
                     }
                     Err(error) => return Err(error),
                 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use caudal_broker_api::errors::{Refusal, shown};
 use caudal_broker_api::limits::{RELAY_MS, RELAY_PAUSE_MS};
-use caudal_broker_api::topics::{KINESIS_EPOCHS_LEVEL, Topic, TopicId, topic_id_bytes, topic_ref};
+use caudal_broker_api::topics::{
+    IMPORT_SOURCE, KINESIS_EPOCHS_LEVEL, Topic, TopicId, topic_id_bytes, topic_ref,
+};
 use caudal_broker_api::{Boxed, RequestContext};
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -53,7 +55,15 @@ impl Stream {
         !self.is_restored() && self.generations.newest().partitions as usize == self.topic.partitions.len()
     }
 
+    /// The copy of a running migration is read with the shards of its source.
     fn is_restored(&self) -> bool {
+        let is_following =
+            || self.topic.values.get(IMPORT_SOURCE).is_some_and(|source| source.value.starts_with("kafka:"));
+        self.is_copy() && !is_following()
+    }
+
+    /// Whether the history was written for another topic.
+    fn is_copy(&self) -> bool {
         self.generations.topic_id != self.topic.id.to_string()
     }
 }
@@ -165,10 +175,7 @@ impl Streams {
                 Generations::new(id.to_string(), has_epochs.then_some(epoch), partitions, clock.now().wall_ms)
             }
             Some(stream) if stream.is_current() => return Ok(()),
-            Some(stream) if stream.is_restored() && topic.config.importing => {
-                let why = format!("stream {} is being restored: try again afterwards", topic.name);
-                return Err(Kind::ResourceInUse.error(why));
-            }
+            Some(stream) if stream.is_copy() && topic.config.importing => return Err(importing(&topic)),
             Some(stream) => {
                 let (is_restored, mut generations) = (stream.is_restored(), stream.generations);
                 if is_restored {
@@ -207,6 +214,10 @@ pub(crate) fn updating(topic: &Topic) -> Error {
         "stream {} is being updated, which needs the controller and a leader for each partition: try again",
         topic.name
     ))
+}
+
+pub(crate) fn importing(topic: &Topic) -> Error {
+    Kind::ResourceInUse.error(format!("stream {} is being restored or migrated: try again later", topic.name))
 }
 
 pub(crate) fn no_shard(topic: &Topic, id: &str) -> Error {
