@@ -125,3 +125,25 @@ async fn consumers_of_a_grown_stream_resume_at_their_checkpoints() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn only_streams_that_begin_at_level_4_have_epochs_in_their_sequence_numbers() {
+    super::upgrade("kinesis", async |site: &mut Site, stage: &str, saved: &Value| {
+        let digits = |receipt: &Value| receipt["SequenceNumber"].as_str().unwrap().len();
+        let (old, new) = (Stream::new(site, stage), Stream::new(site, &format!("{stage}-new")));
+        // The first stage has the level of the release, and the second follows the upgrade below.
+        let level = site.json("cluster info")["format_level"].take();
+        new.call("CreateStream", json!({}));
+        assert_eq!(digits(&new.put("a", "a1")), if level == 3 { 32 } else { 51 });
+        assert_eq!(site.json("cluster info")["format_level"], level);
+
+        site.run("cluster upgrade --yes");
+        let backup = site.broker.data().with_file_name(format!("backup-{stage}"));
+        site.run(&format!("backup create {} --topic {}", backup.display(), old.name));
+        old.call("DeleteStream", json!({"EnforceConsumerDeletion": true}));
+        site.run(&format!("backup restore {} --topic {}", backup.display(), old.name));
+        assert_eq!(old.texts(old.iterator("AFTER", &saved["receipts"][1])), ["a3"]);
+        assert_eq!(digits(&old.put("a", "a4")), digits(&saved["receipts"][1]));
+    })
+    .await;
+}

@@ -11,7 +11,8 @@ async fn each_operation_needs_its_permission() {
         "StreamName": "orders", "ShardCount": 1, "TargetShardCount": 2, "ScalingType": "UNIFORM_SCALING",
         "RetentionPeriodHours": 24, "Tags": {}, "TagKeys": ["a"], "ConsumerName": "app", "ShardId": shard_id(0),
         "Records": [entry("k", "")], "PartitionKey": "k", "Data": "", "ShardIteratorType": "LATEST",
-        "StartingPosition": {"Type": "LATEST"},
+        "StartingPosition": {"Type": "LATEST"}, "StreamModeDetails": {"StreamMode": "PROVISIONED"},
+        "ShardLevelMetrics": ["ALL"], "MaxRecordSizeInKiB": 1024,
     });
     for (permission, others, operations) in [
         ("create", "read,write,alter,alter-configs,delete", "CreateStream"),
@@ -32,7 +33,8 @@ async fn each_operation_needs_its_permission() {
             "alter-configs",
             "create,read,write,alter,delete",
             "IncreaseStreamRetentionPeriod DecreaseStreamRetentionPeriod AddTagsToStream \
-             RemoveTagsFromStream TagResource UntagResource",
+             RemoveTagsFromStream TagResource UntagResource UpdateStreamMode UpdateMaxRecordSize \
+             EnableEnhancedMonitoring DisableEnhancedMonitoring",
         ),
         ("alter", "create,read,write,alter-configs,delete", "UpdateShardCount"),
         ("delete", "create,read,write,alter,alter-configs", "DeleteStream"),
@@ -52,6 +54,7 @@ async fn each_operation_needs_its_permission() {
         if permission == "create" {
             request["ShardIterator"] = secured.root.iterator(0, "TRIM_HORIZON").await;
             assert_eq!(secured.alice.ok("ListStreams", json!({})).await["StreamNames"], json!([]));
+            assert_eq!(secured.alice.ok("DescribeLimits", json!({})).await["OpenShardCount"], 0);
         }
     }
     let audited = ["created topic", "set tags of topic", "deregistered Kinesis consumer", "write"];

@@ -56,7 +56,7 @@ async fn an_invalid_request_changes_nothing() {
     for (bad, kind, text) in [
         (entry("", ""), "Validation", "Records[1]: PartitionKey must have 1 to 256"),
         (entry(&"k".repeat(257), ""), "Validation", "1 to 256"),
-        (entry("k", [0; 2000]), "Validation", "max.message.bytes is 2000"),
+        (entry("k", [0; 2000]), "InvalidArgument", "max.message.bytes is 2000"),
         (json!({"PartitionKey": "k"}), "Validation", "Data is required"),
         (json!({"PartitionKey": "k", "Data": "!"}), "Serialization", "base64"),
         (
@@ -79,6 +79,10 @@ async fn an_invalid_request_changes_nothing() {
         ("ListShards", json!({"StreamName": "__groups"}), "InvalidArgument", "__groups"),
         ("DeleteStream", json!({"StreamARN": format!("{ARN}2")}), "InvalidArgument", "different streams"),
         ("AddTagsToStream", json!({"Tags": tags}), "InvalidArgument", "50 tags"),
+        ("CreateStream", json!({"ShardCount": 2001}), "LimitExceeded", "2000"),
+        ("EnableEnhancedMonitoring", json!({"ShardLevelMetrics": ["Other"]}), "Validation", "IncomingBytes"),
+        ("EnableEnhancedMonitoring", json!({"ShardLevelMetrics": []}), "Validation", "at least one"),
+        ("UpdateStreamMode", json!({}), "Validation", "StreamMode"),
         ("SplitShard", json!({}), "InvalidArgument", "use UpdateShardCount"),
         ("MergeShards", json!({}), "InvalidArgument", "only increase"),
         ("CreateChannel", json!({}), "UnknownOperation", "CreateChannel"),
@@ -86,8 +90,10 @@ async fn an_invalid_request_changes_nothing() {
         assert_fails(client.call(operation, request).await, kind, text);
     }
     assert_fails(client.iterator_at(2, "LATEST", &Value::Null).await, "ResourceNotFound", &shard_id(2));
+    let shards = client.ok("ListShards", json!({})).await["Shards"].take();
     for (shard, offset) in [(1, 0), (0, 1)] {
-        let number = json!(format!("1{shard:012}{offset:019}"));
+        let start = shards[shard]["SequenceNumberRange"]["StartingSequenceNumber"].as_str().unwrap();
+        let number = json!(format!("{}{offset}", start.strip_suffix('0').unwrap()));
         assert_fails(
             client.iterator_at(0, "AT_SEQUENCE_NUMBER", &number).await,
             "InvalidArgument",

@@ -25,6 +25,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 pub(super) struct Client {
     pub(super) address: String,
     pub(super) is_http2: bool,
+    pub(super) is_firehose: bool,
     pub(super) tls: Option<rustls::ClientConfig>,
     pub(super) key_id: String,
     pub(super) secret: String,
@@ -46,10 +47,14 @@ impl Client {
         };
         let (Client { address, key_id, secret, .. }, body) = (self, body.into());
         let time = jiff::Timestamp::from_millisecond(self.signed_ms).unwrap();
-        let (time, target) =
-            (time.strftime("%Y%m%dT%H%M%SZ").to_string(), format!("Kinesis_20131202.{operation}"));
+        let (service, prefix) = if self.is_firehose {
+            ("firehose", "Firehose_20150804")
+        } else {
+            ("kinesis", "Kinesis_20131202")
+        };
+        let (time, target) = (time.strftime("%Y%m%dT%H%M%SZ").to_string(), format!("{prefix}.{operation}"));
         let (scope, names) =
-            (format!("{}/eu-west-1/kinesis/aws4_request", &time[..8]), "host;x-amz-date;x-amz-target");
+            (format!("{}/eu-west-1/{service}/aws4_request", &time[..8]), "host;x-amz-date;x-amz-target");
         let headers = format!("host:{address}\nx-amz-date:{time}\nx-amz-target:{target}\n");
         let canonical = hash(format!("POST\n/\n\n{headers}\n{names}\n{}", hash(&body)).as_bytes());
         let key = scope.split('/').fold(format!("AWS4{secret}").into_bytes(), sign);
@@ -105,7 +110,8 @@ impl Client {
 
     /// The stream is `orders`, unless the request names another.
     pub(super) async fn call(&self, operation: &str, mut request: Value) -> Outcome {
-        request.as_object_mut().unwrap().entry("StreamName").or_insert("orders".into());
+        let field = if self.is_firehose { "DeliveryStreamName" } else { "StreamName" };
+        request.as_object_mut().unwrap().entry(field).or_insert("orders".into());
         self.send(self.request(operation, request.to_string())).await
     }
 

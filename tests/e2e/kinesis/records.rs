@@ -93,7 +93,7 @@ async fn cbor_over_http2_has_binary_data_up_to_ten_mebibytes_and_times_in_millis
         (Cbor::Bytes(vec![0xff; (10 << 20) - 1]), Cbor::Tag(1, Box::new(1_700_000_001_123_u64.into())));
     let put =
         |key: &str| call("PutRecord", cbor!({"StreamARN" => ARN, "PartitionKey" => key, "Data" => data}));
-    assert_fails(put("kk").await, "Validation", "10485760");
+    assert_fails(put("kk").await, "InvalidArgument", "10485760");
     put("k").await.unwrap();
     let request = cbor!({"StreamARN" => ARN, "ShardId" => shard_id(0), "ShardIteratorType" => "AT_TIMESTAMP", "Timestamp" => time});
     let mut iterator = get(&call("GetShardIterator", request).await.unwrap(), "ShardIterator");
@@ -189,4 +189,54 @@ async fn a_large_aggregate_is_stored_in_several_batches() {
     let stored = bytes::Bytes::from(kafka.fetch("orders", 0, 4999, 0).await.records.0.concat());
     assert_eq!(records(&stored, 1 << 20).unwrap().header().base_offset, 4096);
     assert_eq!(client.read(0).await.len(), 5000);
+}
+
+#[tokio::test]
+async fn get_records_fills_its_limit_or_its_response() {
+    let (stage, client) = start(1).await;
+    // The small records make the first estimate of the size too low.
+    let sizes =
+        [(20, 1), (100, 20_000), (8, 1_000_000)].into_iter().flat_map(|(count, size)| vec![size; count]);
+    for (number, size) in sizes.enumerate() {
+        stage.api.send_values("orders", 0, &[&(" ".repeat(size) + &number.to_string())]).await;
+    }
+    let mut iterator = client.iterator(0, "TRIM_HORIZON").await;
+    for expected in [0..100, 100..126, 126..128] {
+        let mut page = client.ok("GetRecords", json!({"ShardIterator": iterator, "Limit": 100})).await;
+        assert_eq!(page["MillisBehindLatest"] == 0, expected.end == 128);
+        assert_eq!(texts(&page), expected.map(|number| number.to_string()).collect::<Vec<_>>());
+        iterator = page["NextShardIterator"].take();
+    }
+}
+
+#[tokio::test]
+async fn an_iterator_may_be_quoted() {
+    let (_stage, client) = start(1).await;
+    client.put_texts(&["a"]).await;
+    let quoted = client.iterator(0, "TRIM_HORIZON").await.to_string();
+    assert_eq!(client.drain(&mut json!(quoted)).await, ["a"]);
+}
+
+#[tokio::test]
+async fn an_iterator_passes_large_aborted_ranges() {
+    let (stage, client) = start(1).await;
+    let sdk = caudal_client::Client::connect(stage.broker.address()).await.unwrap();
+    let mut producer = sdk.transactional_producer("t").build().await.unwrap();
+    for text in ["a", "b"] {
+        client.put_texts(&[text]).await;
+        producer.begin().unwrap();
+        for _ in 0..40 {
+            producer.send(NewRecord::to("orders").value(&vec![0_u8; 500_000])).await.unwrap();
+        }
+        producer.flush().await.unwrap();
+        producer.abort().await.unwrap();
+    }
+    client.grow(2).await.unwrap();
+    let (mut iterator, mut read) = (client.iterator(0, "TRIM_HORIZON").await, Vec::new());
+    eventually("the end of the shard", async || {
+        read.extend(client.drain(&mut iterator).await);
+        assert_eq!(read, ["a", "b"], "MillisBehindLatest is 0 only after the last record");
+        iterator.is_null()
+    })
+    .await;
 }

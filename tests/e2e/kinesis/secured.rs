@@ -59,16 +59,26 @@ impl Secured {
         entries: &[Value],
         meanwhile: impl Future,
     ) -> Value {
-        self.run("user alter alice --admin --produce-quota 1KiB");
         let alice =
             Client { address: Client::to(&self.cluster.brokers[broker]).address, ..self.alice.clone() };
+        self.interrupt(alice.ok("PutRecords", json!({"Records": entries})), shard, meanwhile).await
+    }
+
+    /// The same for any put by alice.
+    pub(super) async fn interrupt(
+        &self,
+        put: impl Future<Output = Value>,
+        shard: usize,
+        meanwhile: impl Future,
+    ) -> Value {
+        self.run("user alter alice --admin --produce-quota 1KiB");
         let mut iterator = self.root.iterator(shard, "LATEST").await;
         let interrupting = async {
             eventually("the first batch", async || !self.root.drain(&mut iterator).await.is_empty()).await;
             meanwhile.await;
             self.run("user alter alice --produce-quota 1GiB");
         };
-        tokio::join!(alice.ok("PutRecords", json!({"Records": entries})), interrupting).0
+        tokio::join!(put, interrupting).0
     }
 }
 

@@ -1,0 +1,99 @@
+//! A sequence number names the same record after a restore or a migration, and never another record.
+
+use super::*;
+
+impl Client {
+    /// Writes to partition 0, and returns the sequence number.
+    async fn checkpoint(&self, text: &str) -> Value {
+        self.put_texts(&[text]).await[0]["SequenceNumber"].take()
+    }
+
+    async fn resume(&self, shard: usize, checkpoint: &Value) -> Outcome<Vec<String>> {
+        Ok(self.drain(&mut self.iterator_at(shard, "AFTER_SEQUENCE_NUMBER", checkpoint).await?).await)
+    }
+}
+
+#[tokio::test]
+async fn a_recreated_stream_rejects_the_sequence_numbers_of_its_predecessors() {
+    let (stage, client) = start(1).await;
+    let mut old = client.put_texts(&["old"; 100]).await[99]["SequenceNumber"].take();
+    for is_native in [false, true] {
+        client.ok("DeleteStream", json!({"EnforceConsumerDeletion": true})).await;
+        match is_native {
+            true => caudal(&stage.broker, "topic create orders"),
+            false => drop(client.ok("CreateStream", json!({"ShardCount": 1})).await),
+        }
+        let new = client.put_texts(&["new"; 120]).await[99]["SequenceNumber"].take();
+        let consumer = client.register("app").await;
+        for kind in ["AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER"] {
+            assert_fails(client.iterator_at(0, kind, &old).await, "InvalidArgument", "recreated");
+            let position = json!({"Type": kind, "SequenceNumber": old});
+            assert_fails(client.subscribe(&consumer, 0, position).await, "InvalidArgument", "recreated");
+        }
+        assert_eq!(client.resume(0, &new).await.unwrap().len(), 20);
+        old = new;
+    }
+}
+
+#[tokio::test]
+async fn a_restore_keeps_its_numbers_and_rejects_those_of_lost_shards() {
+    let (stage, client) = start(1).await;
+    let kept = client.checkpoint("a").await;
+    client.put_texts(&["b"]).await;
+    let backup = stage.broker.data().with_file_name("backup");
+    caudal(&stage.broker, &format!("backup create {}", backup.display()));
+    client.grow(2).await.unwrap();
+    let mut lost = client.checkpoint("lost").await;
+    for _ in 0..2 {
+        client.ok("DeleteStream", json!({})).await;
+        caudal(&stage.broker, &format!("backup restore {} --topic orders", backup.display()));
+        let new = client.checkpoint("c").await;
+        assert!(new.as_str() > kept.as_str());
+        assert_eq!(client.resume(0, &kept).await.unwrap(), ["b"]);
+        assert_fails(client.resume(1, &lost).await, "InvalidArgument", "sequence number");
+        lost = new;
+    }
+}
+
+#[tokio::test]
+async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
+    for is_planned in [true, false] {
+        let ((source, original), target) = (start(1).await, Stage::with(&[LISTEN]).await);
+        let copy = Client::to(&target.broker);
+        let from = format!(
+            "--from {} --source-brokers {}",
+            source.broker.ready("kafka").unwrap(),
+            source.broker.address()
+        );
+        let migrate = |arguments: &str| caudal(&target.broker, &format!("migrate {arguments} {from}"));
+        let parent = original.checkpoint("a").await;
+        original.put_texts(&["b"]).await;
+        original.ok("AddTagsToStream", json!({"Tags": {"team": "web"}})).await;
+        migrate("--once");
+        assert_eq!(copy.resume(0, &parent).await.unwrap(), ["b"]);
+        assert_fails(copy.call("PutRecord", entry("k", "")).await, "InvalidArgument", "import");
+
+        original.ok("RemoveTagsFromStream", json!({"TagKeys": ["team"]})).await;
+        let consumer = original.register("app").await;
+        original.grow(2).await.unwrap();
+        let child = original.checkpoint("c").await;
+        if !is_planned {
+            migrate("--once");
+        }
+        let last = original.checkpoint("d").await;
+        if is_planned {
+            migrate("finish --quiet-period 1s");
+        } else {
+            assert_fails(copy.resume(1, &last).await, "InternalFailure", "migrated");
+            caudal(&target.broker, "migrate finish --force --yes");
+        }
+        copy.put_texts(&["e"]).await;
+        assert_eq!(copy.resume(0, &parent).await.unwrap(), ["b"]);
+        assert_eq!(copy.resume(1, &child).await.unwrap().concat(), if is_planned { "d" } else { "" });
+        let position = json!({"Type": "AFTER_SEQUENCE_NUMBER", "SequenceNumber": last});
+        let end = copy.subscribe(&consumer, 1, position).await.unwrap().news().await.unwrap();
+        assert_eq!(column(&end["ChildShards"], "ShardId"), [shard_id(3)]);
+        assert_eq!(copy.read(3).await, ["e"]);
+        assert_eq!(copy.ok("ListTagsForStream", json!({})).await["Tags"], json!([]));
+    }
+}
