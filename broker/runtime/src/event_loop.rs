@@ -376,11 +376,11 @@ impl EventLoop {
             }
             PeerEvent::Addresses(addresses) => self.parts.peers.set_addresses(&addresses),
             PeerEvent::Up(node) => {
-                self.parts.views.note_peer(node, true);
+                self.parts.views.note_peer(node, true, now.mono_ms);
                 shard.handle(now, ShardInput::Machine(Input::PeerUp(node)));
             }
             PeerEvent::Down(node) => {
-                self.parts.views.note_peer(node, false);
+                self.parts.views.note_peer(node, false, now.mono_ms);
                 shard.handle(now, ShardInput::Machine(Input::PeerDown(node)));
             }
             PeerEvent::Dropped { messages, .. } => {

@@ -40,6 +40,8 @@ pub struct Views {
     statuses: RwLock<BTreeMap<PartitionId, PartitionStatus>>,
     /// Other brokers that are up.
     up: RwLock<BTreeSet<NodeId>>,
+    /// When brokers that had been up went down, in monotonic ms.
+    down_since: RwLock<BTreeMap<NodeId, u64>>,
     changes: watch::Sender<u64>,
     traffic: RwLock<BTreeMap<TopicId, Arc<Traffic>>>,
 }
@@ -59,6 +61,7 @@ impl Views {
             node: watch::Sender::new(None),
             statuses: RwLock::default(),
             up: RwLock::default(),
+            down_since: RwLock::default(),
             changes: watch::Sender::new(0),
             traffic: RwLock::default(),
         }
@@ -167,13 +170,18 @@ impl Views {
     }
 
     /// Notes that a broker is up or down.
-    pub(super) fn note_peer(&self, node: NodeId, up: bool) {
+    pub(super) fn note_peer(&self, node: NodeId, up: bool, mono_ms: u64) {
         let mut known = self.up.write();
         if up {
-            known.insert(node)
-        } else {
-            known.remove(&node)
-        };
+            known.insert(node);
+        } else if known.remove(&node) {
+            self.down_since.write().insert(node, mono_ms);
+        }
+    }
+
+    /// Whether a broker has been up at any time since `mono_ms`.
+    pub fn was_up_since(&self, node: NodeId, mono_ms: u64) -> bool {
+        self.is_up(node) || self.down_since.read().get(&node).is_some_and(|down_ms| *down_ms >= mono_ms)
     }
 
     /// This broker's id, once it is registered.

@@ -49,12 +49,21 @@ impl RequestContext {
     /// HOST:PORT of a broker's Kafka endpoint at this position; `None` if it is down or has no Kafka listener. An isolated broker
     /// cannot tell which brokers are down, and its clients may well reach them: it reports their last known addresses.
     pub fn kafka_address(&self, node: NodeId, endpoint: usize) -> Option<String> {
+        self.known_kafka_address(node, endpoint).filter(|_| self.is_up(node) || self.is_isolated())
+    }
+
+    /// As [`RequestContext::kafka_address`], but also for a broker that went down within the last `ms`.
+    pub fn recent_kafka_address(&self, node: NodeId, endpoint: usize, ms: u64) -> Option<String> {
+        let was_up = self.views.was_up_since(node, self.clock.now().mono_ms.saturating_sub(ms));
+        self.known_kafka_address(node, endpoint).filter(|_| was_up || self.is_isolated())
+    }
+
+    fn known_kafka_address(&self, node: NodeId, endpoint: usize) -> Option<String> {
         let own = self.about.endpoints.get("kafka")?.get(endpoint)?;
         if Some(node) == self.views.node() {
             return Some(own.clone());
         }
-        let all =
-            self.about.directory.kafka_address(node).filter(|_| self.is_up(node) || self.is_isolated())?;
+        let all = self.about.directory.kafka_address(node)?;
         // A broker with fewer endpoints: its last one.
         all.split(',').nth(endpoint).or_else(|| all.split(',').next_back()).map(str::to_owned)
     }

@@ -79,3 +79,6 @@ pub(super) const MOVE_BATCH_BYTES_MAX: usize = 64 * 1024;
 
 /// Connections that one shard takes from others, so that the many producers of a busy partition do not all share its thread.
 pub(super) const MOVED_CONNECTIONS_MAX: usize = 4;
+
+/// How long `Metadata` lists a broker that is down. librdkafka caches a group's coordinator for 15 s, and must find the new one first.
+pub(crate) const DOWN_BROKER_LISTED_MS: u64 = 25_000;

@@ -19,7 +19,7 @@ use crate::topic_lookup;
 
 /// Describes all topics, or the named ones.
 pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
-    let brokers = kafka.brokers();
+    let (brokers, listed) = (kafka.brokers(), kafka.recent_brokers());
     let mut response = Response {
         cluster_id: Some(kafka.context.cluster_id().into()),
         controller_id: kafka.controller(&brokers),
@@ -49,7 +49,7 @@ pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request
         port: broker.port,
         rack: broker.rack,
     };
-    response.brokers = brokers.into_iter().map(told).collect();
+    response.brokers = listed.into_iter().map(told).collect();
     response
 }
 
