@@ -318,6 +318,9 @@ pub const VERIFIED_BATCHES: u32 = 100;
 /// Partitions whose next batch does not fit into the rest of a response, before the others are not looked at any more.
 pub const FETCH_MISSES_MAX: usize = 16;
 
+/// A fetch reads no further partition after it has passed this many bytes of aborted batches.
+pub const FETCH_OMITTED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
 /// How many offsets at the end of a partition are read to learn whether a consumer's lag is only markers and aborted records.
 pub const OMITTED_OFFSETS_SCANNED_MAX: i64 = 100_000;
 

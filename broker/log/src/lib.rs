@@ -20,6 +20,7 @@ pub mod limits;
 mod mend;
 pub mod meta;
 mod meta_change;
+mod omitted;
 mod outcomes;
 mod pages;
 pub mod paths;

@@ -88,3 +88,9 @@ pub const SPARSE_RANGES_MAX: usize = 32;
 /// An index file without sparse ranges is rebuilt if two of its entries are this many offsets apart. A recovery skips more, and
 /// hardly any batch has as many records.
 pub const UNINDEXED_GAP_OFFSETS: i64 = 500_000;
+
+/// A read ends after it has passed this many bytes of aborted batches and markers.
+pub const READ_OMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// How many ranges of at least that size a log remembers.
+pub const OMITTED_RANGES_REMEMBERED: usize = 64;

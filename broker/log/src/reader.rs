@@ -30,6 +30,7 @@ use super::scan::ScanError;
 use super::segment::Sealed;
 use super::shared::{Segments, Shared, View};
 use super::{FrameHeader, OffsetRange};
+use crate::limits::READ_OMITTED_BYTES_MAX;
 
 /// A handle for readers. It stays valid when segments are added or removed, and is cheap to clone.
 #[derive(Clone)]
@@ -49,9 +50,16 @@ pub struct ReadBatches {
     pub bytes: usize,
     /// Whether it passed markers, aborted batches or what compaction removed, as opposed to offsets that a leader skipped.
     pub has_omitted: bool,
+    /// The size of the batches that a read of committed records has checked and left out.
+    pub omitted_bytes: usize,
 }
 
 impl ReadBatches {
+    /// A read that has not moved from an offset.
+    pub fn empty(from: Offset) -> ReadBatches {
+        ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0, has_omitted: false, omitted_bytes: 0 }
+    }
+
     fn push(&mut self, next_offset: Offset, batch: Bytes) {
         self.bytes += batch.len();
         self.batches.push(batch);
@@ -195,7 +203,7 @@ impl Reader {
         self.read_visible((from, end), limit, cold, Visibility::ALL)
     }
 
-    /// As [`Reader::read_limited`], for only some batches. Where it leaves batches out, it reads on to the next one that it returns.
+    /// As [`Reader::read_limited`], for only some batches. It may return none, after passing [`READ_OMITTED_BYTES_MAX`].
     ///
     /// # Errors
     /// As [`Reader::read`]. A transactional batch counts as damaged if its marker may be.
@@ -210,8 +218,14 @@ impl Reader {
             Err(ReadError::Withdrawn { committed }) if from < committed => (committed, None),
             hold => (end, hold?),
         };
+        let skips = visibility == Visibility::COMMITTED_RECORDS && from < end;
+        let start = if skips { self.shared.omitted().skip(from).min(end) } else { from };
         let mut out =
-            self.read_range(from, Request { end, until: end, limit, cold, visibility }, &mut |_| {})?;
+            self.read_range(start, Request { end, until: end, limit, cold, visibility }, &mut |_| {})?;
+        out.has_omitted |= start > from;
+        if skips && out.batches.is_empty() && out.omitted_bytes >= READ_OMITTED_BYTES_MAX {
+            self.shared.omitted().insert(from..out.next_offset.min(self.committed()));
+        }
         if let Some(hold) = hold {
             hold.copy(&mut out.batches);
         }
@@ -229,7 +243,7 @@ impl Reader {
         // its damage, missing records would look like a gap in the offsets.
         let known = self.shared.damage().clone();
         let mut segments = self.shared.segments();
-        let mut out = ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0, has_omitted: false };
+        let mut out = ReadBatches::empty(from);
         let mut reloaded = false;
         while out.next_offset < request.until && request.limit.allows(&out, 1) {
             // After the segments: it is updated before any of them is removed.
@@ -418,7 +432,11 @@ impl Reader {
                 appended(header.append_time);
                 out.push(header.next_offset(), batch);
             }
-            Verdict::Skip => (out.next_offset, out.has_omitted) = (header.next_offset(), true),
+            Verdict::Skip => {
+                (out.next_offset, out.has_omitted) = (header.next_offset(), true);
+                out.omitted_bytes += if visibility.committed_only { batch.len() } else { 0 };
+                return Ok(out.omitted_bytes < READ_OMITTED_BYTES_MAX);
+            }
             Verdict::Stop => return Ok(false),
             Verdict::Damaged(range) => return out.stop_at(range),
         }

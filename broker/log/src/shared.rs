@@ -12,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::clean::CleanStore;
 use super::contents::Indexes;
 use super::damage::Damage;
+use super::omitted::OmittedRanges;
 use super::repair::DamagedEntries;
 use super::scan::ScanError;
 use super::segment::{ActiveView, Loaded, Sealed};
@@ -55,6 +56,7 @@ pub(super) struct Shared {
     /// The sealed segments that were read last; the latest is at the back.
     loaded: Mutex<VecDeque<(u64, Arc<Loaded>)>>,
     long_transactions: Mutex<LongTransactions>,
+    omitted: Mutex<OmittedRanges>,
 }
 
 /// By producer id: an offset of a transaction, that of its marker in a later segment, and whether that commits.
@@ -83,6 +85,7 @@ impl Shared {
             cuts,
             loaded,
             long_transactions: Mutex::default(),
+            omitted: Mutex::default(),
         }
     }
 
@@ -105,6 +108,10 @@ impl Shared {
 
     pub(super) fn long_transactions(&self) -> MutexGuard<'_, LongTransactions> {
         self.long_transactions.lock()
+    }
+
+    pub(super) fn omitted(&self) -> MutexGuard<'_, OmittedRanges> {
+        self.omitted.lock()
     }
 
     pub(super) fn recent_from(&self) -> Offset {

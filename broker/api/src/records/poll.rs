@@ -48,13 +48,13 @@ pub enum PollResult {
     Leaderless,
     /// Whole batches; the first one contains the offset.
     Batches(Vec<Bytes>),
-    /// The offsets before this one were skipped, and no record follows yet.
+    /// The offsets before this one have no record that the caller may read.
     Gap {
         next: Offset,
         /// Whether transactions or compaction left the gap.
         has_omitted: bool,
     },
-    /// There are records, but the next batch does not fit. Only with [`Sizes::Exact`].
+    /// There are records, but the next batch does not fit with [`Sizes::Exact`], or other items have passed too many aborted ones.
     NoRoom,
     /// The item cannot be read.
     Refused(Refusal),
@@ -157,7 +157,9 @@ impl Poll<'_> {
         let refused = round.found.iter().any(|found| matches!(found, PollResult::Refused(_)));
         // Exact limits may keep a response below `min_bytes` however many records arrive.
         let is_full = self.sizes == Sizes::Exact && round.is_cut;
-        refused || is_full || (bytes >= self.min_bytes && !is_held_up(&round.found))
+        // Waiting would delay the records after an aborted range, and read it again.
+        let has_passed = round.omitted_bytes >= limits::READ_OMITTED_BYTES_MAX;
+        refused || is_full || has_passed || (bytes >= self.min_bytes && !is_held_up(&round.found))
     }
 
     async fn read_all(&self) -> Round {
@@ -165,6 +167,7 @@ impl Poll<'_> {
             found: Vec::with_capacity(self.items.len()),
             left: self.max_bytes,
             is_cut: false,
+            omitted_bytes: 0,
             next: Vec::new(),
         };
         let (mut steps, mut misses) = (self.context.steps(), 0);
@@ -194,7 +197,7 @@ impl Poll<'_> {
     fn limit_gaps(&self, round: &mut Round) {
         for found in round.found.iter_mut().filter(|found| matches!(found, PollResult::Gap { .. })) {
             if round.left < HEADER_BYTES && round.left < self.max_bytes {
-                *found = PollResult::Nothing;
+                *found = PollResult::NoRoom;
             }
             round.left = round.left.saturating_sub(HEADER_BYTES);
         }
@@ -208,6 +211,9 @@ impl Poll<'_> {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });
         };
+        if round.omitted_bytes >= limits::FETCH_OMITTED_BYTES_MAX {
+            return Ok(PollResult::NoRoom);
+        }
         let (reader, from, max_bytes) = (readable.reader, item.offset, item.max_bytes.min(round.left));
         let limit = match self.sizes {
             Sizes::About => ReadLimit::About(max_bytes),
@@ -217,7 +223,7 @@ impl Poll<'_> {
         let is_strict = matches!(limit, ReadLimit::AtMost(_));
         let wanted = Wanted { partition: view.id, reader, from, max_bytes, visibility: self.visibility };
         let read = if is_strict && max_bytes < HEADER_BYTES {
-            Ok(ReadBatches { batches: Vec::new(), next_offset: from, bytes: 0, has_omitted: false })
+            Ok(ReadBatches::empty(from))
         } else if let Some(ahead) = self.ahead
             && let Some(read) = ahead.take(&wanted).await
             && !(is_strict && read.bytes > max_bytes)
@@ -228,10 +234,12 @@ impl Poll<'_> {
                 self.context.readers.read(&wanted.reader, (from, readable.end), limit, self.visibility).await;
             read.map_err(|error| Refusal::Internal { why: error.to_string() })?
         };
+        round.omitted_bytes += read.as_ref().map_or(0, |read| read.omitted_bytes);
         match read {
             Ok(read) if read.batches.is_empty() && is_strict && read.next_offset < readable.end => {
                 round.is_cut = true;
-                Ok(PollResult::NoRoom)
+                let gap = PollResult::Gap { next: read.next_offset, has_omitted: true };
+                Ok(if read.omitted_bytes > 0 { gap } else { PollResult::NoRoom })
             }
             Ok(read) if read.batches.is_empty() && read.next_offset > item.offset => {
                 Ok(PollResult::Gap { next: read.next_offset, has_omitted: read.has_omitted })
@@ -258,6 +266,8 @@ struct Round {
     left: usize,
     /// Whether a partition has more records than were read.
     is_cut: bool,
+    /// The size of the aborted batches that were passed.
+    omitted_bytes: usize,
     /// The reads that are worth beginning for the next poll, with their ends.
     next: Vec<(Wanted, Offset)>,
 }

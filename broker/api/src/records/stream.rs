@@ -71,7 +71,7 @@ impl RequestContext {
             }
             Ok(read) => {
                 self.note_fetched(&partition.0, &read.batches);
-                let ReadBatches { batches, bytes, next_offset: next, has_omitted } = read;
+                let ReadBatches { batches, bytes, next_offset: next, has_omitted, .. } = read;
                 Ok(StreamRead::Batches { batches, bytes, next, has_omitted })
             }
             Err(error) => match reading::failure(self, &partition.0, from, error) {

@@ -141,12 +141,14 @@ impl<'a> FetchCall<'a> {
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
         let mut result = match found {
             // To this client the partition ends here until a record follows the gap.
-            PollResult::Gap { .. } if self.header.version < EMPTY_BATCHES_FROM => PartitionResult {
-                high_watermark: item.offset.0,
-                last_stable_offset: item.offset.0,
-                ..result(PollResult::Nothing, item)
-            },
-            PollResult::Gap { next, has_omitted: true } if self.request.isolation_level == READ_COMMITTED => {
+            PollResult::Gap { has_omitted: false, .. } if self.header.version < EMPTY_BATCHES_FROM => {
+                PartitionResult {
+                    high_watermark: item.offset.0,
+                    last_stable_offset: item.offset.0,
+                    ..result(PollResult::Nothing, item)
+                }
+            }
+            PollResult::Gap { next, has_omitted: true } => {
                 result(PollResult::Batches(vec![filler(next, item)]), item)
             }
             found => result(found, item),
@@ -191,7 +193,7 @@ fn result(found: PollResult, item: &Item) -> PartitionResult {
     }
 }
 
-/// An abort marker that takes a reader of committed records to `next`, past aborted batches whose own marker it may not read yet.
+/// An abort marker that takes a reader to `next`, if the real marker is further on or was removed by compaction.
 /// An empty batch would not do: librdkafka takes it for a record that is too large, and fails after the tenth.
 fn filler(next: Offset, item: &Item) -> Bytes {
     let epoch = item.view.as_ref().map_or(-1, |view| view.leader_epoch());

@@ -17,6 +17,7 @@ pub struct Scanned {
     pub batches: Vec<StoredBatch>,
     /// The offset at which to continue.
     pub next: Offset,
+    /// How much was read, including aborted batches.
     pub bytes: usize,
 }
 
@@ -41,7 +42,7 @@ impl Reader {
             Ok(StoredBatch { append_time, header: Header::parse(&bytes).map_err(io::Error::other)?, bytes })
         };
         let batches = read.batches.into_iter().zip(append_times).map(stored).collect::<io::Result<_>>()?;
-        Ok(Scanned { batches, next: read.next_offset.min(until), bytes: read.bytes })
+        Ok(Scanned { batches, next: read.next_offset.min(until), bytes: read.bytes + read.omitted_bytes })
     }
 
     /// Verifies the first clean file that ends after an offset, past the page cache. Returns its end, and the number of damaged
