@@ -3,7 +3,7 @@
 pub use caudal_broker_base::limits::*;
 
 /// The largest record batch that a topic may allow (`max.message.bytes`). With its frame header it fits into a gRPC message of
-/// `GRPC_MESSAGE_BYTES_MAX`, and into an eighth of the smallest segment that such a topic may have.
+/// `GRPC_MESSAGE_BYTES_MAX`. A batch that is larger than a segment gets a segment of its own.
 pub const BATCH_BYTES_CEILING: usize = 16 * 1024 * 1024;
 
 /// The largest size that one compressed batch may inflate to: what readers accept.

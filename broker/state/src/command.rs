@@ -131,14 +131,16 @@ pub enum CommandError {
 impl TopicSpec {
     /// The lowest level that supports all of it.
     pub fn level(&self) -> u32 {
-        level_of(self.values.iter())
+        level_of(self.values.iter()).max(topic_config::sizes_level(|key| self.values.get(key)))
     }
 }
 
 impl Alteration {
     /// The lowest level that supports all of it.
     pub fn level(&self) -> u32 {
-        level_of(self.values.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))))
+        let sizes =
+            topic_config::sizes_level(|key| self.values.iter().find(|(name, _)| name == key)?.1.as_ref());
+        level_of(self.values.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)))).max(sizes)
     }
 }
 

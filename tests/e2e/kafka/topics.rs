@@ -4,19 +4,20 @@ use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{create_partitions, create_topics, delete_topics, describe_configs};
+use caudal_proto::batch::Codec;
 
 use super::LISTEN;
 use super::admin::{BROKER, Change, TOPIC, alter_some, configs, value};
 use super::client::Client;
 use crate::api::{Api, Stage};
+use crate::batches::batch;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 const SEGMENT: &str = "segment.bytes";
 const MESSAGE: &str = "max.message.bytes";
 
-/// `max.message.bytes` and its source: for segments of 1 MiB, and by default.
-const LOWERED: (&str, i8) = ("132096", 1);
+/// `max.message.bytes` and its source, by default.
 const DEFAULT: (&str, i8) = ("1048588", 5);
 
 fn topic(name: &str, replication_factor: i16, configs: &[(&str, &str)]) -> create_topics::Topic {
@@ -56,34 +57,28 @@ async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
         assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     }
     for name in ["kafka", "grpc", "cli", "altered"] {
-        assert_eq!(value(&configs(&mut client, TOPIC, name).await, MESSAGE), LOWERED, "{name}");
+        assert_eq!(value(&configs(&mut client, TOPIC, name).await, MESSAGE), DEFAULT, "{name}");
+        let written = client.produce(name, 0, batch(&[&vec![7; 500_000][..]], Codec::None)).await;
+        assert_eq!(written.error_code, ErrorCode::NONE, "{name}");
     }
-    let both = topic("both", 1, &[small[0], (MESSAGE, "1000000")]);
-    assert_eq!(create(&mut client, both, false).await.error_code, ErrorCode::INVALID_CONFIG);
+    let both = topic("both", 1, &[(SEGMENT, "52428800"), (MESSAGE, "10485760")]);
+    assert_eq!(create(&mut client, both, false).await.error_code, ErrorCode::NONE);
 }
 
 #[tokio::test]
-async fn the_message_size_follows_the_segment_size_unless_it_was_chosen() {
+async fn batches_may_be_larger_than_a_segment() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 1, &[]).await;
-    let small = (SET, SEGMENT, Some("1048576"));
-    let steps: [(&[Change], _); 9] = [
-        (&[small], LOWERED),
-        (&[(DELETE, MESSAGE, None)], LOWERED),
-        (&[(SET, SEGMENT, Some("2097152"))], ("263168", 1)),
-        (&[(SET, SEGMENT, Some("8388608"))], DEFAULT),
-        (&[small, (DELETE, MESSAGE, None)], LOWERED),
-        (&[(DELETE, SEGMENT, None)], DEFAULT),
-        (&[small, (SET, MESSAGE, Some("5000"))], ("5000", 1)),
-        (&[(DELETE, SEGMENT, None)], ("5000", 1)),
-        (&[(SET, MESSAGE, Some("2000000"))], ("2000000", 1)),
-    ];
-    for (changes, expected) in steps {
-        assert_eq!(alter_some(&mut client, "t", changes).await, ErrorCode::NONE, "{changes:?}");
-        assert_eq!(value(&configs(&mut client, TOPIC, "t").await, MESSAGE), expected, "{changes:?}");
+    stage.api.create("t", 1, &[(MESSAGE, "4000000")]).await;
+    let small: Change = (SET, SEGMENT, Some("1048576"));
+    assert_eq!(alter_some(&mut client, "t", &[small]).await, ErrorCode::NONE);
+    let sizes = [10, 3_000_000, 1_500_000, 10];
+    for size in sizes {
+        let written = client.produce("t", 0, batch(&[&vec![b'x'; size][..]], Codec::None)).await;
+        assert_eq!(written.error_code, ErrorCode::NONE);
     }
-    assert_eq!(alter_some(&mut client, "t", &[small]).await, ErrorCode::INVALID_CONFIG);
+    let output = caudal(stage.broker.address(), &["consume", "t", "-e"], b"").unwrap();
+    assert_eq!(String::from_utf8(output.stdout).unwrap().lines().map(str::len).collect::<Vec<_>>(), sizes);
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 /// The predecessor of both timestamp limits, up to Kafka 3.9.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 
-/// Caudal's largest batch, and its smallest segment. A segment must also hold eight batches, less 1 KiB each.
+/// Caudal's largest batch, and its smallest segment. Below format level 4, a segment must also hold eight batches, less 1 KiB each.
 const MESSAGE_BYTES_MAX: i64 = 16 << 20;
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
 
@@ -88,7 +88,11 @@ impl Settings {
         let smallest = SEGMENT_BYTES_MIN.max((message_bytes - 1024) * 8);
         match self.number(SEGMENT_BYTES) {
             Some(bytes) if bytes < smallest => {
-                self.replace(SEGMENT_BYTES, smallest, "that is the minimum for this max.message.bytes");
+                self.replace(
+                    SEGMENT_BYTES,
+                    smallest,
+                    "every format level supports that with this max.message.bytes",
+                );
             }
             Some(bytes) if bytes > i64::from(i32::MAX) => {
                 self.replace(SEGMENT_BYTES, i32::MAX.into(), "that is the maximum");

@@ -26,7 +26,7 @@ impl RequestContext {
     /// # Errors
     /// A setting is unknown or invalid.
     pub fn new_topic_values(&self, mut topic: v1::NewTopic) -> Result<TopicValues, Refusal> {
-        segment_fit::creation(&mut topic, &self.about.topic_defaults);
+        segment_fit::creation(&mut topic, &self.about.topic_defaults, self.views.catalog().level_in_use());
         resolve_topic_values(&topic.configs.into_iter().collect(), &self.about.topic_defaults)
     }
 
@@ -41,7 +41,7 @@ impl RequestContext {
         Box::pin(async move {
             check_topics(request.topics.len())?;
             for topic in &mut request.topics {
-                segment_fit::creation(topic, &self.about.topic_defaults);
+                segment_fit::creation(topic, &self.about.topic_defaults, self.views.catalog().level_in_use());
             }
             if request.topics.iter().any(|topic| !topic.placements.is_empty()) {
                 // An older leader would ignore the placements.
@@ -132,7 +132,12 @@ impl RequestContext {
             check_topics(request.topics.len())?;
             for change in &mut request.topics {
                 if let Some(topic) = self.views.topic_by_name(&change.name) {
-                    segment_fit::alteration(change, &topic.values, &self.about.topic_defaults);
+                    segment_fit::alteration(
+                        change,
+                        &topic.values,
+                        &self.about.topic_defaults,
+                        self.views.catalog().level_in_use(),
+                    );
                 }
             }
             if let Some(response) =

@@ -283,9 +283,11 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
 
 #[test]
 fn topic_values_that_do_not_fit_each_other_are_refused_and_together_they_may_fit() {
-    let error = with(&["topic.segment.bytes=1048576"]).unwrap_err();
-    assert!(error.starts_with("section [topic]: ") && error.contains("segment.bytes=1048576"), "{error}");
-    assert!(with(&["topic.segment.bytes=1048576", "topic.max.message.bytes=100000"]).is_ok());
+    let lags =
+        ["topic.cleanup.policy=compact", "topic.min.compaction.lag.ms=9", "topic.max.compaction.lag.ms=8"];
+    let error = with(&lags).unwrap_err();
+    assert!(error.starts_with("section [topic]: ") && error.contains("max.compaction.lag.ms=8"), "{error}");
+    assert!(with(&lags[..2]).is_ok() && with(&["topic.segment.bytes=1048576"]).is_ok());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::{Catalog, Delta};
 use crate::command::{Alteration, Command, Growth, TopicSpec};
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas};
+use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas, check_sizes};
 
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked
@@ -102,6 +102,7 @@ impl Catalog {
         }
         self.check_nodes(&spec.partitions)?;
         let config = Arc::new(TopicConfig::from_values(&spec.values)?);
+        check_sizes(&config, self.level_in_use())?;
         let topic = Arc::new(Topic {
             id: spec.id,
             name: spec.name.into(),
@@ -134,6 +135,7 @@ impl Catalog {
         let topic = self.still(&alteration.name, alteration.id)?;
         let values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
+        check_sizes(&config, self.level_in_use())?;
         check_against_replicas(&values, topic.replica_count())?;
         let changes = changes(&topic.values, &values);
         if values != topic.values {

@@ -195,8 +195,13 @@ impl Catalog {
             values.push((key, default));
         }
         let after = altered(&topic.values, &values);
-        TopicConfig::from_values(&after)?;
+        let config = TopicConfig::from_values(&after)?;
         topic_config::check_against_replicas(&after, topic.replica_count())?;
+        if topic_config::check_sizes(&config, self.level_in_use()).is_err() {
+            // With both sizes in it, the command has the level that they need.
+            values.retain(|(key, _)| !topic_config::SIZES.contains(&key.as_str()));
+            values.extend(topic_config::SIZES.map(|key| (key.to_owned(), after.get(key).cloned())));
+        }
         let told = changes(&topic.values, &after);
         let command = Alteration { id: topic.id, name: wanted.name, values };
         self.check_level(command.level())?;

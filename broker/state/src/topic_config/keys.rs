@@ -235,7 +235,7 @@ pub static KEYS: &[TopicKey] = &[
         "1048588",
         Accepts::Integer(MESSAGE_BYTES_MIN, BATCH_BYTES_CEILING as i64),
         |config, bytes| config.max_message_bytes = bytes.unsigned_abs() as usize,
-        "The maximum size of a record batch, as sent by the producer. At most about an eighth of segment.bytes.",
+        "The maximum size of a record batch, as sent by the producer.",
     ),
     acts_where_set(
         COMPRESSION_TYPE,

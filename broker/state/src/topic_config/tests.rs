@@ -237,12 +237,12 @@ fn harmless_keys_are_kept_as_they_are_set() {
 }
 
 #[test]
-fn a_batch_takes_at_most_an_eighth_of_a_segment() {
-    let refusal = config(&[("segment.bytes", "1048576")]).unwrap_err();
-    assert!(text(&refusal).contains("segment.bytes=1048576"), "{refusal}");
-    assert!(config(&[("segment.bytes", "1048576"), ("max.message.bytes", "131072")]).is_ok());
-    assert!(config(&[("segment.bytes", "8388608")]).is_ok());
-    assert!(config(&[("max.message.bytes", "16777216")]).is_ok());
+fn a_batch_above_an_eighth_of_a_segment_needs_a_level() {
+    for (bytes, level) in [("132096", FIRST_LEVEL), ("132097", LARGE_BATCHES_LEVEL)] {
+        let sizes = set(&[("segment.bytes", "1048576"), ("max.message.bytes", bytes)]);
+        let values = resolve(&sizes, &TopicDefaults::default()).unwrap();
+        assert_eq!(sizes_level(|key| values.get(key)), level);
+    }
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn defaults_of_the_broker_are_checked_like_a_topics() {
     assert!(TopicDefaults::new(&set(&[("retention.hours", "1")])).is_err());
     assert!(TopicDefaults::new(&set(&[("retention.ms", "x")])).is_err());
     assert!(TopicDefaults::new(&set(&[("remote.storage.enable", "true")])).is_err());
-    assert!(TopicDefaults::new(&set(&[("segment.bytes", "1048576")])).is_err());
+    assert!(TopicDefaults::new(&set(&[("segment.bytes", "1048575")])).is_err());
 }
 
 #[test]

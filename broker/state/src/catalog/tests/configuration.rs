@@ -70,8 +70,10 @@ fn a_change_to_the_same_value_is_no_change() {
 fn values_are_checked_together_with_those_that_stay() {
     let mut control = Control::with_brokers(1);
     control.create_with("t", |topic| topic.configs = configs(&[("max.message.bytes", "4000000")])).0.unwrap();
-    let refusal = altered(control.ask_in_vain(alter("t", &[("segment.bytes", "8388608")], &[]))).unwrap_err();
-    assert!(refusal.to_string().contains("segment.bytes=8388608"), "{refusal}");
+    match control.plan(alter("t", &[("segment.bytes", "8388608")], &[])) {
+        Plan::Propose { command, .. } => assert_eq!(command.level(), crate::LARGE_BATCHES_LEVEL),
+        Plan::Answer(reply) => panic!("{reply:?}"),
+    }
     assert!(altered(control.ask_in_vain(alter("t", &[("min.insync.replicas", "2")], &[]))).is_err());
 }
 
