@@ -34,6 +34,7 @@ mod participant;
 mod queues;
 mod rounds;
 mod sessions;
+mod timeouts;
 mod transactions;
 
 use rounds::{CommandBatch, PendingRequest, Rounds};
@@ -74,6 +75,7 @@ pub(super) struct Coordinator {
     /// The command level that a request needs and the cluster does not use yet; 0 if there is none.
     wanted_level: u32,
     transactions: transactions::TransactionWork,
+    timeouts: timeouts::Timeouts,
     joining: participant::JoiningOffsets,
     queues: queues::QueueWork,
     /// Messages about transactions to be sent.
@@ -111,6 +113,7 @@ impl Coordinator {
             answers: Vec::new(),
             wanted_level: 0,
             transactions: transactions::TransactionWork::default(),
+            timeouts: timeouts::Timeouts::default(),
             joining: participant::JoiningOffsets::default(),
             queues: queues::QueueWork::default(),
             messages: Vec::new(),
@@ -320,6 +323,7 @@ impl Coordinator {
         let Some(GroupsApplied { replies, changed, transactions, queues }) = self.groups.apply(entry)? else {
             return Ok(());
         };
+        self.timeouts.applied(&transactions, self.groups.transactions(), tick);
         let Leads::Yes(_) = self.leads else { return Ok(()) };
         transactions.into_iter().for_each(|event| self.transaction_event(event, tick));
         let (round, lost) = self.rounds.applied(entry);
@@ -414,6 +418,7 @@ impl Coordinator {
 
     /// Called with each tick: proposes what has become due. Returns whether there is something to do.
     pub(super) fn tick(&mut self, context: &GroupsContext<'_>, tick: u64) -> bool {
+        self.timeouts.start(self.groups.transactions(), tick);
         let Leads::Yes(_) = self.leads else { return false };
         if self.wanted_level <= context.topics.level_in_use() {
             self.wanted_level = 0;

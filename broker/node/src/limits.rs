@@ -147,6 +147,12 @@ pub const TRANSACTION_REPEAT_TICKS: u64 = 3;
 /// Ticks for which a request waits for the markers of the previous transaction, before its client is told to try again.
 pub const TRANSACTION_HOLD_TICKS: u64 = 10;
 
+/// How often the age of an open transaction is replicated during its timeout. A restart prolongs it by at most one step.
+pub const TRANSACTION_AGE_STEPS: u64 = 40;
+
+/// The length of such a step. Most transactions end before the first.
+pub const TRANSACTION_AGE_TICKS: std::ops::RangeInclusive<u64> = 10..=100;
+
 /// Ticks for which a participant waits for the coordinator of a transaction. That is longer than an election takes.
 pub const TRANSACTION_JOIN_TICKS: u64 = 50;
 

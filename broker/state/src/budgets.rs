@@ -1,9 +1,9 @@
 //! The settings that size replicated state. Only a leader reads them, so brokers whose settings differ still apply each
 //! command identically. See `docs/internals/adr/0036-shared-budgets.md`.
 
-use crate::Catalog;
 use crate::level::BUDGETS_LEVEL;
 use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX};
+use crate::{Catalog, IdLimits};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budgets {
@@ -13,6 +13,7 @@ pub struct Budgets {
     pub group_bytes: u64,
     /// `max_annotation_bytes`.
     pub annotation_bytes: u64,
+    pub transactional_ids: IdLimits,
 }
 
 impl Default for Budgets {
@@ -21,6 +22,7 @@ impl Default for Budgets {
             offset_retention_ms: GROUP_IDLE_MS,
             group_bytes: 2 * GROUPS_BYTES_MAX,
             annotation_bytes: 2 * ANNOTATIONS_BYTES_MAX,
+            transactional_ids: IdLimits::default(),
         }
     }
 }

@@ -64,7 +64,7 @@ pub use groups::{
 pub use level::{
     ACCESS_LEVEL, ANNOTATIONS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL,
     KINESIS_EPOCHS_LEVEL, LARGE_BATCHES_LEVEL, LEVEL, MOVE_RATE_LEVEL, PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL,
-    TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
+    TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};
@@ -83,7 +83,7 @@ pub use topic_config::{
 };
 pub use topic_defaults::TopicDefaults;
 pub use transactions::{
-    OffsetCommit, Producer, TRANSACTIONAL_PRODUCER_IDS, TransactionCommand, TransactionDescription,
+    IdLimits, OffsetCommit, Producer, TRANSACTIONAL_PRODUCER_IDS, TransactionCommand, TransactionDescription,
     TransactionEvent, TransactionReply, TransactionRequest, TransactionState, Transactions, is_newer,
     transactional_id,
 };

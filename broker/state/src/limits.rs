@@ -150,8 +150,11 @@ pub const TRANSACTION_TIMEOUT_MS_MAX: u32 = 24 * 60 * 60 * 1000;
 /// Partitions in one transaction.
 pub const TRANSACTION_PARTICIPANTS_MAX: usize = 10_000;
 
-/// The size of one coordinator partition's transactional ids in its snapshot. Above it, the ids that were idle longest are forgotten.
+/// The size of one coordinator partition's transactional ids in its snapshot: the default, and fixed below format level 4.
 pub const TRANSACTIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// The values of `max_transactional_id_bytes`. The ids share a snapshot with groups and queues.
+pub const TRANSACTIONAL_ID_BUDGET_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=30 << 20;
 
 /// A transactional id without an unfinished transaction may be forgotten after this many ms, as in Kafka.
 pub const TRANSACTIONAL_ID_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;

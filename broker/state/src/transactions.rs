@@ -3,6 +3,7 @@
 //! It is part of a partition of consumer groups, and shares its rounds and snapshots. Every command is checked when it is applied.
 
 mod apply;
+mod idle;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -13,24 +14,48 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_broker_base::refusal::TransactionRefusal;
+use caudal_broker_base::usage::{SharedBudget, Usage};
 use caudal_proto::batch::Marker;
 
+use self::idle::IdleIds;
 pub use self::request::{
     OffsetCommit, Producer, TransactionCommand, TransactionDescription, TransactionEvent, TransactionReply,
     TransactionRequest, TransactionState,
 };
 use crate::Catalog;
-use crate::limits::TRANSACTIONAL_ID_BYTES_MAX;
+use crate::limits::{TRANSACTIONAL_ID_BYTES_MAX, TRANSACTIONAL_ID_IDLE_MS, TRANSACTIONS_BYTES_MAX};
 
 /// Producer ids from here on belong to transactional ids. The control partition never reaches them.
 pub const TRANSACTIONAL_PRODUCER_IDS: i64 = 1 << 62;
+
+const BUDGET: SharedBudget = SharedBudget {
+    name: "transactional_id_bytes",
+    unit: "bytes for the transactional ids of a coordinator",
+    advice: "at the limit, idle ids expire early; reuse ids, lower transactional_id_retention or raise max_transactional_id_bytes",
+};
+
+/// How many transactional ids a coordinator partition keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IdLimits {
+    /// `max_transactional_id_bytes`.
+    pub bytes: u64,
+    /// `transactional_id_retention`.
+    pub retention_ms: i64,
+}
+
+impl Default for IdLimits {
+    fn default() -> IdLimits {
+        IdLimits { bytes: TRANSACTIONS_BYTES_MAX, retention_ms: TRANSACTIONAL_ID_IDLE_MS }
+    }
+}
 
 /// The transactional ids of one coordinator partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Transactions {
     ids: BTreeMap<Arc<str>, Transactional>,
-    /// The ids without an unfinished transaction, by the time of their last change.
-    idle: BTreeSet<(i64, Arc<str>)>,
+    idle: IdleIds,
+    /// `None` until a command sets them: the defaults apply, and ids expire by age alone, as in release 0.3.0.
+    limits: Option<IdLimits>,
     /// The lower bits of the last producer id that was issued.
     last_issued: i64,
     /// An upper limit for the size in a snapshot.
@@ -48,6 +73,8 @@ struct Transactional {
     number: i32,
     /// When that began, in ms since the epoch.
     started_ms: i64,
+    /// How long it has been open at least, by the ticks of its coordinators.
+    age_ms: u32,
     /// The participants of the latest transaction, while it is open or ending.
     participants: BTreeSet<PartitionId>,
     /// Set from the decision until every participant has written this marker.
@@ -118,6 +145,15 @@ impl Transactions {
     /// All transactional ids, without their participants.
     pub fn list(&self) -> impl ExactSizeIterator<Item = TransactionDescription> {
         self.ids.iter().map(|(id, known)| known.describe(id, Vec::new()))
+    }
+
+    /// How long the latest transaction of an id is known to have been open.
+    pub fn age_ms(&self, id: &str) -> u32 {
+        self.ids.get(id).map_or(0, |known| known.age_ms)
+    }
+
+    pub fn usage(&self) -> Usage {
+        BUDGET.usage(self.bytes, self.limits.unwrap_or_default().bytes)
     }
 
     /// The marker that the participants of a decided transaction have to write.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_state::{
-    Catalog, GroupCommand, GroupReply, Producer, TransactionCommand, TransactionEvent, TransactionReply,
-    TransactionRequest, TransactionState,
+    Catalog, GroupCommand, GroupReply, Producer, TRANSACTION_LIMITS_LEVEL, TransactionCommand,
+    TransactionEvent, TransactionReply, TransactionRequest, TransactionState,
 };
 use caudal_proto::batch::Marker;
 use caudal_proto::peer::{self, TransactionKind};
@@ -15,9 +15,7 @@ use caudal_proto::peer::{self, TransactionKind};
 use super::Coordinator;
 use super::rounds::PendingRequest;
 use crate::event::Ticket;
-use crate::limits::{
-    TICK_MS, TRANSACTION_HOLD_TICKS, TRANSACTION_REPEAT_TICKS, TRANSACTION_REQUESTS_HELD_MAX,
-};
+use crate::limits::{TRANSACTION_HOLD_TICKS, TRANSACTION_REPEAT_TICKS, TRANSACTION_REQUESTS_HELD_MAX};
 use crate::transaction_messages::{about_marker, join_response, message, producer_of};
 
 /// What only the leader knows about transactions.
@@ -25,8 +23,6 @@ use crate::transaction_messages::{about_marker, join_response, message, producer
 pub(super) struct TransactionWork {
     /// When this broker became the coordinator, by the steady clock.
     since_ms: u64,
-    /// The number of each open transaction, and the tick at which it times out.
-    open: BTreeMap<Arc<str>, (i32, u64)>,
     ending: BTreeMap<Arc<str>, Ending>,
     /// When the newest connection of each producer from before KIP-890 was accepted.
     connections: BTreeMap<Arc<str>, u64>,
@@ -64,11 +60,12 @@ impl Held {
 }
 
 impl Coordinator {
-    /// Called when this broker becomes the coordinator. Open transactions get their whole timeout again.
+    /// Called when this broker becomes the coordinator.
     pub(super) fn resume_transactions(&mut self, mono_ms: u64, tick: u64) {
         self.transactions = TransactionWork { since_ms: mono_ms, ..TransactionWork::default() };
         let unfinished = self.groups.transactions().list().filter(|it| it.started_ms.is_some());
         for id in unfinished.map(|it| it.id).collect::<Vec<_>>() {
+            self.timeouts.track(&id, self.groups.transactions(), tick);
             self.track(&id, tick);
         }
     }
@@ -84,7 +81,9 @@ impl Coordinator {
         let result = match request {
             TransactionRequest::Init { id, timeout_ms, current } => {
                 let home = catalog.coordinator_partition(&id).map_or(0, |home| home.partition);
-                Ok(Err(TransactionCommand::Init { id, timeout_ms, current, home }))
+                let limits = (catalog.level_in_use() >= TRANSACTION_LIMITS_LEVEL)
+                    .then_some(self.budgets.transactional_ids);
+                Ok(Err(TransactionCommand::Init { id, timeout_ms, current, home, limits }))
             }
             TransactionRequest::Add { id, producer, participants, accepted_micros } => {
                 // Always an entry: a replaced coordinator may still see the previous transaction as open.
@@ -253,16 +252,6 @@ impl Coordinator {
     /// Brings the leader's view of a transactional id in line with the applied state.
     fn track(&mut self, id: &Arc<str>, tick: u64) {
         let (known, work) = (self.groups.transactions(), &mut self.transactions);
-        match known.summary(id).filter(|it| it.state == TransactionState::Ongoing) {
-            Some(open) if work.open.get(id).is_some_and(|(number, _)| *number == open.number) => {}
-            Some(open) => {
-                let deadline = tick + u64::from(open.timeout_ms).div_ceil(TICK_MS);
-                work.open.insert(Arc::clone(id), (open.number, deadline));
-            }
-            None => {
-                work.open.remove(id);
-            }
-        }
         let marker = known.marker(id);
         if work.ending.get(id).map(|ending| ending.marker) == marker {
             return;
@@ -284,14 +273,7 @@ impl Coordinator {
 
     /// Called with each tick: aborts what has timed out, and repeats requests for markers.
     pub(super) fn tick_transactions(&mut self, catalog: &Catalog, tick: u64) {
-        let (mut expired, mut confirmed) = (Vec::new(), Vec::new());
-        for (id, (number, deadline)) in
-            self.transactions.open.iter_mut().filter(|(_, (_, deadline))| *deadline < tick)
-        {
-            // The entry may be rejected, for example on a full disk.
-            *deadline = tick + TRANSACTION_HOLD_TICKS;
-            expired.push(TransactionCommand::Expire { id: Arc::clone(id), number: *number });
-        }
+        let mut confirmed = Vec::new();
         for (id, ending) in &mut self.transactions.ending {
             let late = ending.held.extract_if(.., |(since, _)| *since + TRANSACTION_HOLD_TICKS < tick);
             self.answers.extend(late.filter_map(|(_, held)| Some((held.ticket()?, Err(concurrent(id))))));
@@ -308,13 +290,14 @@ impl Coordinator {
             );
             confirmed.extend(ending.unconfirmed.is_empty().then(|| Arc::clone(id)));
         }
-        expired.into_iter().for_each(|command| self.submit(command, None, catalog, tick));
+        let due = self.timeouts.due(tick, catalog.level_in_use() >= TRANSACTION_LIMITS_LEVEL);
+        due.into_iter().for_each(|command| self.submit(command, None, catalog, tick));
         confirmed.iter().for_each(|id| self.complete(id, catalog, tick));
     }
 
     /// The start times of the unfinished transactions, in ms since the epoch.
     pub(crate) fn transaction_starts(&self) -> impl Iterator<Item = i64> {
-        let ids = self.transactions.open.keys().chain(self.transactions.ending.keys());
+        let ids = self.timeouts.ids().chain(self.transactions.ending.keys());
         ids.filter_map(|id| self.groups.transactions().summary(id)?.started_ms)
     }
 }

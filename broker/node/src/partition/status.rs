@@ -161,6 +161,7 @@ impl Partition {
         }
         let starts: Vec<i64> =
             live.coordinator.iter().flat_map(|coordinator| coordinator.transaction_starts()).collect();
+        stats.usage.extend(live.coordinator.iter().map(|it| it.groups().transactions().usage()));
         stats.unfinished_transactions += starts.len() as u64;
         stats.oldest_transaction_ms = starts
             .into_iter()

@@ -3,6 +3,7 @@
 use crate::limits::{
     ANNOTATION_BUDGET_BYTES, CLEANER_BYTES_PER_SECOND_MIN, GROUP_BUDGET_BYTES, MOVE_BYTES_PER_SECOND_MIN,
     OFFSET_RETENTION_MS, POLL_MICROS_MAX, SCRUB_BYTES_PER_SECOND_MIN, SHARDS_MAX, STALL_TIMEOUT_MS,
+    TRANSACTIONAL_ID_BUDGET_BYTES,
 };
 
 use super::error::unknown;
@@ -51,7 +52,13 @@ pub(super) const KAFKA_LISTEN: &str = "kafka.listen";
 pub(super) const STALL_TIMEOUT: &str = "stall_timeout_ms";
 
 /// Likewise for release 0.3.0, which would also reject a new section.
-pub(super) const BUDGETS: &[&str] = &["offset_retention", "max_group_bytes", "max_annotation_bytes"];
+pub(super) const BUDGETS: &[&str] = &[
+    "offset_retention",
+    "max_group_bytes",
+    "max_annotation_bytes",
+    "transactional_id_retention",
+    "max_transactional_id_bytes",
+];
 
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
@@ -361,13 +368,7 @@ pub(super) const KEYS: &[Key] = &[
         example: "",
         doc: "How long a consumer group without members or commits keeps its offsets. Use the same value \
               on all brokers: that of the group's current coordinator applies.",
-        set: |config, text| {
-            let ms = i64::try_from(parse_duration(text)?.as_millis()).ok();
-            config.budgets.offset_retention_ms = ms
-                .filter(|ms| OFFSET_RETENTION_MS.contains(ms))
-                .ok_or("expected a duration from 1s to 36500d")?;
-            Ok(())
-        },
+        set: |config, text| retention_ms(text).map(|ms| config.budgets.offset_retention_ms = ms),
     },
     Key {
         name: "max_group_bytes",
@@ -388,6 +389,26 @@ pub(super) const KEYS: &[Key] = &[
               streams and standbys have a reserve. At most 7 MiB apply below format level 4.",
         set: |config, text| {
             size_in(text, ANNOTATION_BUDGET_BYTES).map(|bytes| config.budgets.annotation_bytes = bytes)
+        },
+    },
+    Key {
+        name: "transactional_id_retention",
+        kind: Kind::Text,
+        default: Some("7d"),
+        example: "",
+        doc: "How long an idle transactional id is kept. It applies from format level 4.",
+        set: |config, text| retention_ms(text).map(|ms| config.budgets.transactional_ids.retention_ms = ms),
+    },
+    Key {
+        name: "max_transactional_id_bytes",
+        kind: Kind::Size,
+        default: Some("16777216"),
+        example: "",
+        doc: "The size of the transactional ids in each of the 16 coordinator partitions, above which idle \
+              ids expire early. It applies from format level 4.",
+        set: |config, text| {
+            size_in(text, TRANSACTIONAL_ID_BUDGET_BYTES)
+                .map(|bytes| config.budgets.transactional_ids.bytes = bytes)
         },
     },
     Key {
@@ -547,4 +568,9 @@ pub(super) const KEYS: &[Key] = &[
 /// The table's entry for a key.
 pub(super) fn find(name: &str) -> Result<&'static Key, ConfigError> {
     KEYS.iter().find(|key| key.name == name).ok_or_else(|| unknown(name))
+}
+
+fn retention_ms(text: &str) -> Result<i64, String> {
+    let ms = i64::try_from(parse_duration(text)?.as_millis()).ok();
+    Ok(ms.filter(|ms| OFFSET_RETENTION_MS.contains(ms)).ok_or("expected a duration from 1s to 36500d")?)
 }

@@ -13,7 +13,6 @@ use super::subscription::Resolution;
 use super::wire;
 use crate::level::{
     ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, BUDGETS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, QUEUES_LEVEL,
-    TRANSACTIONS_LEVEL,
 };
 use crate::transactions::TransactionCommand;
 
@@ -167,7 +166,7 @@ impl GroupCommand {
     pub fn level(&self) -> u32 {
         match self {
             GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
-            GroupCommand::Transaction(_) => TRANSACTIONS_LEVEL,
+            GroupCommand::Transaction(command) => command.level(),
             GroupCommand::Queue(_) => QUEUES_LEVEL,
             GroupCommand::Import { .. } => IMPORT_LEVEL,
             GroupCommand::RaiseCapacity(_) => BUDGETS_LEVEL,

@@ -12,7 +12,7 @@ use super::{
     Outcome, PARTICIPANT_BYTES, Producer, TRANSACTIONAL_PRODUCER_IDS, TransactionCommand, TransactionEvent,
     TransactionReply, Transactional, Transactions,
 };
-use crate::limits::{TRANSACTION_PARTICIPANTS_MAX, TRANSACTIONAL_ID_IDLE_MS, TRANSACTIONS_BYTES_MAX};
+use crate::limits::TRANSACTION_PARTICIPANTS_MAX;
 
 /// The bits of a producer id that one coordinator partition counts through.
 const ISSUED_BITS: u32 = 48;
@@ -35,7 +35,8 @@ impl Transactions {
         };
         let before = progress(&known);
         let result = match (command, &mut known) {
-            (TransactionCommand::Init { timeout_ms, current, home, .. }, known) => {
+            (TransactionCommand::Init { timeout_ms, current, home, limits, .. }, known) => {
+                self.limits = limits.or(self.limits);
                 self.init(&id, known, (timeout_ms, current, home), time_ms)
             }
             (TransactionCommand::Add { producer, participants, .. }, known) => self
@@ -69,6 +70,10 @@ impl Transactions {
                 if known.ending.is_some() && known.number == number =>
             {
                 (known.ending, known.participants) = (None, BTreeSet::new());
+                Ok(TransactionReply::Done)
+            }
+            (TransactionCommand::Age { number, age_ms, .. }, Some(known)) if known.number == number => {
+                known.age_ms = known.age_ms.max(age_ms);
                 Ok(TransactionReply::Done)
             }
             _ => Err(TransactionRefusal::NotOpen { subject: format!("transactional id {id:?}") }),
@@ -108,6 +113,11 @@ impl Transactions {
         let known = match slot {
             // Flink probes ids until one has epoch 0.
             None => {
+                // The last eighth is for the ids that exist.
+                let limit = self.limits.map_or(u64::MAX, |limits| limits.bytes / 8 * 7);
+                if self.bytes - self.idle.bytes() > limit {
+                    return Err(full(limit));
+                }
                 let new = Transactional::new(Producer { id: self.issue(home, time_ms), epoch: 0 });
                 self.make_space(new.bytes(id), time_ms)?;
                 slot.insert(new)
@@ -148,8 +158,8 @@ impl Transactions {
         }
         self.make_space(known.bytes(id) + (new.len() * PARTICIPANT_BYTES) as u64, time_ms)?;
         if !known.is_open() && !new.is_empty() {
-            (known.number, known.started_ms, known.is_implied) =
-                (known.number.wrapping_add(1), time_ms, is_implied);
+            (known.number, known.started_ms, known.age_ms, known.is_implied) =
+                (known.number.wrapping_add(1), time_ms, 0, is_implied);
         }
         known.participants.extend(new);
         Ok(known.number)
@@ -219,29 +229,32 @@ impl Transactions {
 
     /// Forgets the ids that have been idle for long, and younger ones as far as that is needed for `bytes` more.
     fn make_space(&mut self, bytes: u64, time_ms: i64) -> Result<(), TransactionRefusal> {
-        let expired = time_ms.saturating_sub(TRANSACTIONAL_ID_IDLE_MS);
-        while let Some((changed_ms, id)) = self.idle.first().cloned()
-            && (changed_ms < expired || self.bytes + bytes > TRANSACTIONS_BYTES_MAX)
+        let limits = self.limits.unwrap_or_default();
+        if self.limits.is_some() && self.bytes - self.idle.bytes() + bytes > limits.bytes {
+            // No id is forgotten in vain.
+            return Err(full(limits.bytes));
+        }
+        let expired = time_ms.saturating_sub(limits.retention_ms);
+        while let Some((changed_ms, oldest)) = self.idle.oldest()
+            && (changed_ms < expired || self.bytes + bytes > limits.bytes)
         {
+            let is_by_family = self.limits.is_some() && changed_ms >= expired;
+            let id = self.idle.oldest_of_largest_family().filter(|_| is_by_family).unwrap_or(oldest);
             self.take(&id);
         }
-        if self.bytes + bytes > TRANSACTIONS_BYTES_MAX {
-            let what = "the size of one coordinator's unfinished transactions, in bytes,";
-            return Err(TransactionRefusal::Full { what, limit: TRANSACTIONS_BYTES_MAX });
-        }
-        Ok(())
+        if self.bytes + bytes > limits.bytes { Err(full(limits.bytes)) } else { Ok(()) }
     }
 
     fn take(&mut self, id: &Arc<str>) -> Option<Transactional> {
         let known = self.ids.remove(id)?;
-        self.idle.remove(&(known.changed_ms, Arc::clone(id)));
+        self.idle.remove(id, known.changed_ms, known.bytes(id));
         self.bytes -= known.bytes(id);
         Some(known)
     }
 
     pub(super) fn put(&mut self, id: Arc<str>, known: Transactional) {
         if known.participants.is_empty() {
-            self.idle.insert((known.changed_ms, Arc::clone(&id)));
+            self.idle.insert(&id, known.changed_ms, known.bytes(&id));
         }
         self.bytes += known.bytes(&id);
         self.ids.insert(id, known);
@@ -256,12 +269,20 @@ impl Transactional {
             timeout_ms: 0,
             number: 0,
             started_ms: 0,
+            age_ms: 0,
             participants: BTreeSet::new(),
             ending: None,
             is_implied: false,
             outcome: Outcome::Initialized,
             changed_ms: 0,
         }
+    }
+}
+
+fn full(limit: u64) -> TransactionRefusal {
+    TransactionRefusal::Full {
+        what: "the size of one coordinator's unfinished transactions, in bytes,",
+        limit,
     }
 }
 

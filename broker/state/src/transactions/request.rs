@@ -7,6 +7,8 @@ use caudal_broker_base::refusal::TransactionRefusal;
 use caudal_proto::batch::Marker;
 use caudal_proto::name::GroupName;
 
+use super::IdLimits;
+use crate::level::{TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL};
 use crate::{Commit, CommittedOffset};
 
 /// A producer id with an epoch.
@@ -70,7 +72,7 @@ pub struct OffsetCommit {
     pub commit: Commit,
 }
 
-/// A replicated change. The last two are for the partition of a group, as a participant.
+/// A replicated change. `PendOffsets` and `EndOffsets` are for the partition of a group, as a participant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TransactionCommand {
     /// `home` is the number of the coordinator's partition, which selects its range of producer ids.
@@ -79,6 +81,8 @@ pub enum TransactionCommand {
         timeout_ms: u32,
         current: Option<Producer>,
         home: i32,
+        /// They apply to all ids from now on.
+        limits: Option<IdLimits>,
     },
     Add {
         id: Arc<str>,
@@ -118,9 +122,24 @@ pub enum TransactionCommand {
         id: Arc<str>,
         marker: Marker,
     },
+    /// The transaction with this number has been open for at least this long.
+    Age {
+        id: Arc<str>,
+        number: i32,
+        age_ms: u32,
+    },
 }
 
 impl TransactionCommand {
+    pub(crate) fn level(&self) -> u32 {
+        match self {
+            TransactionCommand::Init { limits: Some(_), .. } | TransactionCommand::Age { .. } => {
+                TRANSACTION_LIMITS_LEVEL
+            }
+            _ => TRANSACTIONS_LEVEL,
+        }
+    }
+
     pub fn id(&self) -> &Arc<str> {
         match self {
             TransactionCommand::Init { id, .. }
@@ -128,6 +147,7 @@ impl TransactionCommand {
             | TransactionCommand::Join { id, .. }
             | TransactionCommand::End { id, .. }
             | TransactionCommand::Expire { id, .. }
+            | TransactionCommand::Age { id, .. }
             | TransactionCommand::Complete { id, .. }
             | TransactionCommand::EndOffsets { id, .. } => id,
             TransactionCommand::PendOffsets { offsets, .. } => &offsets.id,

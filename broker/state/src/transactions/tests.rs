@@ -66,7 +66,7 @@ impl Coordinator {
     }
 
     fn init(&mut self, current: Option<Producer>) -> Response {
-        self.apply(Init { id: id(), timeout_ms: 1000, current, home: 5 })
+        self.apply(Init { id: id(), timeout_ms: 1000, current, home: 5, limits: None })
     }
 
     fn start() -> (Coordinator, Producer) {
@@ -233,7 +233,8 @@ fn a_timeout_aborts_only_its_own_transaction_and_the_producer_can_go_on() {
 
 #[test]
 fn the_last_epoch_fences_the_producer_id_and_the_client_gets_another() {
-    let (mut all, init) = (Transactions::default(), Init { id: id(), timeout_ms: 1, current: None, home: 5 });
+    let (mut all, init) =
+        (Transactions::default(), Init { id: id(), timeout_ms: 1, current: None, home: 5, limits: None });
     let mut apply = |command| all.apply(command, 0, &mut Vec::new());
     let producer = (0..i16::MAX).map(|_| initialized(apply(init.clone()))).reduce(|_, last| last).unwrap();
     assert_eq!(producer.epoch, i16::MAX - 1);
@@ -253,8 +254,11 @@ fn the_last_epoch_fences_the_producer_id_and_the_client_gets_another() {
 #[test]
 fn numbers_wrap_around() {
     let mut all = Transactions::default();
-    let producer =
-        initialized(all.apply(Init { id: id(), timeout_ms: 1, current: None, home: 0 }, 0, &mut Vec::new()));
+    let producer = initialized(all.apply(
+        Init { id: id(), timeout_ms: 1, current: None, home: 0, limits: None },
+        0,
+        &mut Vec::new(),
+    ));
     all.ids.get_mut("id").unwrap().number = i32::MAX;
     all.apply(Add { id: id(), producer, participants: vec![part(0)] }, 0, &mut Vec::new()).unwrap();
     assert_eq!(all.joined("id", producer, &[part(0)]), Some(i32::MIN));
@@ -266,7 +270,7 @@ fn numbers_wrap_around() {
 #[test]
 fn producer_ids_differ_between_coordinators_and_after_a_lost_log() {
     let first = |home, time_ms| {
-        let init = Init { id: id(), timeout_ms: 1, current: None, home };
+        let init = Init { id: id(), timeout_ms: 1, current: None, home, limits: None };
         initialized(Transactions::default().apply(init, time_ms, &mut Vec::new())).id
     };
     let ids = BTreeSet::from([
@@ -284,7 +288,7 @@ fn idle_ids_are_forgotten_by_age_and_for_space_but_open_ones_never() {
     let (mut all, participants) =
         (Transactions::default(), (0..TRANSACTION_PARTICIPANTS_MAX as i32).map(part));
     let open = |all: &mut Transactions, id: &str, participants: Vec<PartitionId>, time_ms| {
-        let init = Init { id: id.into(), timeout_ms: 1, current: None, home: 0 };
+        let init = Init { id: id.into(), timeout_ms: 1, current: None, home: 0, limits: None };
         let producer = initialized(all.apply(init, time_ms, &mut Vec::new()));
         all.apply(Add { id: id.into(), producer, participants }, time_ms, &mut Vec::new())
     };
@@ -377,4 +381,70 @@ fn after_a_loss_no_producer_id_is_used_again_and_unfinished_transactions_end() {
             GroupPlan::Answer(Ok(GroupReply::Transaction(reply)))
         );
     }
+}
+
+fn init_within(name: &str, limits: Option<IdLimits>) -> TransactionCommand {
+    Init { id: name.into(), timeout_ms: 1, current: None, home: 0, limits }
+}
+
+const SMALL: IdLimits = IdLimits { bytes: 4000, retention_ms: 1000 };
+
+#[test]
+fn an_id_per_checkpoint_evicts_only_ids_of_the_same_job() {
+    let (mut coordinator, producer) = Coordinator::start();
+    let checkpoints = (0..100).map(|checkpoint| format!("flink-0-{checkpoint}"));
+    for name in ["stopped-0-1".to_owned(), "stopped-0-2".to_owned()].into_iter().chain(checkpoints) {
+        coordinator.now_ms += 1;
+        coordinator.apply(init_within(&name, Some(SMALL))).unwrap();
+    }
+    let all = coordinator.groups.transactions();
+    assert_eq!(
+        ["stopped-0-1", "flink-0-0", "flink-0-90"].map(|id| all.summary(id).is_some()),
+        [true, false, true]
+    );
+    assert!(all.usage().warning().is_some() && all.bytes <= SMALL.bytes);
+    coordinator.now_ms += SMALL.retention_ms + 1;
+    coordinator.add(producer, 0).unwrap();
+    assert_eq!(coordinator.groups.transactions().list().len(), 1, "the others have expired");
+}
+
+#[test]
+fn commands_of_level_3_evict_the_oldest_id_as_older_releases_do() {
+    let mut all = Transactions::default();
+    let names = (0..TRANSACTIONS_BYTES_MAX / 1100).map(|number| format!("flink-{number:01000}"));
+    for (name, time_ms) in ["other".to_owned()].into_iter().chain(names).zip(0..) {
+        all.apply(init_within(&name, None), time_ms, &mut Vec::new()).unwrap();
+    }
+    assert!(all.summary("other").is_none());
+    assert_eq!([None, Some(SMALL)].map(|limits| init_within("a", limits).level()), [3, 4]);
+}
+
+#[test]
+fn abandoned_transactions_leave_a_reserve_for_existing_ids() {
+    let (mut coordinator, existing) = Coordinator::start();
+    for number in 0..100 {
+        let name = format!("leak-{number}");
+        coordinator.now_ms += 1;
+        if let Ok(TransactionReply::Initialized { id, producer }) =
+            coordinator.apply(init_within(&name, Some(SMALL)))
+        {
+            coordinator.apply(Add { id, producer, participants: vec![part(0)] }).unwrap();
+        }
+    }
+    coordinator.add(existing, 0).unwrap();
+}
+
+#[test]
+fn an_age_applies_only_to_its_own_transaction() {
+    let (mut coordinator, producer) = Coordinator::start();
+    let age = TransactionCommand::Age { id: id(), number: 1, age_ms: 900 };
+    assert_eq!(age.level(), 4);
+    coordinator.add(producer, 0).unwrap();
+    coordinator.apply(age.clone()).unwrap();
+    assert_eq!(coordinator.groups.transactions().age_ms("id"), 900);
+    coordinator.end(producer, true, false).unwrap();
+    coordinator.complete(1).unwrap();
+    coordinator.add(producer, 0).unwrap();
+    assert!(coordinator.apply(age).is_err());
+    assert_eq!(coordinator.groups.transactions().age_ms("id"), 0);
 }

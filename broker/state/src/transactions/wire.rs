@@ -5,7 +5,7 @@ use caudal_proto::batch::Marker;
 use caudal_proto::name::GroupName;
 use prost::Message;
 
-use super::{OffsetCommit, Outcome, Producer, TransactionCommand, Transactional, Transactions};
+use super::{IdLimits, OffsetCommit, Outcome, Producer, TransactionCommand, Transactional, Transactions};
 use crate::Commit;
 use crate::groups::fields::{
     WireOffsets, WirePartitions, read_offsets, read_partitions, write_offsets, write_partitions,
@@ -45,6 +45,28 @@ pub(crate) struct WireTransactionCommand {
     number: i32,
     #[prost(message, optional, boxed, tag = "11")]
     offsets: Option<Box<WireOffsetCommit>>,
+    #[prost(message, optional, tag = "12")]
+    limits: Option<WireLimits>,
+    #[prost(uint32, tag = "13")]
+    age_ms: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct WireLimits {
+    #[prost(uint64, tag = "1")]
+    bytes: u64,
+    #[prost(int64, tag = "2")]
+    retention_ms: i64,
+}
+
+impl WireLimits {
+    fn of(IdLimits { bytes, retention_ms }: IdLimits) -> WireLimits {
+        WireLimits { bytes, retention_ms }
+    }
+
+    fn read(self) -> IdLimits {
+        IdLimits { bytes: self.bytes, retention_ms: self.retention_ms }
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -67,6 +89,8 @@ pub(crate) struct WireTransactions {
     last_issued: i64,
     #[prost(message, repeated, tag = "2")]
     ids: Vec<WireTransactional>,
+    #[prost(message, optional, tag = "3")]
+    limits: Option<WireLimits>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -96,6 +120,8 @@ struct WireTransactional {
     outcome: u32,
     #[prost(int64, tag = "12")]
     changed_ms: i64,
+    #[prost(uint32, tag = "13")]
+    age_ms: u32,
 }
 
 impl From<Producer> for WireProducer {
@@ -130,8 +156,8 @@ pub(crate) fn write_command(command: &TransactionCommand) -> WireTransactionComm
         ..Default::default()
     };
     match *command {
-        TransactionCommand::Init { timeout_ms, current, home, .. } => {
-            WireTransactionCommand { timeout_ms, home, ..of(1, current) }
+        TransactionCommand::Init { timeout_ms, current, home, limits, .. } => {
+            WireTransactionCommand { timeout_ms, home, limits: limits.map(WireLimits::of), ..of(1, current) }
         }
         TransactionCommand::Add { producer, ref participants, .. } => WireTransactionCommand {
             participants: Some(write_partitions(participants)),
@@ -148,6 +174,9 @@ pub(crate) fn write_command(command: &TransactionCommand) -> WireTransactionComm
         }
         TransactionCommand::Expire { number, .. } => WireTransactionCommand { number, ..of(5, None) },
         TransactionCommand::Complete { number, .. } => WireTransactionCommand { number, ..of(6, None) },
+        TransactionCommand::Age { number, age_ms, .. } => {
+            WireTransactionCommand { number, age_ms, ..of(9, None) }
+        }
         TransactionCommand::PendOffsets { ref offsets, number } => {
             let Commit { group, member, offsets: new } = &offsets.commit;
             let wire = WireOffsetCommit {
@@ -177,9 +206,13 @@ pub(crate) fn read_command(id: &str, wire: WireTransactionCommand) -> Option<Tra
     let (id, producer) = (id.into(), read_optional(wire.producer)?);
     let participants: Vec<PartitionId> = wire.participants.map(read_partitions).unwrap_or_default();
     Some(match wire.kind {
-        1 if (0..1 << 14).contains(&home) => {
-            TransactionCommand::Init { id, timeout_ms, current: producer, home }
-        }
+        1 if (0..1 << 14).contains(&home) => TransactionCommand::Init {
+            id,
+            timeout_ms,
+            current: producer,
+            home,
+            limits: wire.limits.map(WireLimits::read),
+        },
         2 => TransactionCommand::Add { id, producer: producer?, participants },
         3 => TransactionCommand::Join {
             id,
@@ -201,6 +234,7 @@ pub(crate) fn read_command(id: &str, wire: WireTransactionCommand) -> Option<Tra
             TransactionCommand::PendOffsets { offsets: Box::new(offsets), number }
         }
         8 => TransactionCommand::EndOffsets { id, marker: wire.producer?.marker(number, commit)? },
+        9 => TransactionCommand::Age { id, number, age_ms: wire.age_ms },
         _ => return None,
     })
 }
@@ -221,13 +255,22 @@ impl Transactions {
             is_implied: known.is_implied,
             outcome: known.outcome as u32,
             changed_ms: known.changed_ms,
+            age_ms: known.age_ms,
         });
-        (self.last_issued > 0).then(|| WireTransactions { last_issued: self.last_issued, ids: ids.collect() })
+        (self.last_issued > 0).then(|| WireTransactions {
+            last_issued: self.last_issued,
+            ids: ids.collect(),
+            limits: self.limits.map(WireLimits::of),
+        })
     }
 
     /// `None` if a field is invalid.
     pub(crate) fn from_wire(wire: WireTransactions) -> Option<Transactions> {
-        let mut all = Transactions { last_issued: wire.last_issued, ..Transactions::default() };
+        let mut all = Transactions {
+            last_issued: wire.last_issued,
+            limits: wire.limits.map(WireLimits::read),
+            ..Transactions::default()
+        };
         for wire in wire.ids {
             let outcomes = [Outcome::Initialized, Outcome::Committed, Outcome::Aborted, Outcome::Expired];
             let ending = wire.ending.map(|producer| producer.marker(wire.number, wire.ending_commits));
@@ -245,6 +288,7 @@ impl Transactions {
                 is_implied: wire.is_implied,
                 outcome: *outcomes.get(wire.outcome as usize)?,
                 changed_ms: wire.changed_ms,
+                age_ms: wire.age_ms,
             };
             all.put(wire.id.into(), known);
         }

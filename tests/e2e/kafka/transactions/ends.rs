@@ -54,10 +54,7 @@ async fn a_transaction_is_aborted_after_its_timeout() {
         assert_eq!(completed(&mut reader, "id").await, "CompleteAbort");
         assert_eq!(read_committed(&mut reader, 0, 1).await, ["ABORT"]);
         assert_eq!(producer.produce(0, "late").await, OLD_EPOCH);
-        assert_eq!(
-            producer.end(true).await,
-            protocol.select([OLD_EPOCH, FENCED, ErrorCode::INVALID_TXN_STATE])
-        );
+        assert_eq!(producer.end(true).await, protocol.select([OLD_EPOCH, FENCED, FENCED]));
 
         if protocol == Protocol::Kip890 {
             producer.abort().await;

@@ -24,9 +24,9 @@ pub(crate) fn of(refusal: &TransactionRefusal, api: Api, version: i16) -> ErrorC
         TransactionRefusal::InvalidTimeout { .. } => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
         TransactionRefusal::Unknown { .. } => ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
         TransactionRefusal::ProducerMismatch { .. } => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
-        TransactionRefusal::Fenced { .. } => fenced(api, version),
-        // The timeout has raised the epoch, and such a client cannot learn the new one by aborting.
-        TransactionRefusal::Aborted { expired: true, .. } if version < 5 => fenced(api, version),
+        TransactionRefusal::Fenced { .. } | TransactionRefusal::Aborted { expired: true, .. } => {
+            fenced(api, version)
+        }
         TransactionRefusal::NotAdded { .. }
         | TransactionRefusal::Aborted { .. }
         | TransactionRefusal::Committed { .. }
@@ -81,7 +81,7 @@ mod tests {
             (&fenced, Api::InitProducerId, 4, old_epoch, ErrorCode::PRODUCER_FENCED),
             (&fenced, Api::EndTxn, 2, old_epoch, ErrorCode::PRODUCER_FENCED),
             (&fenced, Api::TxnOffsetCommit, 5, old_epoch, old_epoch),
-            (&expired, Api::EndTxn, 5, ErrorCode::PRODUCER_FENCED, ErrorCode::INVALID_TXN_STATE),
+            (&expired, Api::EndTxn, 2, old_epoch, ErrorCode::PRODUCER_FENCED),
             (&full, Api::Produce, 11, ErrorCode::POLICY_VIOLATION, ErrorCode::TRANSACTION_ABORTABLE),
         ] {
             assert_eq!((of(refusal, api, first - 1), of(refusal, api, first)), (before, since), "{api:?}");
