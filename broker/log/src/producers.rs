@@ -4,6 +4,7 @@
 //! reading the whole log. Nothing is checked here; `state` puts these batches into its own table.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, Term};
 use caudal_proto::batch::Marker;
@@ -87,6 +88,11 @@ impl ProducerFrame {
         self.count == 0 && self.marker.is_some()
     }
 
+    /// Whether it ends the first transaction of its transactional id. Flink uses each id only once.
+    pub fn ends_first_transaction(&self) -> bool {
+        self.is_marker() && self.marker == Some(1)
+    }
+
     /// The frame with what it inherits from the one before of its producer. A marker passes on the next sequence number if the
     /// epoch stays.
     pub fn following(self, before: Option<&ProducerFrame>) -> ProducerFrame {
@@ -103,13 +109,14 @@ impl ProducerFrame {
 /// The last batches of each producer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ProducerFold {
-    producers: BTreeMap<i64, VecDeque<ProducerFrame>>,
+    /// A log keeps a copy from the beginning of its active segment, which shares the batches of idle producers.
+    producers: BTreeMap<i64, Arc<VecDeque<ProducerFrame>>>,
 }
 
 impl ProducerFold {
     /// Adds the next batch of the log.
     pub(super) fn push(&mut self, batch: ProducerFrame) {
-        let batches = self.producers.entry(batch.producer_id).or_default();
+        let batches = Arc::make_mut(self.producers.entry(batch.producer_id).or_default());
         // A log that starts again elsewhere may already know its first batches.
         if batches.back().is_some_and(|last| last.index >= batch.index) {
             return;
@@ -119,6 +126,7 @@ impl ProducerFold {
         if batches.len() == 2 * PRODUCER_BATCHES_REMEMBERED {
             batches.pop_front();
         }
+        batches.reserve_exact(1);
         batches.push_back(batch);
         // A quarter above the limit, so that the cost of forgetting is spread over many batches.
         if self.producers.len() > PRODUCERS_PER_PARTITION_MAX + PRODUCERS_PER_PARTITION_MAX / 4 {
@@ -130,6 +138,7 @@ impl ProducerFold {
     /// written for the longest time. The newest producers stay, however old they are, and so do those with an
     /// open transaction.
     pub(super) fn forget(&mut self, now_ms: i64) {
+        self.forget_single_use();
         let newest = self.producers.iter().filter_map(|(id, batches)| Some((batches.back()?, *id)));
         let newest = newest.filter(|(batch, _)| batch.open.is_none());
         let mut last: Vec<(Index, i64, i64)> =
@@ -146,11 +155,38 @@ impl ProducerFold {
         }
     }
 
+    /// Above the limit, producers of a single transaction go first, until they take only half of it.
+    fn forget_single_use(&mut self) {
+        let Some(surplus) = self.producers.len().checked_sub(PRODUCERS_PER_PARTITION_MAX) else { return };
+        let last = self.producers.values().filter_map(|batches| batches.back());
+        let mut ended: Vec<(Index, i64)> = last
+            .filter(|last| last.ends_first_transaction())
+            .map(|last| (last.index, last.producer_id))
+            .collect();
+        ended.sort_unstable();
+        ended.truncate(surplus.min(ended.len().saturating_sub(PRODUCERS_PER_PARTITION_MAX / 2)));
+        self.remove(&ended);
+    }
+
+    /// Forgets these producers, if their last batches have these indexes.
+    pub(super) fn remove(&mut self, expired: &[(Index, i64)]) {
+        for (index, id) in expired {
+            if self
+                .producers
+                .get(id)
+                .and_then(|batches| batches.back())
+                .is_some_and(|last| last.index == *index)
+            {
+                self.producers.remove(id);
+            }
+        }
+    }
+
     /// Adds what a repaired segment knows about the producers whose transactions are open here, and returns it.
     pub(super) fn add_repaired(&mut self, repaired: &ProducerFold) -> Vec<ProducerFrame> {
         let mut batches = repaired.batches();
         batches.retain(|batch| {
-            let last = self.producers.get(&batch.producer_id).and_then(VecDeque::back);
+            let last = self.producers.get(&batch.producer_id).and_then(|batches| batches.back());
             last.is_some_and(|last| last.open.is_some() && last.index < batch.index)
         });
         batches.iter().for_each(|batch| self.push(*batch));
@@ -171,7 +207,8 @@ impl ProducerFold {
 
     /// All batches, in log order.
     pub(super) fn batches(&self) -> Vec<ProducerFrame> {
-        let mut batches: Vec<_> = self.producers.values().flatten().copied().collect();
+        let mut batches: Vec<_> =
+            self.producers.values().flat_map(|batches| batches.iter()).copied().collect();
         batches.sort_unstable_by_key(|batch| batch.index);
         batches
     }
@@ -204,6 +241,18 @@ mod tests {
         }
         let indexes: Vec<u64> = fold.batches().iter().map(|batch| batch.index.0).collect();
         assert_eq!(indexes, (4..24).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn producers_of_a_single_transaction_do_not_evict_others() {
+        let mut fold = ProducerFold::default();
+        fold.push(batch(0, 0, 0));
+        for index in 1..=PRODUCERS_PER_PARTITION_MAX as u64 {
+            fold.push(ProducerFrame { count: 0, marker: Some(1), ..batch(index as i64, index, 0) });
+        }
+        fold.forget(0);
+        fold.remove(&[(Index(2), 2), (Index(1), 3)]);
+        assert_eq!(fold.producers.keys().take(2).collect::<Vec<_>>(), [&0, &3]);
     }
 
     #[test]

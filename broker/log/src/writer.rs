@@ -222,6 +222,12 @@ impl Log {
         Reader::new(self.shared.clone())
     }
 
+    /// Forgets the producers that the state machine has expired: the index of the last batch of each, and its id.
+    pub fn forget_producers(&mut self, expired: &[(Index, i64)]) {
+        self.active.contents.producers.remove(expired);
+        self.active.base_producers.remove(expired);
+    }
+
     /// Changes the settings, from the next entry on.
     pub fn set_config(&mut self, config: LogConfig) {
         self.config = config;

@@ -33,6 +33,7 @@ mod levels;
 pub mod limits;
 mod partition;
 mod placement;
+mod producer_budget;
 mod recovery;
 mod replicated;
 mod reply;

@@ -147,6 +147,9 @@ pub const TRANSACTION_REPEAT_TICKS: u64 = 3;
 /// Ticks for which a request waits for the markers of the previous transaction, before its client is told to try again.
 pub const TRANSACTION_HOLD_TICKS: u64 = 10;
 
+/// How many idle producers a shard forgets in one second, so that its other work does not wait long.
+pub const PRODUCERS_EXPIRED_AT_ONCE: usize = 20_000;
+
 /// How often the age of an open transaction is replicated during its timeout. A restart prolongs it by at most one step.
 pub const TRANSACTION_AGE_STEPS: u64 = 40;
 

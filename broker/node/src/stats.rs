@@ -75,6 +75,7 @@ impl Node {
             stats.usage.extend(control.catalog.usage(self.options.budgets, &self.options.replica_limit));
         }
         stats.usage.push(UNCOMMITTED.usage(stats.uncommitted_bytes, SHARD_UNCOMMITTED_BYTES_MAX));
+        stats.usage.push(self.producer_usage(stats.producers));
         stats
     }
 }

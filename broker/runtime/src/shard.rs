@@ -320,6 +320,11 @@ impl Shard {
             self.look_for_room(now);
             self.look_for_damage(now);
             self.look_at_compacted(now);
+            for (partition, expired) in self.node.expire_producers(now) {
+                if let Some(open) = self.logs.get_mut(&partition) {
+                    open.log.forget_producers(&expired);
+                }
+            }
         }
         if self.ticks.is_multiple_of(RETENTION_TICKS) {
             let all: Vec<PartitionId> = self.logs.keys().copied().collect();

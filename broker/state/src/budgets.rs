@@ -2,7 +2,7 @@
 //! command identically. See `docs/internals/adr/0036-shared-budgets.md`.
 
 use crate::level::BUDGETS_LEVEL;
-use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX};
+use crate::limits::{ANNOTATIONS_BYTES_MAX, GROUP_IDLE_MS, GROUPS_BYTES_MAX, PRODUCERS_PER_BROKER_DEFAULT};
 use crate::{Catalog, IdLimits};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub struct Budgets {
     /// `max_annotation_bytes`.
     pub annotation_bytes: u64,
     pub transactional_ids: IdLimits,
+    /// `max_producer_ids`. Followers apply it too.
+    pub producer_ids: usize,
 }
 
 impl Default for Budgets {
@@ -23,6 +25,7 @@ impl Default for Budgets {
             group_bytes: 2 * GROUPS_BYTES_MAX,
             annotation_bytes: 2 * ANNOTATIONS_BYTES_MAX,
             transactional_ids: IdLimits::default(),
+            producer_ids: PRODUCERS_PER_BROKER_DEFAULT,
         }
     }
 }

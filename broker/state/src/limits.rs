@@ -154,10 +154,16 @@ pub const TRANSACTION_PARTICIPANTS_MAX: usize = 10_000;
 pub const TRANSACTIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// The values of `max_transactional_id_bytes`. The ids share a snapshot with groups and queues.
-pub const TRANSACTIONAL_ID_BUDGET_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=30 << 20;
+pub const TRANSACTIONAL_ID_BUDGET_BYTES: std::ops::RangeInclusive<u64> = (1 << 20)..=(30 << 20);
 
 /// A transactional id without an unfinished transaction may be forgotten after this many ms, as in Kafka.
 pub const TRANSACTIONAL_ID_IDLE_MS: i64 = 7 * 24 * 60 * 60 * 1000;
+
+/// The default of `max_producer_ids`.
+pub const PRODUCERS_PER_BROKER_DEFAULT: usize = 2_000_000;
+
+/// Each partition may keep this many producers, whatever the others need and whatever the clock shows.
+pub const PRODUCERS_RESERVED: usize = 100;
 
 /// A participant remembers a marker for at least this many ms, to recognize late messages about its transaction.
 pub const MARKER_REMEMBERED_MS: i64 = 15 * 60 * 1000;

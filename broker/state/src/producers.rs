@@ -1,15 +1,8 @@
 //! The idempotent producers of a partition: their next sequence numbers, and their last batches.
 //!
 //! The table has two parts. The *committed* part is computed from the producers' batches in log order, up to the commit index.
-//! It is a pure function of the log, and equal on every replica. The *overlay* has the later batches, by Raft index: a leader
-//! must know the sequences of uncommitted entries too, and a truncation removes them. A batch is checked against both.
-//!
-//! Producers are forgotten only when a committed batch is added, and no clock is read. A producer expires when its last batch
-//! is [`PRODUCER_EXPIRY_MS`] older than the new one, by append time, and [`PRODUCERS_KEPT`] others have written since. Above
-//! the limit of producers, those that wrote longest ago are forgotten.
-//!
-//! A producer with an open transaction is never forgotten. Above the limit, those whose transactions ended long ago go first,
-//! because Flink uses a new one for each checkpoint.
+//! The *overlay* has the later batches, by Raft index: a leader must know the sequences of uncommitted entries too, and a
+//! truncation removes them. A batch is checked against both. `producers/expiry.rs` decides when producers are forgotten.
 //!
 //! Sequence numbers run from 0 to `i32::MAX`, and then start again at 0.
 
@@ -20,11 +13,9 @@ use caudal_broker_base::ids::{Index, Offset, Term};
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_log::ProducerFrame;
 
-use crate::limits::{
-    MARKER_REMEMBERED_MS, PRODUCER_BATCHES_REMEMBERED, PRODUCER_EXPIRY_MS, PRODUCERS_KEPT,
-    PRODUCERS_PER_PARTITION_MAX,
-};
+use crate::limits::{PRODUCER_BATCHES_REMEMBERED, PRODUCERS_KEPT, PRODUCERS_PER_PARTITION_MAX};
 
+mod expiry;
 mod sequence;
 mod snapshot;
 #[cfg(test)]
@@ -39,8 +30,8 @@ pub struct Producers {
     known: BTreeMap<i64, ProducerBatches>,
     /// The producers of `known` without an open transaction by their last batch, the oldest first.
     by_age: BTreeMap<Index, i64>,
-    /// Those of them whose last batch is a marker.
-    ended: BTreeSet<Index>,
+    /// Those of them whose last batch ends their first transaction.
+    single_use: BTreeSet<Index>,
     /// The open transactions of `known`: their first offsets and their producers.
     open: BTreeSet<(Offset, i64)>,
     /// The offsets of the overlay's transactional batches.
@@ -57,6 +48,8 @@ pub struct Producers {
     limit: usize,
     /// How many are kept however old they are.
     kept: usize,
+    /// Whether new producers have to wait, because the broker has too many.
+    is_full: bool,
 }
 
 /// A producer in the committed part.
@@ -100,7 +93,7 @@ impl Producers {
         Producers {
             known: BTreeMap::new(),
             by_age: BTreeMap::new(),
-            ended: BTreeSet::new(),
+            single_use: BTreeSet::new(),
             open: BTreeSet::new(),
             pending_transactional: BTreeSet::new(),
             folded: Index(0),
@@ -109,6 +102,7 @@ impl Producers {
             pending_of: BTreeMap::new(),
             limit: limit.max(1),
             kept: PRODUCERS_KEPT,
+            is_full: false,
         }
     }
 
@@ -127,6 +121,9 @@ impl Producers {
     pub fn check(&self, id: i64, epoch: i16, first_sequence: i32, count: u32) -> Verdict {
         let Some(last) = self.last_of(id) else {
             return match first_sequence {
+                0 if self.is_full => Verdict::Refuse(Refusal::Throttled {
+                    limit: "the broker's budget for producer ids (max_producer_ids)",
+                }),
                 0 => Verdict::Accept,
                 _ => Verdict::Refuse(Refusal::ProducerUnknown { producer_id: id }),
             };
@@ -228,7 +225,7 @@ impl Producers {
             Some(known) => {
                 let last = *known.last();
                 self.by_age.remove(&last.index);
-                self.ended.remove(&last.index);
+                self.single_use.remove(&last.index);
                 if let Some(open) = last.open {
                     self.open.remove(&(open.first_offset, id));
                 }
@@ -241,7 +238,7 @@ impl Producers {
         }
         self.note_last(&frame);
         while self.known.len() > self.limit && !self.by_age.is_empty() {
-            self.forget_surplus(frame.append_time);
+            self.forget_surplus();
         }
     }
 
@@ -259,21 +256,7 @@ impl Producers {
             Some(open) => drop(self.open.insert((open.first_offset, frame.producer_id))),
             None => drop(self.by_age.insert(frame.index, frame.producer_id)),
         }
-        self.ended.extend(frame.is_marker().then_some(frame.index));
-    }
-
-    fn forget_surplus(&mut self, append_time: i64) {
-        let last_of = |index: &Index| Some(*self.known.get(self.by_age.get(index)?)?.last());
-        let is_old =
-            |last: &ProducerFrame| last.append_time < append_time.saturating_sub(MARKER_REMEMBERED_MS);
-        match self.ended.first().and_then(last_of).filter(is_old) {
-            Some(last) => {
-                self.ended.remove(&last.index);
-                self.by_age.remove(&last.index);
-                self.known.remove(&last.producer_id);
-            }
-            None => self.forget_oldest(),
-        }
+        self.single_use.extend(frame.ends_first_transaction().then_some(frame.index));
     }
 
     /// The epoch of a producer's transaction, if it is open at the end of the log.
@@ -305,27 +288,6 @@ impl Producers {
     /// The last batch of each producer in the committed part.
     pub fn last_batches(&self) -> impl Iterator<Item = ProducerFrame> {
         self.known.values().map(|known| *known.last())
-    }
-
-    /// Forgets the producers whose last batch is too old at `append_time`.
-    fn expire(&mut self, append_time: i64) {
-        let oldest_kept = append_time.saturating_sub(PRODUCER_EXPIRY_MS);
-        // Append times never decrease in a log: the oldest by index is the oldest by time.
-        while self.known.len() > self.kept
-            && let Some(id) = self.by_age.values().next()
-        {
-            if self.known.get(id).is_some_and(|known| known.last().append_time >= oldest_kept) {
-                break;
-            }
-            self.forget_oldest();
-        }
-    }
-
-    fn forget_oldest(&mut self) {
-        if let Some((index, id)) = self.by_age.pop_first() {
-            self.ended.remove(&index);
-            self.known.remove(&id);
-        }
     }
 
     /// The batches of the committed part, in log order: adding them again gives the same table.
@@ -393,5 +355,8 @@ impl ProducerBatches {
             self.batches.remove(0);
         }
         self.batches.push(frame);
+        if frame.ends_first_transaction() {
+            self.batches.shrink_to_fit();
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::Index;
 use caudal_broker_base::refusal::{Refusal, TransactionRefusal};
 use caudal_broker_log::{Kind, RoomFor};
-use caudal_broker_state::{Producer, ProducerFrame, TRANSACTIONS_LEVEL, is_newer};
+use caudal_broker_state::{Producer, ProducerFrame, Producers, TRANSACTIONS_LEVEL, is_newer};
 use caudal_proto::batch::Marker;
 use caudal_proto::peer::{self, TransactionKind};
 
@@ -343,6 +343,10 @@ impl Partition {
         let frame = ProducerFrame::of_entry(&entry).ok_or(Refusal::LeaderNotReady)?;
         live.producers.append(frame);
         Ok(frame)
+    }
+
+    pub(crate) fn producer_table(&mut self) -> Option<&mut Producers> {
+        self.live_mut().map(|live| &mut live.producers)
     }
 
     /// The last batch of each producer, as far as the log is committed.

@@ -58,6 +58,7 @@ pub(super) const BUDGETS: &[&str] = &[
     "max_annotation_bytes",
     "transactional_id_retention",
     "max_transactional_id_bytes",
+    "max_producer_ids",
 ];
 
 /// Its default depends on other keys.
@@ -409,6 +410,20 @@ pub(super) const KEYS: &[Key] = &[
         set: |config, text| {
             size_in(text, TRANSACTIONAL_ID_BUDGET_BYTES)
                 .map(|bytes| config.budgets.transactional_ids.bytes = bytes)
+        },
+    },
+    Key {
+        name: "max_producer_ids",
+        kind: Kind::Integer,
+        default: Some("2000000"),
+        example: "",
+        doc: "How many producer ids the broker keeps in memory. An id counts once for each partition.",
+        set: |config, text| match text.parse() {
+            Ok(count) if count > 0 => {
+                config.budgets.producer_ids = count;
+                Ok(())
+            }
+            _ => Err("expected a positive integer".to_owned()),
         },
     },
     Key {

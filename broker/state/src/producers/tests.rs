@@ -287,3 +287,45 @@ fn fields_of_a_later_release_are_passed_over() {
     let table = Producers::restore(&later).unwrap();
     assert_eq!(table.check(7, 0, 1, 1), Verdict::Accept);
 }
+
+impl Log {
+    /// Commits the marker of a producer's first transaction.
+    fn single_use(&mut self, id: i64) {
+        let frame = self.append(id, 1, 0, 0);
+        self.table.append(ProducerFrame { marker: Some(1), ..frame });
+        self.commit();
+    }
+}
+
+#[test]
+fn producers_of_a_single_transaction_expire_early_and_evict_no_other() {
+    let mut log = Log { table: Producers::with_limit(300), ..Log::default() };
+    let other = log.append(7, 0, 0, 5);
+    (1000..1400).for_each(|id| log.single_use(id));
+    assert_eq!(log.table.len(), 300);
+    log.table.expire_idle(log.now - 199_000, 100, usize::MAX);
+    assert_eq!(log.table.len(), 1 + 200, "recent markers stay");
+    log.table.expire_idle(i64::MAX, usize::MAX, usize::MAX);
+    assert_eq!(log.table.len(), 1 + crate::limits::PRODUCERS_RESERVED);
+    assert_eq!(log.table.check(7, 0, 0, 5), committed(other));
+    log.table.limit_new(100, log.now);
+    assert_eq!(log.table.check(9, 0, 0, 1), Verdict::Accept, "nothing more can expire");
+}
+
+#[test]
+fn above_its_share_a_partition_forgets_only_idle_producers_and_delays_only_new_ones() {
+    let mut log = Log::default();
+    let frames: Vec<_> = (0..6).map(|id| log.append(id, 0, 0, 1)).collect();
+    log.commit();
+    assert_eq!(log.table.expire_idle(frames[2].append_time, 1, 9), [(Index(1), 0), (Index(2), 1)]);
+    log.append(2, 0, 1, 1);
+    assert!(log.table.expire_idle(i64::MAX, 1, 9).is_empty(), "the oldest is writing again");
+    log.table.limit_new(1, log.now);
+    assert!(matches!(log.table.check(9, 0, 0, 1), Verdict::Refuse(Refusal::Throttled { .. })));
+    assert_eq!(log.table.check(3, 0, 0, 1), committed(frames[3]));
+    assert_eq!(log.table.check(3, 1, 0, 1), Verdict::Accept);
+    for (share, latest_ms) in [(4, log.now), (1, 0)] {
+        log.table.limit_new(share, latest_ms);
+        assert_eq!(log.table.check(9, 0, 0, 1), Verdict::Accept);
+    }
+}
