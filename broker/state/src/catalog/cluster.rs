@@ -304,6 +304,9 @@ impl Catalog {
             }
             if topic.id == TopicId::GROUPS {
                 self.fit_group_replicas(id, &mut to, &leaving, &mut sites);
+                if to.len() < self.group_replicas() {
+                    continue;
+                }
             }
             // A move that would be refused would be proposed again and again.
             if !to.iter().any(leaving) && self.check_targets(&placement.replicas, &to).is_ok() {

@@ -22,7 +22,9 @@ impl Catalog {
         if takers.is_empty() {
             return None;
         }
-        let partitions = place(partitions, self.group_replicas(), &mut self.sites(&takers), 0);
+        // Two replicas would be no safer than one.
+        let replicas = if takers.len() >= 3 { 3 } else { 1 };
+        let partitions = place(partitions, replicas, &mut self.sites(&takers), 0);
         let (id, name) = (TopicId::GROUPS, GROUPS.to_owned());
         let topic = TopicSpec { id, name, partitions, values: Values::new() };
         Some(Command::CreateTopics { topics: vec![topic], if_not_exists: true })
@@ -30,8 +32,8 @@ impl Catalog {
 
     /// How many replicas each partition should have: two would be no safer than one.
     pub(super) fn group_replicas(&self) -> usize {
-        let takers = self.members.values().filter(|member| member.takes_replicas()).count();
-        if takers >= 3 { 3 } else { 1 }
+        let staying = self.members.values().filter(|member| !member.removing).count();
+        if staying >= 3 { 3 } else { 1 }
     }
 
     /// Whether there are enough brokers to give a partition more replicas.
@@ -61,7 +63,7 @@ impl Catalog {
             let turn = id.partition.unsigned_abs() as usize % to.len();
             to.rotate_left(turn);
         }
-        if to.len() == 2 {
+        if to.len() == 2 && wanted == 1 {
             to.truncate(1);
         }
     }

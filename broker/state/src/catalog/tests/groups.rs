@@ -90,6 +90,19 @@ fn a_broker_that_drains_keeps_its_replicas() {
 }
 
 #[test]
+fn a_drain_during_a_removal_does_not_lower_its_replication_factor() {
+    let mut control = Control::with_brokers(4);
+    lead(&mut control.catalog);
+    control.ask(Request::RemoveNode { node: NodeId(3), validate_only: false });
+    for on in [true, false] {
+        control.ask(Request::Drain { node: NodeId(4), on });
+        lead(&mut control.catalog);
+        assert!(placed(&control.catalog).iter().all(|nodes| nodes.len() == 3));
+        assert_eq!(control.catalog.member(NodeId(3)).is_some(), on, "the removal waits for node 4");
+    }
+}
+
+#[test]
 fn clients_may_move_it_and_nothing_else() {
     let mut control = Control::with_brokers(4);
     lead(&mut control.catalog);
