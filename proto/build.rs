@@ -40,6 +40,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let rare = [
         "Message.snapshot",
         "Message.announce",
+        "Message.usage",
         "Message.cleaning",
         "Message.clean_range",
         "Message.transaction",

@@ -25,6 +25,7 @@ fn catalog() -> Catalog {
         peer_address: String::new(),
         rack: None,
         level: 1,
+        name: None,
     };
     let mut catalog = Catalog::default();
     catalog.apply(Command::Found { members: vec![member] });
@@ -33,6 +34,7 @@ fn catalog() -> Catalog {
         name: format!("t{at}"),
         partitions: vec![vec![NodeId(1)]; PARTITIONS],
         values: TopicValues::default(),
+        pinned: false,
     };
     catalog.apply(Command::CreateTopics { topics: (0..10).map(topic).collect(), if_not_exists: false });
     catalog

@@ -85,6 +85,7 @@ pub(crate) fn said(host: usize) -> NewMember {
         peer_address: format!("127.0.0.1:{}", 7172 + host * 100),
         rack: None,
         level: LEVEL,
+        name: None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 8] = ["base", "fs", "log", "queues", "state", "node", "runtime", "api"];
+const LAYERS: [&str; 9] = ["base", "fs", "log", "queues", "state", "balancer", "node", "runtime", "api"];
 
 /// The largest crate, in lines of Rust without tests: an edit compiles all of it again.
 const CRATE_LINES_MAX: usize = 20_000;
@@ -24,6 +24,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-display"
                 | "caudal-client"
                 | "caudal-broker"
+                | "caudal-broker-balancer"
                 | "caudal-stamp"
                 | "caudal-store"
                 | "caudal-transfer"

@@ -35,6 +35,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/base/src/", PURE),
     ("broker/fs/src/", BYTES),
     ("broker/log/src/", BYTES),
+    ("broker/balancer/src/", PURE),
     ("broker/queues/src/", PURE),
     ("broker/state/src/", PURE),
     ("broker/node/src/", PURE),

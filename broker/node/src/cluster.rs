@@ -1,13 +1,11 @@
-//! The cluster: its members, the voters of the control partition, and moves of replicas. The leader of the control partition
-//! decides by commands; every broker acts on committed ones.
+//! The members of the cluster, and the voters of the control partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use caudal_broker_balancer::control_voters;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, ShardId};
-use caudal_broker_state::{
-    Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_LEVEL, FIRST_NODE, Member, NewMember,
-};
+use caudal_broker_state::{Catalog, Command, FIRST_CONTROL_REPLICA, FIRST_LEVEL, FIRST_NODE, NewMember};
 use caudal_proto::peer;
 use uuid::Uuid;
 
@@ -16,8 +14,7 @@ use super::event::{DiskSpace, Effect, Now};
 use super::partition::{Partition, new_message};
 use super::placement::ReplicaPlacement;
 use super::shard_message::ShardMessage;
-use crate::consensus::voters_from_peer;
-use crate::limits::{CONTROL_VOTERS, CONTROL_VOTERS_OF_FIVE, MOVES_AT_ONCE};
+use crate::limits::{CONTROL_VOTERS, CONTROL_VOTERS_OF_FIVE};
 
 impl Node {
     /// The brokers that the cluster began with, in the order of their numbers.
@@ -34,6 +31,7 @@ impl Node {
                     rack: None,
                     // Until the broker announces its own level.
                     level: FIRST_LEVEL,
+                    name: None,
                 },
             })
             .collect()
@@ -44,8 +42,7 @@ impl Node {
     pub(super) fn announce(&mut self) {
         let Some(control) = &self.control else { return };
         let own = self.options.identity.entry();
-        let known = control.catalog.member_by_uuid(own.uuid);
-        if known.is_none_or(|member| member.is(&own)) {
+        if !control.catalog.is_outdated(&own) {
             return;
         }
         let said = peer::Join {
@@ -53,6 +50,7 @@ impl Node {
             grpc_address: own.address,
             peer_address: own.peer_address,
             rack: own.rack.unwrap_or_default(),
+            name: own.name.unwrap_or_default(),
             level: own.level,
             lost_control: 0,
         };
@@ -96,10 +94,11 @@ impl Node {
         let Ok(uuid) = Uuid::from_slice(&said.node_uuid) else { return };
         let rack = Some(said.rack).filter(|rack| !rack.is_empty());
         let (address, peer_address) = (said.grpc_address, said.peer_address);
-        let said = NewMember { uuid, address, peer_address, rack, level: said.level };
+        let name = Some(said.name).filter(|name| !name.is_empty());
+        let said = NewMember { uuid, address, peer_address, rack, name, level: said.level };
         let member = control.catalog.member_by_uuid(uuid).filter(|member| member.id == from);
         let fits = control.catalog.check_release(said.level).is_ok();
-        if fits && member.is_some_and(|member| !member.is(&said)) {
+        if fits && member.is_some() && control.catalog.is_outdated(&said) {
             self.propose_own(now, &Command::RegisterNode(said), disk);
         }
     }
@@ -131,28 +130,35 @@ impl Node {
             born,
             successor: None,
             move_rate: None,
+            epoch: 0,
         }
     }
 
-    /// The current voters stay unless their brokers are removed; the lowest numbers join them.
+    /// The voters that the control partition should have, with its preferred leader first.
     fn control_voters(&self, catalog: &Catalog) -> Vec<ReplicaId> {
         let replica = self.partitions.get(&PartitionId::CONTROL).and_then(Partition::replica);
-        let voting: BTreeSet<u64> =
-            replica.iter().flat_map(|replica| &replica.voters().voters).copied().collect();
-        let mut members: Vec<&Member> = catalog.members().filter(|member| !member.removing).collect();
-        members.sort_by_key(|member| (!voting.contains(&member.control.0), member.id));
-        let five = members.len() >= CONTROL_VOTERS_OF_FIVE && voting.len() >= CONTROL_VOTERS_OF_FIVE;
-        members.truncate(if five { CONTROL_VOTERS_OF_FIVE } else { CONTROL_VOTERS });
-        members.sort_by_key(|member| member.id);
-        members.into_iter().map(|member| member.control).collect()
+        let current = replica.map_or(&[][..], |replica| &replica.voters().voters);
+        let members = catalog.members().filter(|member| !member.is_leaving()).count();
+        let five = members.min(current.len()) >= CONTROL_VOTERS_OF_FIVE;
+        let count = if five { CONTROL_VOTERS_OF_FIVE } else { CONTROL_VOTERS };
+        let mut voters = control_voters(catalog, current, count, |node| self.down_ms(node));
+        if catalog.members().any(|member| self.down_ms(member.id).is_some()) {
+            // Another controller would start that broker's timers again.
+            voters.sort_by_key(|voter| *voter != self.options.identity.control);
+        }
+        voters
     }
 
-    /// Called when the members of the cluster have changed.
-    pub(super) fn members_changed(&mut self) {
+    pub(super) fn place_control(&mut self) {
         let placement = Arc::new(self.control_placement());
         if let Some(partition) = self.partitions.get_mut(&PartitionId::CONTROL) {
             partition.place(placement);
         }
+    }
+
+    /// Called when the members of the cluster have changed.
+    pub(super) fn members_changed(&mut self) {
+        self.place_control();
         let Some(control) = &self.control else { return };
         let unfit: BTreeSet<NodeId> = control
             .catalog
@@ -170,7 +176,7 @@ impl Node {
         }
     }
 
-    /// What the leader of the control partition decides by itself, one command at a time.
+    /// What the controller proposes to set up the cluster, one command at a time.
     pub(super) fn lead_cluster(&mut self, now: Now, disk: &mut dyn DiskSpace) {
         let Some(control) = &self.control else { return };
         if control.own_command > control.catalog.applied() {
@@ -181,31 +187,12 @@ impl Node {
             return self.propose_own(now, &Command::Found { members }, disk);
         }
         let own = self.options.identity.entry();
-        if control.catalog.member_by_uuid(own.uuid).is_some_and(|member| !member.is(&own)) {
+        if control.catalog.is_outdated(&own) {
             return self.propose_own(now, &Command::RegisterNode(own), disk);
         }
         if let Some(command) = control.catalog.missing_groups(self.options.group_partitions) {
-            return self.propose_own(now, &command, disk);
+            self.propose_own(now, &command, disk);
         }
-        let moving = control.catalog.moving().count();
-        if let Some((partition, to)) =
-            control.catalog.wanted_moves(MOVES_AT_ONCE.saturating_sub(moving).min(1)).pop()
-        {
-            return self.propose_own(now, &Command::StartMove { partition, to, rate: None }, disk);
-        }
-        if let Some(node) = control.catalog.to_forget().filter(|node| !self.votes_in_control(*node)) {
-            self.propose_own(now, &Command::Forget { node }, disk);
-        }
-    }
-
-    /// Whether the control partition may need this broker to elect a leader.
-    fn votes_in_control(&self, node: NodeId) -> bool {
-        let Some(partition) = self.partitions.get(&PartitionId::CONTROL) else { return true };
-        let Some(replica) = partition.replica().filter(|_| partition.are_voters_settled()) else {
-            return true;
-        };
-        let voters = replica.voters();
-        partition.placement().nodes.iter().any(|(replica, home)| *home == node && voters.has(replica.0))
     }
 
     pub(super) fn propose_own(&mut self, now: Now, command: &Command, disk: &mut dyn DiskSpace) {
@@ -213,117 +200,5 @@ impl Node {
         if let (Some(control), Ok(index)) = (&mut self.control, index) {
             control.own_command = index;
         }
-    }
-
-    /// Handles statuses of partitions from their leaders. A move ends when its new replicas vote, and a replica that lost
-    /// entries can be replaced.
-    pub(super) fn statuses(
-        &mut self,
-        now: Now,
-        statuses: &[peer::PartitionStatus],
-        disk: &mut dyn DiskSpace,
-    ) {
-        let tick = self.shard.ticks;
-        for status in statuses {
-            if status.level > 0 {
-                // The coordinator tries again until the cluster uses the level.
-                let _ = self.need_level(now, status.level, disk);
-            }
-            let Some(control) = &mut self.control else { return };
-            control.heard.note_leader(&control.catalog, status, tick);
-            // The leader repeats its status, and a second command for the same move has no effect. Many moves may end at once.
-            if let Some((partition, replicas)) = finished(&control.catalog, status) {
-                self.propose_own(now, &Command::FinishMove { partition, replicas }, disk);
-            }
-        }
-        self.replace_lost(now, statuses, disk);
-    }
-}
-
-/// The partition whose move ends with this status, and its voters.
-fn finished(catalog: &Catalog, status: &peer::PartitionStatus) -> Option<(PartitionId, Vec<ReplicaId>)> {
-    let partition = PartitionId::of_fields(&status.topic_id, status.partition)?;
-    let at = usize::try_from(partition.partition).ok()?;
-    let placement = catalog.topic_by_id(partition.topic)?.partitions.get(at)?;
-    let target = placement.moving.as_ref()?;
-    let voters = voters_from_peer(status.voters.clone()?);
-    let settled = status.settled && voters.voters_outgoing.is_empty() && voters.learners.is_empty();
-    let same = voters.voters.len() == target.len()
-        && target.iter().all(|(_, replica)| voters.voters.contains(&replica.0));
-    let leader = target.iter().any(|(_, replica)| replica.0 == status.leader);
-    // The status is older than the last change of the placement, so it does not count for the current move.
-    let all: BTreeSet<u64> = placement.all().map(|(_, replica)| replica.0).collect();
-    let newest = status.wanted.iter().copied().eq(target.iter().map(|(_, replica)| replica.0))
-        && status.replicas.iter().copied().eq(all);
-    (settled && same && leader && newest)
-        .then(|| (partition, target.iter().map(|(_, replica)| *replica).collect()))
-}
-
-#[cfg(test)]
-mod tests {
-    use caudal_broker_base::ids::TopicId;
-    use caudal_broker_state::TopicSpec;
-
-    use super::*;
-
-    const TOPIC: TopicId = TopicId(Uuid::from_u128(9));
-
-    fn catalog(commands: impl IntoIterator<Item = Command>) -> Catalog {
-        let member = |number: i32| NewMember {
-            uuid: Uuid::from_u128(number as u128),
-            address: format!("n{number}:7171"),
-            peer_address: format!("n{number}:7172"),
-            rack: None,
-            level: FIRST_LEVEL,
-        };
-        let nodes = (1..=3).map(NodeId).collect();
-        let spec =
-            TopicSpec { id: TOPIC, name: "t".into(), partitions: vec![nodes], values: Default::default() };
-        let found = Command::Found { members: (1..=4).map(member).collect() };
-        let mut catalog = Catalog::default();
-        for command in [found, Command::CreateTopics { topics: vec![spec], if_not_exists: false }]
-            .into_iter()
-            .chain(commands)
-        {
-            catalog.apply(command);
-        }
-        catalog
-    }
-
-    /// The status of a leader that knows this placement and has these voters.
-    fn word(acts_on: &Catalog, voters: &[u64]) -> peer::PartitionStatus {
-        let placement = &acts_on.topic_by_id(TOPIC).unwrap().partitions[0];
-        let mut replicas: Vec<u64> = placement.all().map(|(_, replica)| replica.0).collect();
-        replicas.sort_unstable();
-        peer::PartitionStatus {
-            topic_id: bytes::Bytes::copy_from_slice(TOPIC.as_bytes()),
-            leader: voters[0],
-            voters: Some(peer::Voters { voters: voters.to_vec(), ..Default::default() }),
-            settled: true,
-            replicas,
-            wanted: placement.wanted().iter().map(|(_, replica)| replica.0).collect(),
-            ..Default::default()
-        }
-    }
-
-    #[test]
-    fn a_move_ends_by_the_word_of_a_leader_that_acts_on_it() {
-        let id = PartitionId { topic: TOPIC, partition: 0 };
-        let begin = || Command::StartMove { partition: id, to: [1, 2, 4].map(NodeId).to_vec(), rate: None };
-        let cancel = || Command::CancelMove { partition: id };
-        let (before, moving) = (catalog([]), catalog([begin()]));
-        let cancelled = catalog([begin(), cancel()]);
-        let ends = |catalog: &Catalog, status: peer::PartitionStatus| finished(catalog, &status).is_some();
-        // The members have replicas 1 to 4 of the control partition. The topic has 5, 6 and 7, and 8 is new.
-        assert!(!ends(&before, word(&before, &[5, 6, 7])), "nothing moves");
-        assert!(!ends(&moving, word(&moving, &[5, 6, 7])));
-        assert!(ends(&moving, word(&moving, &[5, 6, 8])));
-        assert!(ends(&cancelled, word(&cancelled, &[5, 6, 7])));
-        for old in [&before, &moving] {
-            assert!(!ends(&cancelled, word(old, &[5, 6, 7])), "it may have moved on since");
-        }
-        let waits = peer::PartitionStatus { settled: false, ..word(&moving, &[5, 6, 8]) };
-        assert!(!ends(&moving, waits));
-        assert!(!ends(&moving, word(&moving, &[7, 5, 6, 8])));
     }
 }

@@ -4,10 +4,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_balancer::Reconciler;
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId, Term, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::Entry;
-use caudal_broker_state::{Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic};
+use caudal_broker_state::{
+    BalancerCommand, Catalog, Command, Delta, PartitionPlacement, Plan, Request, Topic,
+};
 
 use super::event::{DiskSpace, Effect, Now, ReplicaStart, Ticket};
 use super::levels::check_own_release;
@@ -50,6 +53,8 @@ pub(super) struct Control {
     reshaped: bool,
     /// What brokers report about partitions.
     pub(super) heard: PartitionReports,
+    /// Set while this broker is the controller.
+    pub(super) reconciler: Option<Box<Reconciler>>,
 }
 
 impl Node {
@@ -68,7 +73,11 @@ impl Node {
             self.tell_deleted(&topic);
         }
         for topic in topics {
-            self.tell_shards(before.topic_by_id(topic.id).map(Arc::as_ref), &topic);
+            self.tell_shards(
+                before.topic_by_id(topic.id).map(Arc::as_ref),
+                &topic,
+                0..topic.partition_count(),
+            );
         }
         self.members_changed();
         Ok(())
@@ -97,6 +106,9 @@ impl Node {
     ) -> Result<Option<caudal_broker_state::Reply>, Refusal> {
         if self.shard.stopping {
             return Err(Refusal::ShuttingDown);
+        }
+        if let Request::Balancer(request) = &request {
+            self.balancer_request(request)?;
         }
         let Some(control) = &self.control else { return Err(Refusal::LeaderNotReady) };
         if self.shard.node.is_none() {
@@ -128,7 +140,9 @@ impl Node {
         command: &Command,
         disk: &mut dyn DiskSpace,
     ) -> Result<Index, Refusal> {
-        self.need_level(now, command.level(), disk)?;
+        if !matches!(command, Command::Balancer(BalancerCommand::UseLevelWithout { .. })) {
+            self.need_level(now, command.level(), disk)?;
+        }
         let partition = self.partitions.get_mut(&PartitionId::CONTROL).ok_or(Refusal::LeaderNotReady)?;
         partition.propose_command(now, command.encode(), disk, &mut self.shard)
     }
@@ -150,9 +164,9 @@ impl Node {
     fn tell(&mut self, delta: Delta) {
         match delta {
             Delta::Created(topic) | Delta::Grown { topic, .. } | Delta::Configured(topic) => {
-                self.tell_shards(None, &topic);
+                self.tell_shards(None, &topic, 0..topic.partition_count());
             }
-            Delta::Moved { topic, before, .. } => self.tell_shards(Some(&before), &topic),
+            Delta::Moved { topic, before, partitions } => self.tell_shards(Some(&before), &topic, partitions),
             Delta::Deleted(topic) => self.tell_deleted(&topic),
             Delta::Registered(member) => {
                 if member.uuid == self.options.identity.node_uuid {
@@ -162,7 +176,7 @@ impl Node {
             }
             Delta::Forgotten(_) => self.members_changed(),
             // These are published with the catalog.
-            Delta::LevelInUse(_) | Delta::Access => {}
+            Delta::LevelInUse(_) | Delta::Access | Delta::Balancer => {}
         }
     }
 
@@ -175,14 +189,21 @@ impl Node {
         }
     }
 
-    /// Tells this broker's shards which replicas of a topic they have, and which they no longer have.
-    fn tell_shards(&mut self, before: Option<&Topic>, topic: &Topic) {
+    /// Tells this broker's shards which replicas of these partitions they have, and which they no longer have.
+    fn tell_shards(
+        &mut self,
+        before: Option<&Topic>,
+        topic: &Topic,
+        partitions: impl IntoIterator<Item = i32>,
+    ) {
         // The placement of the control partition follows from the members instead.
         if topic.id == TopicId::CONTROL {
             return;
         }
         let here = self.options.identity.node;
-        for (partition, placement) in topic.placements() {
+        for partition in partitions {
+            let placement = &topic.partitions[partition as usize];
+            let partition = PartitionId { topic: topic.id, partition };
             let lived = before
                 .and_then(|before| before.partitions.get(partition.partition as usize))
                 .and_then(|placement| placement_on(placement, here));
@@ -245,6 +266,7 @@ impl Node {
             // Commands that it proposed as an earlier leader are applied or truncated before it leads again.
             control.own_command = Index(0);
         }
+        control.reconciler = ready.then(|| control.reconciler.take().unwrap_or_default());
         let uuid = self.options.identity.node_uuid;
         if let Some(id) = control.catalog.member_by_uuid(uuid).map(|member| member.id) {
             self.tell_own_number(id);
@@ -283,6 +305,7 @@ fn placement_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaP
             .unwrap_or_default(),
         successor: placement.successor.filter(|successor| successor.replica == here),
         move_rate: placement.move_rate,
+        epoch: placement.epoch,
     })
 }
 

@@ -497,8 +497,14 @@ mod tests {
         coordinator.answers.clear();
 
         let (uuid, address) = (Uuid::from_u128(1), "h:7171".to_owned());
-        let member =
-            NewMember { uuid, address: address.clone(), peer_address: address, rack: None, level: 1 };
+        let member = NewMember {
+            uuid,
+            address: address.clone(),
+            peer_address: address,
+            rack: None,
+            level: 1,
+            name: None,
+        };
         catalog.apply(Command::Found { members: vec![member] });
         let context = GroupsContext { topics: &catalog, now_ms: 0 };
         coordinator.tick(&context, 1);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use caudal_broker_balancer::Usage;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term};
 pub use caudal_broker_base::trusted_time::Now;
 use caudal_broker_log::{CleanProgress, Entry, LogStart, OffsetRange, RoomFor, SegmentFacts, Voters};
@@ -157,6 +158,8 @@ pub enum Input {
     Heartbeats { from: NodeId, heartbeats: Vec<peer::Beat> },
     /// Statuses of partitions, from the broker that leads them: another one, or this one.
     Statuses { from: NodeId, statuses: Vec<peer::PartitionStatus> },
+    /// This broker's disk space and replica sizes; only for the first shard.
+    Usage(Usage),
     /// A broker is up again.
     PeerUp(NodeId),
     /// A broker is silent, or refuses connections.

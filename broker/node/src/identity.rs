@@ -14,6 +14,8 @@ pub struct Identity {
     pub peer_address: String,
     /// The rack of its machine.
     pub rack: Option<String>,
+    /// `node.name`.
+    pub name: Option<String>,
     /// The newest command level that its release supports.
     pub level: u32,
     pub node: NodeId,
@@ -40,6 +42,7 @@ impl Identity {
             address: self.address.clone(),
             peer_address: self.peer_address.clone(),
             rack: self.rack.clone(),
+            name: self.name.clone(),
             level: self.level,
         }
     }
@@ -51,6 +54,7 @@ impl Identity {
             address,
             peer_address: String::new(),
             rack: None,
+            name: None,
             level: LEVEL,
             node: FIRST_NODE,
             control: FIRST_CONTROL_REPLICA,

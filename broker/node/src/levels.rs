@@ -54,6 +54,7 @@ mod tests {
             peer_address: address,
             rack: None,
             level,
+            name: None,
         }
     }
 
@@ -78,7 +79,13 @@ mod tests {
         let value = ConfigValue { value: "paced".into(), source: ConfigSource::Topic };
         let values = [("memory.sync".to_owned(), value)].into();
         let partitions = vec![vec![NodeId(1)]];
-        let spec = TopicSpec { id: TopicId(Uuid::from_u128(9)), name: "t".into(), partitions, values };
+        let spec = TopicSpec {
+            id: TopicId(Uuid::from_u128(9)),
+            name: "t".into(),
+            partitions,
+            values,
+            pinned: false,
+        };
         let create = Command::CreateTopics { topics: vec![spec], if_not_exists: false };
         let old = Refusal::OldBroker { node: NodeId(2) };
         assert_eq!(node.propose_command(NOW, &create, &mut NoDisk), Err(old));

@@ -23,6 +23,7 @@ mod assignment;
 mod cluster;
 pub mod consensus;
 mod control;
+mod controller;
 mod coordinator;
 mod dirty;
 mod disk_watch;
@@ -47,6 +48,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+pub use caudal_broker_balancer as balancer;
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
@@ -142,7 +144,8 @@ impl Node {
     /// Handles one input. Drain [`Node::poll`] after the last one of a pass.
     pub fn handle(&mut self, now: Now, input: Input, disk: &mut dyn DiskSpace) {
         match input {
-            Input::Tick => self.tick(now),
+            Input::Tick => self.tick(now, disk),
+            Input::Usage(usage) => self.report_usage(usage),
             Input::Call(ticket, call) => self.call(now, ticket, call, disk),
             Input::Opened(partition, replica_start) => self.opened(now, partition, *replica_start),
             Input::Log(partition, event) => self.log_event(now, partition, event, disk),
@@ -313,7 +316,7 @@ impl Node {
     }
 
     /// A tenth of a second has passed.
-    fn tick(&mut self, now: Now) {
+    fn tick(&mut self, now: Now, disk: &mut dyn DiskSpace) {
         let shard = &mut self.shard;
         shard.ticks += 1;
         let stood_still = shard.has_stood_still(now);
@@ -338,6 +341,10 @@ impl Node {
         if shard.is_second() || shard.ticks < EAGER_ANNOUNCEMENT_TICKS {
             self.announce();
         }
+        self.guarded(now, PartitionId::CONTROL, |node| {
+            node.reconcile(now, disk);
+            Ok(())
+        });
         if self.shard.is_second() {
             self.look_after_partitions();
             self.tell_reports();
@@ -441,6 +448,9 @@ impl Node {
         }
         if let Some(said) = message.announce.take() {
             return self.announced(now, id, from, *said, disk);
+        }
+        if let Some(usage) = message.usage.take() {
+            return self.usage_from(from, *usage);
         }
         if !message.reports.is_empty() {
             return self.reports_from(id, from, message.reports);

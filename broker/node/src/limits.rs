@@ -75,9 +75,6 @@ pub const STATUS_TICKS: u64 = 50;
 /// How many ticks an orderly stop waits for other replicas to take over leadership.
 pub const HAND_OVER_TICKS: u64 = 30;
 
-/// Partitions whose replicas move at a time when a broker is being removed.
-pub const MOVES_AT_ONCE: usize = 8;
-
 /// Voters of the control partition; every other broker has a replica that does not vote.
 pub const CONTROL_VOTERS: usize = 3;
 
@@ -130,10 +127,6 @@ pub const PEER_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Unanswered append messages of one partition to one peer.
 pub const PEER_MESSAGES_IN_FLIGHT: usize = 64;
-
-/// Partitions whose lost replicas are replaced at a time. Each is one failure from standing still, so more than when a broker is
-/// removed. `cluster.move_bytes_per_second` limits their traffic together.
-pub const REPLACEMENTS_AT_ONCE: usize = 64;
 
 /// Seconds for which entries may block a partition because most voters have no space for them. Then its leader gives them up.
 pub const STUCK_SECONDS: u64 = 3;

@@ -164,9 +164,11 @@ impl Partition {
         &self.placement
     }
 
-    /// Sets a new placement of the replicas.
+    /// Sets a new placement of the replicas. A control partition that is opened again repeats older ones.
     pub(super) fn place(&mut self, placement: Arc<ReplicaPlacement>) {
-        self.placement = placement;
+        if placement.epoch >= self.placement.epoch {
+            self.placement = placement;
+        }
     }
 
     /// Sets the topic's configuration, if it has changed.

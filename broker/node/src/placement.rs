@@ -21,6 +21,8 @@ pub struct ReplicaPlacement {
     pub successor: Option<SuccessorReplica>,
     /// The rate limit of the current move, in bytes per second.
     pub move_rate: Option<u64>,
+    /// The placement epoch in the catalog.
+    pub epoch: u64,
 }
 
 impl ReplicaPlacement {

@@ -1,21 +1,19 @@
 //! Reports about partitions without a leader. Each broker reports the state of its own replicas to the leader of the control
-//! partition. A replica that lost synced entries is replaced as soon as its partition's leader is heard.
+//! partition. A replica that lost synced entries can be replaced as soon as its partition's leader is heard.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use caudal_broker_balancer::Leader;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term, TopicId};
-use caudal_broker_state::{Catalog, Command, Condition, Evidence, ReplicaReport};
+use caudal_broker_state::{Catalog, Condition, Evidence, ReplicaReport};
 use caudal_proto::peer;
 
 use super::Node;
-use super::control::Control;
-use super::event::{DiskSpace, Effect, Now};
+use super::event::Effect;
 use super::partition::Partition;
 use super::shard_message::ShardMessage;
 use crate::consensus::{voters_from_peer, voters_to_peer};
-use crate::limits::{
-    ELECTION_TICKS, REPLACEMENTS_AT_ONCE, REPORT_TICKS, REPORTS_PER_SECOND_MAX, SECOND_TICKS, STATUS_TICKS,
-};
+use crate::limits::{ELECTION_TICKS, REPORT_TICKS, REPORTS_PER_SECOND_MAX, SECOND_TICKS, STATUS_TICKS};
 
 /// The reports of one shard's replicas.
 pub(super) type Reports = Vec<(PartitionId, ReplicaReport)>;
@@ -25,6 +23,8 @@ pub(super) type Reports = Vec<(PartitionId, ReplicaReport)>;
 pub(super) struct PartitionReports {
     leaders: BTreeMap<PartitionId, LeaderStatus>,
     replicas: BTreeMap<(PartitionId, ReplicaId), (u64, ReplicaReport)>,
+    /// Replicas that reported a loss before their leader's last status: a majority was alive without them.
+    replaceable: BTreeSet<ReplicaId>,
     /// The reports of this broker's own shards.
     own: BTreeMap<ShardId, Reports>,
 }
@@ -35,29 +35,58 @@ struct LeaderStatus {
     leader: ReplicaId,
     term: Term,
     high_watermark: Offset,
+    voters: Vec<u64>,
+    behind: Vec<u64>,
 }
 
 impl PartitionReports {
-    pub(super) fn note_leader(&mut self, catalog: &Catalog, status: &peer::PartitionStatus, tick: u64) {
-        let Some(id) = PartitionId::of_fields(&status.topic_id, status.partition) else { return };
+    /// Returns whether the partition has a lost replica.
+    pub(super) fn note_leader(
+        &mut self,
+        catalog: &Catalog,
+        status: &peer::PartitionStatus,
+        tick: u64,
+    ) -> bool {
+        let Some(id) = PartitionId::of_fields(&status.topic_id, status.partition) else { return false };
         if catalog.topic_by_id(id.topic).is_none_or(|topic| topic.is_control()) {
-            return;
+            return false;
         }
         let (leader, term) = (ReplicaId(status.leader), Term(status.term));
         let before = self.leaders.get(&id);
         if before.is_some_and(|before| before.term > term) {
-            return;
+            return false;
         }
         // Readers may have seen the high watermark of an earlier leader.
         let high_watermark =
             Offset(status.high_watermark).max(before.map(|before| before.high_watermark).unwrap_or_default());
-        self.leaders.insert(id, LeaderStatus { tick, leader, term, high_watermark });
+        let voters = status.voters.as_ref().map(|it| it.voters.clone()).unwrap_or_default();
+        self.leaders.insert(
+            id,
+            LeaderStatus { tick, leader, term, high_watermark, voters, behind: status.behind.clone() },
+        );
         // Replicas that reported no leader have one now, or will report again.
         let all = (id, ReplicaId(0))..=(id, ReplicaId(u64::MAX));
         let whole = self.replicas.range(all).filter(|(_, (_, report))| report.condition == Condition::Whole);
         for key in whole.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.replicas.remove(&key);
         }
+        let lost =
+            self.reports_of(id).filter(|report| report.condition.is_lost() && report.replica != leader);
+        let lost: Vec<ReplicaId> = lost.map(|report| report.replica).collect();
+        self.replaceable.extend(&lost);
+        !lost.is_empty()
+    }
+
+    /// A lost replica that can be replaced without losing further records. If another one has reported a loss since the
+    /// leader's last status, either may have the best remaining log.
+    pub(super) fn lost_replica(&self, catalog: &Catalog, id: PartitionId) -> Option<ReplicaId> {
+        if self.replaceable.is_empty() {
+            return None;
+        }
+        let lost =
+            || self.reports_of(id).filter(|report| report.condition.is_lost()).map(|report| report.replica);
+        let is_safe = lost().all(|replica| self.replaceable.contains(&replica));
+        lost().find(|replica| is_safe && catalog.is_to_be_replaced(id, *replica))
     }
 
     /// Takes in the reports of another broker, or of this one.
@@ -77,6 +106,12 @@ impl PartitionReports {
     /// Called once a second: forgets reports that were not repeated, and those of deleted topics.
     fn forget(&mut self, catalog: &Catalog, tick: u64) {
         self.replicas.retain(|_, (said, _)| *said + REPORT_TICKS >= tick);
+        self.replaceable = self
+            .replicas
+            .keys()
+            .map(|(_, replica)| *replica)
+            .filter(|it| self.replaceable.contains(it))
+            .collect();
         if tick.is_multiple_of(STATUS_TICKS) {
             self.leaders.retain(|id, _| catalog.topic_by_id(id.topic).is_some());
         }
@@ -144,71 +179,34 @@ impl Node {
         }
     }
 
-    /// Called when leaders have sent their statuses: replaces replicas of their partitions that have lost synced entries. A
-    /// majority is alive, so this loses no further records.
-    pub(super) fn replace_lost(
-        &mut self,
-        now: Now,
-        statuses: &[peer::PartitionStatus],
-        disk: &mut dyn DiskSpace,
-    ) {
-        let Some(Control { catalog, heard, own_command, .. }) = &self.control else { return };
-        let lost_of = |status: &peer::PartitionStatus| {
-            let id = PartitionId::of_fields(&status.topic_id, status.partition)?;
-            let lost = heard.reports_of(id).find(|report| {
-                report.condition.is_lost()
-                    && report.replica.0 != status.leader
-                    && catalog.is_to_be_replaced(id, report.replica)
-            });
-            Some((id, lost?.replica))
-        };
-        let lost: Vec<(PartitionId, ReplicaId)> = statuses.iter().filter_map(lost_of).collect();
-        if lost.is_empty() {
-            return;
-        }
-        let moving: BTreeSet<PartitionId> = catalog.moving().collect();
-        // Each command that is not applied yet may begin a move. A second one for the same replica has no effect.
-        let unapplied = own_command.0.saturating_sub(catalog.applied().0) as usize;
-        let room = REPLACEMENTS_AT_ONCE.saturating_sub(unapplied);
-        // A move in progress continues with the new replica.
-        let (moves, new): (Vec<_>, Vec<_>) = lost.into_iter().partition(|(id, _)| moving.contains(id));
-        let new = new.into_iter().take(room.saturating_sub(moving.len()));
-        for (partition, replica) in moves.into_iter().chain(new).take(room) {
-            self.propose_own(now, &Command::Replace { partition, replica }, disk);
-        }
+    /// The broker and the last status of a partition's leader, if it still leads as far as is known here.
+    pub(super) fn live_leader(&self, id: PartitionId) -> Option<(NodeId, Leader<'_>)> {
+        let control = self.control.as_ref()?;
+        let status = control.heard.leaders.get(&id)?;
+        let (node, _) =
+            control.catalog.placement_of(id)?.all().find(|(_, replica)| *replica == status.leader)?;
+        let is_recent = status.tick + STATUS_TICKS + 2 * ELECTION_TICKS as u64 >= self.shard.ticks;
+        // A leader that now reports to have no leader does not lead any more.
+        let leads = control.heard.reports_of(id).all(|report| report.replica != status.leader);
+        let leader = Leader { voters: &status.voters, behind: &status.behind };
+        (is_recent && leads && !self.shard.down.contains(&node)).then_some((node, leader))
     }
 
     /// Everything that is known here of a partition's replicas.
     pub(super) fn evidence(&self, id: PartitionId) -> Evidence {
         let down = self.shard.down.iter().copied().collect();
         let Some(control) = &self.control else { return Evidence { down, ..Evidence::default() } };
-        let heard = &control.heard;
-        let word = heard.leaders.get(&id);
-        let home = |leader: ReplicaId| {
-            let topic = control.catalog.topic_by_id(id.topic)?;
-            let placement = topic.partitions.get(usize::try_from(id.partition).ok()?)?;
-            placement.all().find(|(_, replica)| *replica == leader).map(|(node, _)| node)
-        };
-        let lately = |status: &&LeaderStatus| {
-            status.tick + STATUS_TICKS + 2 * ELECTION_TICKS as u64 >= self.shard.ticks
-        };
-        let reports: Vec<ReplicaReport> = heard.reports_of(id).cloned().collect();
-        // A leader that now reports to have no leader does not lead any more.
-        let leads = |status: &&LeaderStatus| reports.iter().all(|report| report.replica != status.leader);
-        let leader = word.filter(lately).filter(leads).and_then(|word| home(word.leader));
         Evidence {
-            leader: leader.filter(|node| !self.shard.down.contains(node)),
-            told: word.map(|word| (word.term, word.high_watermark)),
-            reports,
+            leader: self.live_leader(id).map(|(node, _)| node),
+            told: control.heard.leaders.get(&id).map(|status| (status.term, status.high_watermark)),
+            reports: control.heard.reports_of(id).cloned().collect(),
             down,
         }
     }
 }
 
 fn is_placed(catalog: &Catalog, id: PartitionId, seat: (NodeId, ReplicaId)) -> bool {
-    let topic = catalog.topic_by_id(id.topic);
-    let placement = topic.and_then(|topic| topic.partitions.get(usize::try_from(id.partition).ok()?));
-    placement.is_some_and(|placement| placement.all().any(|known| known == seat))
+    catalog.placement_of(id).is_some_and(|placement| placement.all().any(|known| known == seat))
 }
 
 fn report_to_peer(id: PartitionId, report: &ReplicaReport) -> peer::ReplicaReport {

@@ -1,5 +1,8 @@
 //! Counters of a shard's state machine, for the metrics. No decision depends on them.
 
+use std::sync::Arc;
+
+use caudal_broker_balancer::Status;
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::usage::{SharedBudget, Usage};
 
@@ -25,6 +28,8 @@ pub struct ShardStats {
     pub leaderless: u64,
     /// Partitions that this broker leads.
     pub led: Vec<Led>,
+    /// Only on the first shard of the controller.
+    pub balancer: Option<Arc<Status>>,
     /// Bytes of batches that are proposed but not committed.
     pub uncommitted_bytes: u64,
     /// Producers that are remembered, over all partitions.
@@ -63,6 +68,7 @@ impl Node {
     /// Computes the counters. This costs about as much as a tick.
     pub fn stats(&self) -> ShardStats {
         let mut stats = ShardStats {
+            balancer: self.balancer_status(),
             uncommitted_bytes: self.shard.uncommitted_bytes,
             elections: self.shard.elections.counts(),
             ..ShardStats::default()

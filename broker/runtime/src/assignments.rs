@@ -92,6 +92,7 @@ mod tests {
             born,
             successor: None,
             move_rate: None,
+            epoch: 0,
         };
         let (placement, config) = (Arc::new(placement), Arc::default());
         ShardMessage::Assign { partition: id(partition), placement, config, topic: "t".into() }

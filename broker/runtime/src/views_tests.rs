@@ -164,8 +164,13 @@ fn the_word_of_a_leader_is_kept_before_its_topic_is_known_and_goes_with_it() {
         ..PartitionStatus::default()
     };
     views.note_statuses(&[status(id, 7), status(id, 6)]);
-    let spec =
-        TopicSpec { id: id.topic, name: "t".into(), partitions: Vec::new(), values: TopicValues::new() };
+    let spec = TopicSpec {
+        id: id.topic,
+        name: "t".into(),
+        partitions: Vec::new(),
+        values: TopicValues::new(),
+        pinned: false,
+    };
     let mut catalog = Catalog::default();
     views.set_catalog(Arc::new(catalog.clone()));
     assert_eq!(views.status(id).map(|status| status.term), Some(7));

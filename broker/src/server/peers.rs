@@ -69,6 +69,7 @@ pub(super) fn identity(home: &Home, me: &Me, address: String, rack: Option<Strin
         address,
         peer_address: me.peer_address.clone(),
         rack,
+        name: None,
         level: me.level,
         node: home.node_id,
         control: home.control,
@@ -87,6 +88,7 @@ pub(super) fn introduction(me: &Me, grpc_address: String, rack: Option<&str>) ->
         rack: rack.unwrap_or_default().to_owned(),
         level: me.level,
         lost_control: 0,
+        name: String::new(),
     }
 }
 
@@ -141,7 +143,8 @@ impl ClusterQuestions {
         let Ok(uuid) = Uuid::from_slice(&join.node_uuid) else { return never("no identity was sent") };
         let rack = Some(join.rack).filter(|rack| !rack.is_empty());
         let (address, peer_address) = (join.grpc_address, join.peer_address);
-        let member = NewMember { uuid, address, peer_address, rack, level: join.level };
+        let name = Some(join.name).filter(|name| !name.is_empty());
+        let member = NewMember { uuid, address, peer_address, rack, name, level: join.level };
         let lost = ReplicaId(join.lost_control);
         let replaced = match lost {
             ReplicaId(0) => Ok(Reply::Done(Ok(()))),

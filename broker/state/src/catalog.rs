@@ -5,7 +5,8 @@
 //!
 //! * `plan.rs`: checks a request, and turns it into a command or an answer (`items.rs`: for several topics; `bounds.rs`:
 //!   limits);
-//! * `apply.rs`: applies a command (`cluster.rs`: brokers, and the placement of replicas);
+//! * `apply.rs`: applies a command (`cluster.rs`: brokers; `moves.rs`: the placement of replicas);
+//! * `balancer.rs`: plans and applies the requests and commands of the balancer;
 //! * `annotations.rs`: named values that are stored with topics;
 //! * `groups.rs`: the topic that holds consumer groups;
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
@@ -16,24 +17,28 @@
 //! * `snapshot.rs`: the catalog as bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 use uuid::Uuid;
 
 use super::access::Access;
+use super::balancing::BalancerSettings;
 use super::level::FIRST_LEVEL;
 use super::member::Member;
-use super::topic::Topic;
+use super::topic::{PartitionPlacement, Topic};
 
 mod annotations;
 mod apply;
+mod balancer;
 mod bounds;
 mod cluster;
 mod groups;
 mod items;
 mod leftovers;
 mod levels;
+mod moves;
 mod plan;
 mod rebuild;
 mod recover;
@@ -62,6 +67,9 @@ pub struct Catalog {
     by_id: Arc<BTreeMap<TopicId, Arc<Topic>>>,
     deleted: Arc<BTreeSet<TopicId>>,
     members: Arc<BTreeMap<NodeId, Member>>,
+    /// Brokers that left because they were replaced. A script may still ask for their removal.
+    retired: Arc<BTreeSet<NodeId>>,
+    balancer: BalancerSettings,
     /// The number of partitions and of replicas, over all topics.
     partitions: u64,
     replicas: u64,
@@ -93,15 +101,16 @@ pub enum Delta {
     Registered(Member),
     /// A broker was removed.
     Forgotten(NodeId),
-    /// The placement of a partition's replicas has changed.
+    /// The placement of partitions has changed.
     Moved {
         /// The topic after the change.
         topic: Arc<Topic>,
         /// The topic before the change.
         before: Arc<Topic>,
-        /// The partition.
-        partition: i32,
+        partitions: Vec<i32>,
     },
+    /// The balancer's settings or pins have changed.
+    Balancer,
     /// The cluster uses this level from now on.
     LevelInUse(u32),
     /// Users or rules have changed.
@@ -117,6 +126,8 @@ impl Default for Catalog {
             by_id: Arc::default(),
             deleted: Arc::default(),
             members: Arc::default(),
+            retired: Arc::default(),
+            balancer: BalancerSettings::default(),
             partitions: 0,
             replicas: 0,
             annotation_bytes: 0,
@@ -158,6 +169,23 @@ impl Catalog {
     /// All topics by name, including internal ones.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
         self.by_name.values()
+    }
+
+    /// The placements of all partitions from `first` on, by id, except that of the control partition.
+    pub fn placements_from(
+        &self,
+        first: Option<PartitionId>,
+    ) -> impl Iterator<Item = (PartitionId, &PartitionPlacement)> {
+        let start = first.map_or(Bound::Unbounded, |first| Bound::Included(first.topic));
+        let topics = self.by_id.range((start, Bound::Unbounded)).filter(|(_, topic)| !topic.is_control());
+        topics.flat_map(move |(id, topic)| {
+            let skipped = first.filter(|first| first.topic == *id).map_or(0, |first| first.partition);
+            topic.placements().skip(skipped as usize)
+        })
+    }
+
+    pub fn placement_of(&self, id: PartitionId) -> Option<&PartitionPlacement> {
+        self.topic_by_id(id.topic)?.partitions.get(usize::try_from(id.partition).ok()?)
     }
 
     /// The number of partitions, over all topics.

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
 use super::access::AccessChange;
+use super::balancing::BalancerCommand;
 use super::catalog::AnnotationChange;
 use super::level::{
-    ANNOTATIONS_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL, LEVEL,
-    MOVE_RATE_LEVEL,
+    ANNOTATIONS_LEVEL, BALANCER_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL,
+    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
 };
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
@@ -55,6 +56,8 @@ pub enum Command {
     },
     /// Ends a move: the partition's voters are the target replicas. Has no effect if the target has changed.
     FinishMove { partition: PartitionId, replicas: Vec<ReplicaId> },
+    /// Changes placements, or how the controller chooses them.
+    Balancer(BalancerCommand),
     /// Cancels a move.
     CancelMove { partition: PartitionId },
     /// Makes a broker give up its leaderships, or allows it to lead again.
@@ -84,6 +87,8 @@ pub struct TopicSpec {
     pub name: String,
     /// The placement of its partitions.
     pub partitions: NewPartitions,
+    /// Whether balancing leaves them there.
+    pub pinned: bool,
     pub values: Values,
 }
 
@@ -105,6 +110,8 @@ pub struct Growth {
     pub name: String,
     /// The placement of the new partitions.
     pub partitions: NewPartitions,
+    /// Whether balancing leaves them there.
+    pub pinned: bool,
     /// Adds them only if the topic has this many before.
     pub from: Option<i32>,
 }
@@ -131,7 +138,9 @@ pub enum CommandError {
 impl TopicSpec {
     /// The lowest level that supports all of it.
     pub fn level(&self) -> u32 {
-        level_of(self.values.iter()).max(topic_config::sizes_level(|key| self.values.get(key)))
+        level_of(self.values.iter())
+            .max(topic_config::sizes_level(|key| self.values.get(key)))
+            .max(if self.pinned { BALANCER_LEVEL } else { FIRST_LEVEL })
     }
 }
 
@@ -162,6 +171,7 @@ impl Command {
             Command::Replace { partition, .. } if *partition == PartitionId::CONTROL => {
                 CONTROL_REPLACED_LEVEL
             }
+            Command::Balancer(_) | Command::AddPartitions(Growth { pinned: true, .. }) => BALANCER_LEVEL,
             // An older release would ignore the condition.
             Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
             Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,

@@ -51,6 +51,9 @@ pub(super) const BUDGETS_LEVEL: u32 = 4;
 /// From this level on, the sequence numbers of a new Kinesis stream identify that stream.
 pub const KINESIS_EPOCHS_LEVEL: u32 = 4;
 
+/// From this level on, placements have epochs and pins, moves can be retargeted, and new brokers replace their predecessors.
+pub const BALANCER_LEVEL: u32 = 4;
+
 /// From this level on, a new cluster starts at the newest level that all its founders support.
 pub(super) const FOUNDING_LEVEL: u32 = 4;
 

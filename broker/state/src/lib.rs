@@ -26,6 +26,7 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod access;
+mod balancing;
 mod budgets;
 mod catalog;
 mod command;
@@ -48,6 +49,9 @@ pub use access::{
     AUDIT_TOPIC, Access, AccessChange, AccessChanged, Credential, Decision, EVERY, KeyKind, NewCredential,
     Password, Quota, Rule, Rules, SaltKey, SubjectKind, User, UserChange, UserKey,
 };
+pub use balancing::{
+    BalancerChange, BalancerCommand, BalancerMode, BalancerRequest, BalancerSettings, MoveReason, Pin, Target,
+};
 pub use budgets::Budgets;
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
@@ -62,7 +66,7 @@ pub use groups::{
     ResolvedTopic, Subscription, SubscriptionField, TopicShape,
 };
 pub use level::{
-    ACCESS_LEVEL, ANNOTATIONS_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL,
+    ACCESS_LEVEL, ANNOTATIONS_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, GROWTH_CHECKED_LEVEL,
     KINESIS_EPOCHS_LEVEL, LARGE_BATCHES_LEVEL, LEVEL, MOVE_RATE_LEVEL, PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL,
     TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
 };

@@ -14,6 +14,18 @@ pub const REPLICAS_PER_BROKER_MAX: u64 = 20_000;
 /// The lowest rate limit of a move, in bytes per second. At this rate, a batch of the default maximum size takes four minutes.
 pub const MOVE_RATE_MIN: u64 = 4096;
 
+/// Bytes per second that balancing copies to one broker.
+pub const BALANCING_RATE_DEFAULT: u64 = 50 << 20;
+
+/// The valid values of that rate: the lowest is that of `caudal cluster rebalance`.
+pub const BALANCING_RATES: std::ops::RangeInclusive<u64> = 16 * MOVE_RATE_MIN..=1 << 40;
+
+/// How long a broker is down before it counts as dead: longer than a reboot.
+pub const DEAD_AFTER_MS_DEFAULT: u64 = 15 * 60_000;
+
+/// The valid values of that time: from longer than an election to a year.
+pub const DEAD_AFTER_MS: std::ops::RangeInclusive<u64> = 5_000..=365 * 86_400_000;
+
 /// The smallest segment a topic may have: Kafka's.
 pub const SEGMENT_BYTES_MIN: u64 = 1024 * 1024;
 

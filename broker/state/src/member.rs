@@ -16,6 +16,8 @@ pub struct Member {
     pub peer_address: String,
     /// The rack of its machine.
     pub rack: Option<String>,
+    /// `node.name`.
+    pub name: Option<String>,
     /// The newest command level that it supports.
     pub level: u32,
     /// Its replica of the control partition.
@@ -24,24 +26,24 @@ pub struct Member {
     pub draining: bool,
     /// Whether it is being removed: its replicas move to others first.
     pub removing: bool,
+    /// The new broker that registered with its peer address or name, and takes over its replicas.
+    pub replaced_by: Option<NodeId>,
 }
 
 impl Member {
     /// Whether it can get new replicas.
     pub fn takes_replicas(&self) -> bool {
-        !self.draining && !self.removing
+        !self.draining && !self.is_leaving()
+    }
+
+    /// Whether it stops being a member once it has no replicas.
+    pub fn is_leaving(&self) -> bool {
+        self.removing || self.replaced_by.is_some()
     }
 
     /// Whether its address and level are known. A founder announces them a moment after the cluster is created.
     pub fn has_announced(&self) -> bool {
         !self.address.is_empty()
-    }
-
-    /// Whether the entry has everything that the broker reports.
-    pub fn is(&self, said: &NewMember) -> bool {
-        let NewMember { uuid, address, peer_address, rack, level } = said;
-        (&self.uuid, &self.address, &self.peer_address, &self.rack, &self.level)
-            == (uuid, address, peer_address, rack, level)
     }
 }
 
@@ -56,6 +58,8 @@ pub struct NewMember {
     pub peer_address: String,
     /// The rack of its machine.
     pub rack: Option<String>,
+    /// `node.name`.
+    pub name: Option<String>,
     /// The newest command level that it supports.
     pub level: u32,
 }

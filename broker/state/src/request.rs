@@ -6,6 +6,7 @@ use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 
 use super::access::{AccessChange, AccessChanged};
+use super::balancing::BalancerRequest;
 use super::catalog::{Annotated, AnnotationChange};
 use super::command::{Command, NewPartitions};
 use super::member::NewMember;
@@ -74,6 +75,8 @@ pub enum Request {
     },
     /// Changes users or rules.
     Access(Box<AccessChange>),
+    /// Changes placements, or how the controller chooses them.
+    Balancer(BalancerRequest),
     /// Cancels the move of a partition.
     CancelMove { topic: String, partition: i32 },
     /// Makes a broker give up its leaderships, or allows it to lead again.
@@ -95,6 +98,7 @@ impl Request {
             Request::CreateTopics { .. }
             | Request::AddPartitions { .. }
             | Request::InitProducer { .. }
+            | Request::Balancer(BalancerRequest::Reassign { .. })
             | Request::MovePartition { .. } => true,
             Request::DeleteTopics { .. }
             | Request::AlterTopics { .. }
@@ -102,6 +106,7 @@ impl Request {
             | Request::RegisterNode(_)
             | Request::ReplaceControl { .. }
             | Request::Access(_)
+            | Request::Balancer(_)
             | Request::CancelMove { .. }
             | Request::Drain { .. }
             | Request::RemoveNode { .. }

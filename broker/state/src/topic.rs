@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
+use super::balancing::{MoveReason, Pin};
 use super::catalog::Annotations;
 use super::recovery::SuccessorReplica;
 use super::topic_config::{ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KEYS, TopicConfig, Values};
@@ -35,7 +36,14 @@ pub struct PartitionPlacement {
     pub moving: Option<Vec<(NodeId, ReplicaId)>>,
     /// The rate limit of the move, in bytes per second.
     pub move_rate: Option<u64>,
-    /// The target of a cancelled move: these replicas may vote, and are needed until the cancellation is complete.
+    /// Why it moves.
+    pub reason: MoveReason,
+    /// Rises with every change of the replicas or the target, from format level 4 on.
+    pub epoch: u64,
+    pub pin: Pin,
+    /// What is pinned when the move ends, unless it is cancelled.
+    pub pending_pin: Pin,
+    /// The abandoned targets of the move: these replicas may vote, and are needed until it ends.
     pub cancelled: Vec<(NodeId, ReplicaId)>,
     /// Whether its replicas have changed since it was created: then it has a log, and a new replica gets it from the others.
     pub moved: bool,
@@ -50,6 +58,10 @@ impl PartitionPlacement {
             replicas,
             moving: None,
             move_rate: None,
+            reason: MoveReason::Manual,
+            epoch: 0,
+            pin: Pin::Nothing,
+            pending_pin: Pin::Nothing,
             cancelled: Vec::new(),
             moved: false,
             successor: None,
@@ -66,6 +78,11 @@ impl PartitionPlacement {
         let new = self.moving.iter().flatten().chain(&self.cancelled);
         let new = new.filter(|other| !self.replicas.contains(other));
         self.replicas.iter().chain(new).copied()
+    }
+
+    /// The current, future or cancelled replica on a broker.
+    pub fn replica_on(&self, node: NodeId) -> Option<ReplicaId> {
+        self.all().find(|(home, _)| *home == node).map(|(_, replica)| replica)
     }
 }
 

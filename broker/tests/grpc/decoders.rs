@@ -80,9 +80,16 @@ fn commands() -> Vec<Command> {
         peer_address: format!("b:{number}"),
         rack: None,
         level: 1,
+        name: None,
     };
     let partitions = vec![vec![NodeId(1), NodeId(2)], vec![NodeId(2)]];
-    let topic = TopicSpec { id: TOPIC, name: "orders".to_owned(), partitions, values: Default::default() };
+    let topic = TopicSpec {
+        id: TOPIC,
+        name: "orders".to_owned(),
+        partitions,
+        values: Default::default(),
+        pinned: false,
+    };
     vec![
         Command::Found { members: vec![member(1), member(2)] },
         Command::CreateTopics { topics: vec![topic], if_not_exists: false },

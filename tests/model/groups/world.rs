@@ -111,6 +111,7 @@ impl World {
             peer_address: String::new(),
             rack: None,
             level: 1,
+            name: None,
         };
         let mut catalog = Catalog::default();
         catalog.apply(Command::Found { members: vec![member] });
@@ -295,6 +296,7 @@ impl World {
             name,
             partitions: vec![vec![NodeId(1)]; partitions],
             values: TopicValues::default(),
+            pinned: false,
         };
         self.catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
     }
@@ -308,7 +310,13 @@ impl World {
     fn grow(&mut self, at: u8) {
         if let Some((name, id)) = self.topic(at) {
             let partitions = vec![vec![NodeId(1)]];
-            self.catalog.apply(Command::AddPartitions(Growth { id, name, partitions, from: None }));
+            self.catalog.apply(Command::AddPartitions(Growth {
+                id,
+                name,
+                partitions,
+                from: None,
+                pinned: false,
+            }));
         }
     }
 

@@ -245,10 +245,11 @@ mod tests {
         let mut catalog = Catalog::default();
         let id = caudal_broker_base::ids::TopicId(uuid::Uuid::from_u128(7));
         let partitions = vec![vec![caudal_broker_base::ids::NodeId(1)]; 2];
-        let spec = TopicSpec { id, name: "t".into(), partitions, values: TopicValues::default() };
+        let spec =
+            TopicSpec { id, name: "t".into(), partitions, values: TopicValues::default(), pinned: false };
         let (uuid, address) = (uuid::Uuid::from_u128(1), String::new());
         let peer_address = address.clone();
-        let member = NewMember { uuid, address, peer_address, rack: None, level: FIRST_LEVEL };
+        let member = NewMember { uuid, address, peer_address, rack: None, level: FIRST_LEVEL, name: None };
         catalog.apply(Command::Found { members: vec![member] });
         catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
         assert!(catalog.topic("t").is_some());

@@ -199,8 +199,13 @@ mod tests {
         view.close();
         assert!(matches!(serves(&views, &view, &view.state()), Err(Refusal::UnknownTopicId { .. })));
         let partitions = Vec::new();
-        let topics =
-            vec![TopicSpec { id: ID.topic, name: "t".into(), partitions, values: Default::default() }];
+        let topics = vec![TopicSpec {
+            id: ID.topic,
+            name: "t".into(),
+            partitions,
+            values: Default::default(),
+            pinned: false,
+        }];
         catalog.apply(Command::CreateTopics { topics, if_not_exists: false });
         views.set_catalog(Arc::new(catalog));
         assert!(matches!(serves(&views, &view, &view.state()), Err(Refusal::NotLeader { .. })));

@@ -66,6 +66,8 @@ pub(super) fn to_peer(partition: PartitionId, message: Message) -> Option<peer::
         slow: false,
         committed: 0,
         lacks_room: false,
+        placement_epoch: 0,
+        usage: None,
         guarded: false,
         marked: None,
         paced: false,

@@ -16,7 +16,8 @@ fn fenced(sets: Vec<Vec<GroupRequest>>) -> Vec<Ticket> {
         ..Coordinator::new(PartitionId::CONTROL, Replicated::default())
     };
     let (uuid, address) = (Uuid::from_u128(1), String::new());
-    let member = NewMember { uuid, address: address.clone(), peer_address: address, rack: None, level: 1 };
+    let member =
+        NewMember { uuid, address: address.clone(), peer_address: address, rack: None, level: 1, name: None };
     let mut catalog = Catalog::default();
     catalog.apply(Command::Found { members: vec![member] });
     let context = GroupsContext { topics: &catalog, now_ms: 0 };

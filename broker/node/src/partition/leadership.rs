@@ -275,7 +275,8 @@ impl LeaderView<'_> {
             // No replica may join before the entry that skips the lost offsets is written.
             return Step::Stay;
         }
-        if let Some(change) = self.change() {
+        // A restarted broker replays old targets, whose replicas may have been deleted since.
+        if let Some(change) = self.change().filter(|_| shard.is_caught_up) {
             // This comes first even if the replica should not lead: perhaps no other one can take over before the change.
             return Step::Change(change);
         }
@@ -298,13 +299,11 @@ impl LeaderView<'_> {
         {
             return Step::HandOver(next);
         }
-        if let Some(next) = self.preferred()
-            && may_balance
-            && (self.is_outsider() || shard.ticks - since >= BALANCE_TICKS)
-        {
-            return Step::Balance(next);
+        match self.preferred() {
+            Some(next) if self.is_outsider() => Step::HandOver(next),
+            Some(next) if may_balance && shard.ticks - since >= BALANCE_TICKS => Step::Balance(next),
+            _ => Step::Stay,
         }
-        Step::Stay
     }
 
     fn node_of(&self, replica: ReplicaId) -> NodeId {

@@ -55,6 +55,7 @@ impl Partition {
         live.catch_up(idle_timer, placement, shard);
         if home.is_some() {
             live.note_sender(sender, Index(message.voters_index), message.slow, !message.lacks_room);
+            live.voter_changes.note_epoch(&live.replica, sender, Term(message.term), message.placement_epoch);
         }
         if let Some(snapshot) = &message.snapshot {
             // Raft continues with the first snapshot that it accepts, and the rest of another one would not fit. If this
@@ -125,6 +126,7 @@ impl Partition {
         }
         live.catch_up(idle_timer, placement, shard);
         live.note_sender(sender, Index(heartbeat.voters_index), heartbeat.slow, !heartbeat.lacks_room);
+        live.voter_changes.note_epoch(&live.replica, sender, Term(heartbeat.term), heartbeat.placement_epoch);
         live.replica.hear(heartbeat);
         let (term, commit) = (Term(heartbeat.term), Index(heartbeat.committed));
         live.note_cleaning(sender, term, heartbeat.cleaning.as_deref());
@@ -166,6 +168,7 @@ impl Partition {
             if live.replica.is_ready_leader() {
                 message.committed = live.replica.commit().0;
             }
+            message.placement_epoch = self.placement.epoch;
             message.slow = shard.disk.is_slow();
             message.cleaning = live.cleaning_fields();
             message.lacks_room = live.full_disks.is_full(live.replica.id());
@@ -198,8 +201,16 @@ impl OpenReplica {
         for heartbeat in self.replica.heartbeats() {
             if let Some(to) = placement.nodes.get(&ReplicaId(heartbeat.to)) {
                 let cleaning = cleaning.clone();
-                let heartbeat =
-                    Beat { voters_index, committed, slow, lacks_room, rest_ticks, cleaning, ..heartbeat };
+                let heartbeat = Beat {
+                    voters_index,
+                    placement_epoch: placement.epoch,
+                    committed,
+                    slow,
+                    lacks_room,
+                    rest_ticks,
+                    cleaning,
+                    ..heartbeat
+                };
                 shard.heartbeats.entry(*to).or_default().push(heartbeat);
             }
         }

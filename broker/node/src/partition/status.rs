@@ -204,7 +204,9 @@ impl OpenReplica {
             voters: Some(voters_to_peer(self.replica.voters())),
             behind: behind.map(|follower| follower.replica.0).collect(),
             high_watermark: self.high_watermark.offset().0,
-            settled: self.voter_changes.are_settled(&self.replica),
+            settled: self.voter_changes.are_settled(&self.replica)
+                && self.voter_changes.all_have_epoch(&self.replica, placement.epoch),
+            placement_epoch: placement.epoch,
             replicas: placement.nodes.keys().map(|replica| replica.0).collect(),
             wanted: placement.voters.iter().map(|replica| replica.0).collect(),
             level: self.coordinator.as_ref().map_or(0, |coordinator| coordinator.wanted_level()),

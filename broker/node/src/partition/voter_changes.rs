@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_broker_base::ids::{Index, ReplicaId};
+use caudal_broker_base::ids::{Index, ReplicaId, Term};
 
 use crate::consensus::Replica;
 
@@ -15,11 +15,13 @@ pub(super) struct VoterChanges {
     kept: Index,
     /// For each other replica, the index up to which it has stored the current voters, as it reports.
     kept_by: BTreeMap<ReplicaId, Index>,
+    /// The placement epoch that each other replica has reported; none for epoch 0.
+    epochs: BTreeMap<ReplicaId, u64>,
 }
 
 impl VoterChanges {
     pub(super) fn new(applied: Index) -> VoterChanges {
-        VoterChanges { applied, kept: applied, kept_by: BTreeMap::new() }
+        VoterChanges { applied, kept: applied, kept_by: BTreeMap::new(), epochs: BTreeMap::new() }
     }
 
     pub(super) fn applied(&self) -> Index {
@@ -49,6 +51,19 @@ impl VoterChanges {
     pub(super) fn kept_up_to(&self, replica: &Replica) -> Index {
         let all_kept = self.kept >= self.applied;
         if all_kept { replica.applied().max(self.kept) } else { self.kept }
+    }
+
+    /// A sender with a later term may have led in it, and acted on an earlier placement.
+    pub(super) fn note_epoch(&mut self, replica: &Replica, sender: ReplicaId, term: Term, epoch: u64) {
+        if epoch > 0 && term == replica.term() {
+            self.epochs.insert(sender, epoch);
+        }
+    }
+
+    /// Whether every voter has this placement, so that no later leader works towards an earlier target.
+    pub(super) fn all_have_epoch(&self, replica: &Replica, epoch: u64) -> bool {
+        let has = |id: ReplicaId| id == replica.id() || self.epochs.get(&id).copied().unwrap_or(0) >= epoch;
+        replica.voters().voters.iter().all(|id| has(ReplicaId(*id)))
     }
 
     /// Whether no change is in progress, and every voter has stored the last one. Until then an election may need the previous

@@ -7,6 +7,7 @@ use caudal_broker_base::refusal::Refusal;
 
 use super::bounds::{ReplicaLimit, check_growth, check_room};
 use super::{Catalog, Delta};
+use crate::balancing::Pin;
 use crate::command::{Alteration, Command, Growth, TopicSpec};
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
@@ -47,12 +48,13 @@ impl Catalog {
                 Err(refusal) => Reply::Done(Err(refusal)),
             },
             Command::StartMove { partition, to, rate } => {
-                Reply::Done(self.start_move(partition, &to, rate, &mut deltas))
+                Reply::Done(self.start_move(partition, to, rate, &mut deltas))
             }
             Command::FinishMove { partition, replicas } => {
                 self.finish_move(partition, &replicas, &mut deltas);
                 Reply::Done(Ok(()))
             }
+            Command::Balancer(command) => Reply::Done(self.apply_balancer(command, &mut deltas)),
             Command::CancelMove { partition } => Reply::Done(self.cancel_move(partition, &mut deltas)),
             Command::Drain { node, on } => Reply::Done(self.drain(node, on, &mut deltas)),
             Command::RemoveNode { node } => Reply::Done(self.remove_node(node, &mut deltas)),
@@ -106,7 +108,7 @@ impl Catalog {
         let topic = Arc::new(Topic {
             id: spec.id,
             name: spec.name.into(),
-            partitions: self.number(spec.partitions),
+            partitions: self.number(spec.partitions, spec.pinned),
             config,
             values: spec.values,
             internal,
@@ -154,7 +156,7 @@ impl Catalog {
         self.check_room(&growth.partitions)?;
         self.check_nodes(&growth.partitions)?;
         let mut grown = Topic::clone(&topic);
-        grown.partitions.extend(self.number(growth.partitions));
+        grown.partitions.extend(self.number(growth.partitions, growth.pinned));
         let grown = Arc::new(grown);
         self.put(Arc::clone(&grown));
         let count = grown.partition_count();
@@ -185,9 +187,11 @@ impl Catalog {
     }
 
     /// Gives each replica an id.
-    fn number(&mut self, partitions: Vec<Vec<NodeId>>) -> Vec<PartitionPlacement> {
+    fn number(&mut self, partitions: Vec<Vec<NodeId>>, pinned: bool) -> Vec<PartitionPlacement> {
+        let pin = if pinned { Pin::Replicas } else { Pin::Nothing };
         let mut placed = |nodes: Vec<NodeId>| {
-            PartitionPlacement::new(nodes.into_iter().map(|node| (node, self.new_replica())).collect())
+            let replicas = nodes.into_iter().map(|node| (node, self.new_replica())).collect();
+            PartitionPlacement { pin, ..PartitionPlacement::new(replicas) }
         };
         partitions.into_iter().map(&mut placed).collect()
     }

@@ -53,7 +53,7 @@ pub(super) struct Room<'a> {
 impl Catalog {
     /// The brokers that can get new replicas; `answers` tells which are up.
     pub fn takers(&self, answers: impl Fn(NodeId) -> bool) -> Takers {
-        let staying = self.members.values().filter(|member| !member.removing);
+        let staying = self.members.values().filter(|member| !member.is_leaving());
         let (up, spare): (Vec<_>, Vec<_>) =
             staying.partition(|member| member.takes_replicas() && answers(member.id));
         let ids = |members: Vec<&Member>| members.iter().map(|member| member.id).collect();

@@ -1,12 +1,11 @@
-//! Adds and removes brokers, and moves replicas between them.
+//! Adds, replaces and removes brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, ReplicaId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 
-use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta, FIRST_CONTROL_REPLICA};
 use crate::member::{Member, NewMember};
 use crate::placement::{Rack, Site};
@@ -30,7 +29,7 @@ impl Catalog {
     /// Adds a broker, or updates its entry.
     pub(super) fn register(&mut self, said: NewMember, deltas: &mut Vec<Delta>) -> Registered {
         let known = self.member_by_uuid(said.uuid);
-        if let Some(known) = known.filter(|known| known.is(&said)) {
+        if let Some(known) = known.filter(|_| !self.is_outdated(&said)) {
             return Registered { node: known.id, replica: known.control };
         }
         let (id, control) = match known {
@@ -39,17 +38,66 @@ impl Catalog {
         };
         let (draining, removing) = known.map_or((false, false), |known| (known.draining, known.removing));
         let is_first_announcement = known.is_some_and(|known| !known.has_announced());
-        let NewMember { uuid, address, peer_address, rack, level } = said;
-        let member = Member { id, uuid, address, peer_address, rack, level, control, draining, removing };
+        let replaced_by = known.and_then(|known| known.replaced_by);
+        let NewMember { uuid, address, peer_address, rack, name, level } = said;
+        // An older release ignores the name.
+        let name = name.filter(|_| self.has_balancer());
+        let member = Member {
+            id,
+            uuid,
+            address,
+            peer_address,
+            rack,
+            name,
+            level,
+            control,
+            draining,
+            removing,
+            replaced_by,
+        };
         if id == self.next_node {
             self.next_node = NodeId(id.0 + 1);
             self.next_replica = ReplicaId(control.0 + 1);
+            self.replace_predecessors(&member, deltas);
         }
         self.put_member(member, deltas);
         if is_first_announcement {
             self.founder_announced(deltas);
         }
         Registered { node: id, replica: control }
+    }
+
+    /// Whether the broker is a member, and its entry differs from what it reports.
+    pub fn is_outdated(&self, said: &NewMember) -> bool {
+        let NewMember { uuid, address, peer_address, rack, name, level } = said;
+        self.member_by_uuid(*uuid).is_some_and(|it| {
+            (&it.address, &it.peer_address, &it.rack, &it.level) != (address, peer_address, rack, level)
+                || (self.has_balancer() && it.name != *name)
+        })
+    }
+
+    /// Links the other members with this one's peer address or name to it.
+    fn replace_predecessors(&mut self, successor: &Member, deltas: &mut Vec<Delta>) {
+        let is_predecessor = |other: &&Member| {
+            let same_address = !other.peer_address.is_empty() && other.peer_address == successor.peer_address;
+            let same_name = other.name.is_some() && other.name == successor.name;
+            self.has_balancer() && other.id != successor.id && (same_address || same_name)
+        };
+        for predecessor in self.members().filter(is_predecessor).cloned().collect::<Vec<_>>() {
+            self.put_member(Member { replaced_by: Some(successor.id), ..predecessor }, deltas);
+        }
+    }
+
+    /// Ends the replacement of a broker that has returned. It then replaces those that had its address, which cannot be running.
+    pub(super) fn reinstate(&mut self, node: NodeId, deltas: &mut Vec<Delta>) {
+        let Some(member) = self.member(node).filter(|it| it.replaced_by.is_some()).cloned() else { return };
+        self.replace_predecessors(&Member { name: None, ..member.clone() }, deltas);
+        self.put_member(Member { replaced_by: None, ..member }, deltas);
+    }
+
+    /// Whether the broker has left the cluster because another one replaced it.
+    pub fn is_retired(&self, node: NodeId) -> bool {
+        self.retired.contains(&node)
     }
 
     /// Gives a broker a new replica of the control partition in place of a lost one.
@@ -88,55 +136,6 @@ impl Catalog {
         replica
     }
 
-    /// Begins to move a partition's replicas to other brokers: those that stay keep their ids.
-    pub(super) fn start_move(
-        &mut self,
-        id: PartitionId,
-        to: &[NodeId],
-        move_rate: Option<u64>,
-        deltas: &mut Vec<Delta>,
-    ) -> Result<(), Refusal> {
-        let placement = self.placement(id)?;
-        if placement.moving.is_some() {
-            return Err(Refusal::MoveUnderWay { partition: id.to_string() });
-        }
-        self.check_targets(&placement.replicas, to)?;
-        let mut target = Vec::with_capacity(to.len());
-        for node in to {
-            let stays = placement.replicas.iter().find(|(home, _)| home == node).copied();
-            target.push(stays.unwrap_or_else(|| (*node, self.new_replica())));
-        }
-        self.place(id, PartitionPlacement { moving: Some(target), move_rate, ..placement }, deltas);
-        Ok(())
-    }
-
-    /// Ends a move, or a cancelled move: the leader has made the target replicas its voters.
-    pub(super) fn finish_move(&mut self, id: PartitionId, replicas: &[ReplicaId], deltas: &mut Vec<Delta>) {
-        let Ok(PartitionPlacement { moving: Some(target), .. }) = self.placement(id) else { return };
-        let same =
-            target.len() == replicas.len() && target.iter().all(|(_, replica)| replicas.contains(replica));
-        // The target may have changed since the leader sent its status.
-        if same {
-            self.place(id, PartitionPlacement { moved: true, ..PartitionPlacement::new(target) }, deltas);
-        }
-    }
-
-    /// Cancels a move: the new target is the previous placement, and the leader undoes its changes. Until then the replicas of
-    /// the cancelled move remain, because they may be the only voters by now. Cancelling again has no effect.
-    pub(super) fn cancel_move(&mut self, id: PartitionId, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
-        let placement = self.placement(id)?;
-        let Some(target) = placement.moving.clone() else {
-            return Err(Refusal::NoMove { partition: id.to_string() });
-        };
-        if target != placement.replicas {
-            let before = Some(placement.replicas.clone());
-            let undone =
-                PartitionPlacement { moving: before, move_rate: None, cancelled: target, ..placement };
-            self.place(id, undone, deltas);
-        }
-        Ok(())
-    }
-
     pub(super) fn drain(&mut self, node: NodeId, on: bool, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
         let member = self.known_member(node)?;
         if member.draining != on {
@@ -146,19 +145,28 @@ impl Catalog {
     }
 
     pub(super) fn remove_node(&mut self, node: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
-        let member = self.known_member(node)?;
-        self.check_removal(node)?;
-        if !member.removing {
+        self.check_removal(node, self.has_balancer())?;
+        if let Some(member) = self.member(node).filter(|member| !member.removing).cloned() {
             self.put_member(Member { removing: true, ..member }, deltas);
+        }
+        Ok(())
+    }
+
+    pub(super) fn cancel_removal(&mut self, node: NodeId, deltas: &mut Vec<Delta>) -> Result<(), Refusal> {
+        let member = self.known_member(node)?;
+        if member.removing {
+            self.put_member(Member { removing: false, ..member }, deltas);
         }
         Ok(())
     }
 
     /// Removes a broker without replicas; its number is never used again.
     pub(super) fn forget(&mut self, node: NodeId, deltas: &mut Vec<Delta>) {
-        let gone = self.members.get(&node).is_some_and(|member| member.removing) && !self.has_replicas(node);
+        let gone = self.members.get(&node).is_some_and(Member::is_leaving) && !self.has_replicas(node);
         if gone {
-            Arc::make_mut(&mut self.members).remove(&node);
+            if Arc::make_mut(&mut self.members).remove(&node).is_some_and(|it| it.replaced_by.is_some()) {
+                Arc::make_mut(&mut self.retired).insert(node);
+            }
             self.put(Arc::new(self.control_topic()));
             deltas.push(Delta::Forgotten(node));
         }
@@ -172,10 +180,15 @@ impl Catalog {
             .any(|placement| placement.all().any(|(home, _)| home == node))
     }
 
-    /// Checks that a broker can be removed: the others must have room for its replicas.
-    pub(super) fn check_removal(&self, node: NodeId) -> Result<(), Refusal> {
+    /// Checks that a broker can be removed: the others must have room for its replicas. Removals `may_overlap` from format level 4 on.
+    pub fn check_removal(&self, node: NodeId, may_overlap: bool) -> Result<(), Refusal> {
+        if self.is_retired(node) || (self.known_member(node)?.is_leaving() && may_overlap) {
+            return Ok(());
+        }
         let refuse = |why: String| Err(Refusal::CannotRemove { node, why });
-        if let Some(other) = self.members.values().find(|member| member.removing && member.id != node) {
+        if let Some(other) =
+            self.members.values().find(|member| !may_overlap && member.removing && member.id != node)
+        {
             return refuse(format!("node {} is being removed: wait for the removal to finish", other.id));
         }
         let left =
@@ -198,42 +211,22 @@ impl Catalog {
         }
     }
 
-    /// Checks the brokers that a client has chosen for new partitions, each with this many replicas.
-    pub(super) fn check_chosen(&self, chosen: &[Vec<NodeId>], replicas: usize) -> Result<(), Refusal> {
-        for to in chosen {
-            self.check_targets(&[], to)?;
-            if to.len() != replicas {
-                let why = format!(
-                    "all partitions must have the same number of replicas, but one has {} and others have \
-                     {replicas}",
-                    to.len()
-                );
-                return Err(Refusal::InvalidArgument { field: "to".into(), why });
-            }
+    /// The brokers that are down, and for which a removal would wait forever below format level 4. Moves cannot be retargeted
+    /// there, and only one broker can be removed at a time.
+    pub fn removal_blockers(&self, node: NodeId, is_down: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
+        if self.has_balancer() {
+            return BTreeSet::new();
         }
-        Ok(())
-    }
-
-    /// Checks the brokers that one partition should move to; `there` are its current replicas. A replica on a draining broker
-    /// may stay.
-    pub(super) fn check_targets(&self, there: &[(NodeId, ReplicaId)], to: &[NodeId]) -> Result<(), Refusal> {
-        let refuse = |why: String| Err(Refusal::InvalidArgument { field: "to".into(), why });
-        if !REPLICA_COUNTS.iter().any(|count| *count as usize == to.len()) {
-            return refuse(format!("invalid replication factor {}: it must be 1, 3 or 5", to.len()));
-        }
-        for (at, node) in to.iter().enumerate() {
-            if to[..at].contains(node) {
-                return refuse(format!("node {node} is listed twice"));
-            }
-            let member = self.known_member(*node)?;
-            let stays = there.iter().any(|(home, _)| home == node);
-            if member.removing || (member.draining && !stays) {
-                return refuse(format!(
-                    "node {node} is draining or being removed, and accepts no new replicas"
-                ));
-            }
-        }
-        Ok(())
+        let leaving: BTreeSet<NodeId> =
+            self.members().filter(|it| it.removing || it.id == node).map(|it| it.id).collect();
+        let stuck = self.placements_from(None).filter(|(_, it)| {
+            // The reconciler cancels any other move.
+            let cannot_return = it.successor.is_some() || it.replicas.iter().any(|(home, _)| is_down(*home));
+            cannot_return && it.all().any(|(home, _)| leaving.contains(&home))
+        });
+        let targets = stuck.flat_map(|(_, it)| it.moving.iter().flatten().map(|(home, _)| *home));
+        let overlapping = leaving.iter().copied().filter(|_| leaving.len() > 1);
+        targets.chain(overlapping).filter(|node| is_down(*node)).collect()
     }
 
     pub(super) fn known_member(&self, node: NodeId) -> Result<Member, Refusal> {
@@ -242,94 +235,6 @@ impl Catalog {
             Refusal::UnknownNode { node, known }
         };
         self.members.get(&node).cloned().ok_or_else(unknown)
-    }
-
-    /// The placement of a partition that may be moved.
-    pub(super) fn placement(&self, id: PartitionId) -> Result<PartitionPlacement, Refusal> {
-        let topic =
-            self.topic_by_id(id.topic).ok_or_else(|| Refusal::UnknownTopicId { id: id.topic.to_string() })?;
-        if topic.is_control() {
-            return Err(Refusal::InternalTopic { name: topic.name.to_string() });
-        }
-        let at = usize::try_from(id.partition).ok();
-        at.and_then(|at| topic.partitions.get(at)).cloned().ok_or_else(|| Refusal::UnknownPartition {
-            topic: topic.name.to_string(),
-            partition: id.partition,
-        })
-    }
-
-    pub(super) fn place(&mut self, id: PartitionId, placement: PartitionPlacement, deltas: &mut Vec<Delta>) {
-        let Some(topic) = self.topic_by_id(id.topic) else { return };
-        let before = Arc::clone(topic);
-        let mut placed = Topic::clone(topic);
-        placed.partitions[id.partition as usize] = placement;
-        let topic = Arc::new(placed);
-        self.put(Arc::clone(&topic));
-        deltas.push(Delta::Moved { topic, before, partition: id.partition });
-    }
-
-    /// Partitions that should move, with their new brokers: those on a broker that is being removed, and internal ones that can
-    /// get more replicas. Other replicas stay. A new one goes to the broker with the fewest replicas, in a different rack if
-    /// possible. Returns at most `limit` partitions, and none that is already moving.
-    pub fn wanted_moves(&self, limit: usize) -> Vec<(PartitionId, Vec<NodeId>)> {
-        let mut moves = Vec::new();
-        // The leader of the control partition calls this after each command, and usually there is nothing to do.
-        let removing = self.members.values().any(|member| member.removing);
-        if limit == 0 || !(removing || self.groups_lack_replicas()) {
-            return moves;
-        }
-        let takers: Vec<NodeId> =
-            self.members.values().filter(|member| member.takes_replicas()).map(|member| member.id).collect();
-        let mut sites = self.sites(&takers);
-        let leaving = |node: &NodeId| self.members.get(node).is_none_or(|member| member.removing);
-        let topics = self.topics().filter(|topic| !topic.is_control());
-        for (topic, (id, placement)) in
-            topics.flat_map(|topic| topic.placements().map(move |placed| (topic, placed)))
-        {
-            if moves.len() == limit {
-                break;
-            }
-            let lacks = topic.id == TopicId::GROUPS && placement.replicas.len() < self.group_replicas();
-            let leaves = placement.replicas.iter().any(|(node, _)| leaving(node));
-            if placement.moving.is_some() || !(leaves || lacks) {
-                continue;
-            }
-            let mut to: Vec<NodeId> = placement.replicas.iter().map(|(node, _)| *node).collect();
-            for at in 0..to.len() {
-                if leaving(&to[at])
-                    && let Some(node) = self.take_site(&to, &leaving, &mut sites)
-                {
-                    to[at] = node;
-                }
-            }
-            if topic.id == TopicId::GROUPS {
-                self.fit_group_replicas(id, &mut to, &leaving, &mut sites);
-                if to.len() < self.group_replicas() {
-                    continue;
-                }
-            }
-            // A move that would be refused would be proposed again and again.
-            if !to.iter().any(leaving) && self.check_targets(&placement.replicas, &to).is_ok() {
-                moves.push((id, to));
-            }
-        }
-        moves
-    }
-
-    /// The best broker for another replica, given those that stay.
-    pub(super) fn take_site(
-        &self,
-        to: &[NodeId],
-        leaving: &impl Fn(&NodeId) -> bool,
-        sites: &mut [Site<'_>],
-    ) -> Option<NodeId> {
-        let stay: Vec<Rack<'_>> =
-            to.iter().filter(|node| !leaving(node)).map(|node| self.rack_of(*node)).collect();
-        let shared = |site: &Site<'_>| stay.iter().filter(|rack| **rack == site.rack).count();
-        let free = sites.iter_mut().filter(|site| !to.contains(&site.node));
-        let site = free.min_by_key(|site| (shared(site), site.replicas, site.node))?;
-        site.replicas += 1;
-        Some(site.node)
     }
 
     /// These brokers, with what matters for placement.
@@ -351,17 +256,5 @@ impl Catalog {
     fn rack_of(&self, node: NodeId) -> Rack<'_> {
         let rack = self.members.get(&node).and_then(|member| member.rack.as_deref());
         rack.map_or(Rack::Own(node), Rack::Named)
-    }
-
-    /// The partitions that are being moved.
-    pub fn moving(&self) -> impl Iterator<Item = PartitionId> {
-        let placements = self.topics().flat_map(|topic| topic.placements());
-        placements.filter(|(_, placement)| placement.moving.is_some()).map(|(id, _)| id)
-    }
-
-    /// A broker that is being removed and has no replicas left.
-    pub fn to_forget(&self) -> Option<NodeId> {
-        let removing = self.members.values().filter(|member| member.removing);
-        removing.map(|member| member.id).find(|node| !self.has_replicas(*node))
     }
 }

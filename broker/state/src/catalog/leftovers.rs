@@ -46,7 +46,14 @@ mod tests {
 
     fn member(number: u128) -> NewMember {
         let (address, peer_address) = (format!("h{number}:7171"), format!("h{number}:7172"));
-        NewMember { uuid: uuid::Uuid::from_u128(number), address, peer_address, rack: None, level: LEVEL }
+        NewMember {
+            uuid: uuid::Uuid::from_u128(number),
+            address,
+            peer_address,
+            rack: None,
+            level: LEVEL,
+            name: None,
+        }
     }
 
     /// Applies a command, and returns the catalog after it.
@@ -57,7 +64,8 @@ mod tests {
 
     fn create() -> Command {
         let partitions = vec![vec![NODES[0]]];
-        let topic = TopicSpec { id: TOPIC, name: "t".into(), partitions, values: BTreeMap::new() };
+        let topic =
+            TopicSpec { id: TOPIC, name: "t".into(), partitions, values: BTreeMap::new(), pinned: false };
         Command::CreateTopics { topics: vec![topic], if_not_exists: false }
     }
 

@@ -10,6 +10,7 @@ use super::Catalog;
 use super::apply::{altered, changes, existing};
 use super::bounds::{Room, Takers, check_growth, check_partitions, check_replicas};
 use super::items::{Item, Items, cut, gather, too_many, twice};
+use crate::balancing::MoveReason;
 use crate::command::{Alteration, Command, Growth, NewPartitions, TopicSpec};
 use crate::limits::MOVE_RATE_MIN;
 use crate::member::NewMember;
@@ -58,13 +59,16 @@ impl Catalog {
             Request::CancelMove { topic, partition } => {
                 self.plan_cancel(&topic, partition).unwrap_or_else(refuse)
             }
+            Request::Balancer(request) => {
+                self.plan_balancer(request).map_or_else(refuse, |it| it.map_or_else(done, propose))
+            }
             Request::Drain { node, on } => match self.known_member(node) {
                 Ok(member) if member.draining == on => done(),
                 Ok(_) => propose(Command::Drain { node, on }),
                 Err(refusal) => refuse(refusal),
             },
             Request::RemoveNode { node, validate_only } => {
-                match self.known_member(node).and_then(|_| self.check_removal(node)) {
+                match self.check_removal(node, self.has_balancer()) {
                     Ok(()) if validate_only => done(),
                     Ok(()) => propose(Command::RemoveNode { node }),
                     Err(refusal) => refuse(refusal),
@@ -129,8 +133,9 @@ impl Catalog {
         let mut values = topic_config::resolve(&topic.configs, defaults)?;
         values.retain(|key, value| self.is_written(key, value));
         topic_config::check_against_replicas(&values, replicas)?;
+        let pinned = self.has_balancer() && !topic.chosen.is_empty();
         let partitions = room.take(partitions, replicas, topic.chosen)?;
-        let spec = TopicSpec { id: topic.id, name: topic.name, partitions, values };
+        let spec = TopicSpec { id: topic.id, name: topic.name, partitions, pinned, values };
         self.check_level(spec.level())?;
         Ok(Item::Part(spec))
     }
@@ -231,8 +236,9 @@ impl Catalog {
                 return Err(Refusal::InvalidArgument { field: "placements".to_owned(), why });
             }
         }
+        let pinned = self.has_balancer() && !chosen.is_empty();
         let partitions = room.take(count, replicas, chosen)?;
-        Ok((Growth { id: topic.id, name, partitions, from }, topic.partition_count() + count))
+        Ok((Growth { id: topic.id, name, partitions, pinned, from }, topic.partition_count() + count))
     }
 
     /// Giving a producer its next epoch needs no command: its id belongs to it alone, and partitions compare epochs.
@@ -253,7 +259,7 @@ impl Catalog {
             return refuse(refusal);
         }
         match self.member_by_uuid(said.uuid) {
-            Some(member) if member.is(&said) => {
+            Some(member) if !self.is_outdated(&said) => {
                 Plan::Answer(Reply::RegisterNode(Registered { node: member.id, replica: member.control }))
             }
             _ => propose(Command::RegisterNode(said)),
@@ -268,7 +274,7 @@ impl Catalog {
                 refuse(Refusal::InvalidArgument { field: "node".to_owned(), why: why.to_owned() })
             }
             Some(member) if member.control != lost => done(),
-            Some(member) if !member.is(&said) => self.plan_registration(said),
+            Some(_) if self.is_outdated(&said) => self.plan_registration(said),
             Some(_) => propose(Command::Replace { partition: PartitionId::CONTROL, replica: lost }),
         }
     }
@@ -288,11 +294,13 @@ impl Catalog {
         let id = PartitionId { topic: self.movable(topic)?.id, partition };
         let placement = self.placement(id)?;
         let named = format!("{topic}:{partition}");
-        if placement.moving.is_some() {
+        if placement.moving.is_some() && placement.reason == MoveReason::Manual {
             return Err(Refusal::MoveUnderWay { partition: named });
         }
         self.check_targets(&placement.replicas, &to)?;
-        if placement.replicas.iter().map(|(node, _)| *node).eq(to.iter().copied()) {
+        if placement.moving.is_none()
+            && placement.replicas.iter().map(|(node, _)| *node).eq(to.iter().copied())
+        {
             let why = format!("the replicas of {named} are already on these brokers, in this order");
             return Err(Refusal::InvalidArgument { field: "to".into(), why });
         }
@@ -301,14 +309,12 @@ impl Catalog {
 
     fn plan_cancel(&self, topic: &str, partition: i32) -> Result<Plan, Refusal> {
         let id = PartitionId { topic: self.movable(topic)?.id, partition };
-        match self.placement(id)?.moving {
-            Some(_) => Ok(propose(Command::CancelMove { partition: id })),
-            None => Err(Refusal::NoMove { partition: format!("{topic}:{partition}") }),
-        }
+        self.check_cancellation(&self.placement(id)?, format!("{topic}:{partition}"))?;
+        Ok(propose(Command::CancelMove { partition: id }))
     }
 
     /// The topic of a request to move replicas.
-    fn movable(&self, name: &str) -> Result<&Topic, Refusal> {
+    pub(super) fn movable(&self, name: &str) -> Result<&Topic, Refusal> {
         match self.topic(name) {
             Some(topic) if !topic.is_control() => Ok(topic),
             _ => self.changeable(name),

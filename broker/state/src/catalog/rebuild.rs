@@ -114,13 +114,20 @@ mod tests {
 
     fn own() -> NewMember {
         let (address, peer_address) = ("h:7171".to_owned(), "h:7172".to_owned());
-        NewMember { uuid: uuid::Uuid::from_u128(7), address, peer_address, rack: None, level: LEVEL }
+        NewMember {
+            uuid: uuid::Uuid::from_u128(7),
+            address,
+            peer_address,
+            rack: None,
+            level: LEVEL,
+            name: None,
+        }
     }
 
     fn create(catalog: &mut Catalog, id: u128, partitions: usize) -> TopicId {
         let (id, name) = (TopicId(uuid::Uuid::from_u128(id)), format!("t{id}"));
         let partitions = vec![vec![FIRST_NODE]; partitions];
-        let spec = TopicSpec { id, name, partitions, values: Values::new() };
+        let spec = TopicSpec { id, name, partitions, values: Values::new(), pinned: false };
         catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
         id
     }

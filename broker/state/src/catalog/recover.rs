@@ -9,6 +9,7 @@ use caudal_broker_log::Voters;
 
 use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta};
+use crate::balancing::MoveReason;
 use crate::limits::RECOVERY_OFFSETS_LEFT_OUT;
 use crate::recovery::{Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
 use crate::topic::PartitionPlacement;
@@ -32,15 +33,18 @@ impl Catalog {
             };
             pairs.iter().map(renewed).collect()
         };
+        let is_repair = self.has_balancer() && placement.replicas.iter().any(|(_, replica)| *replica == old);
         let replaced = PartitionPlacement {
             replicas: renew(&placement.replicas),
             moving: Some(renew(placement.wanted())),
-            move_rate: placement.move_rate,
+            move_rate: placement.move_rate.filter(|_| !is_repair),
+            reason: if is_repair { MoveReason::Repair } else { placement.reason },
+            epoch: self.next_epoch(&placement),
             cancelled: renew(&placement.cancelled),
             moved: true,
-            successor: placement.successor,
+            ..placement
         };
-        self.place(id, replaced, deltas);
+        self.place(vec![(id, replaced)], deltas);
     }
 
     /// Whether a replica that reports lost entries should be replaced.
@@ -177,12 +181,19 @@ impl Catalog {
         let successor =
             SuccessorReplica { replica: first.1, of: spec.of, term: spec.term, resume_at: spec.resume_at };
         let recovered = PartitionPlacement {
+            reason: if self.has_balancer() && target.len() > 1 {
+                MoveReason::Repair
+            } else {
+                MoveReason::Manual
+            },
+            epoch: self.next_epoch(&placement),
+            pin: placement.pin,
             moving: Some(target).filter(|target| target.len() > 1),
             moved: true,
             successor: Some(successor),
             ..PartitionPlacement::new(vec![first])
         };
-        self.place(spec.partition, recovered, deltas);
+        self.place(vec![(spec.partition, recovered)], deltas);
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ use prost::Message;
 
 use super::{Annotations, Catalog};
 use crate::access::wire::WireAccess;
+use crate::balancing::wire::WireSettings;
 use crate::level::{FIRST_LEVEL, LEVEL};
 use crate::member::Member;
 use crate::recovery::SuccessorReplica;
@@ -50,6 +51,10 @@ struct WireCatalog {
     next_producer: i64,
     #[prost(message, repeated, tag = "6")]
     members: Vec<WireMember>,
+    #[prost(int32, repeated, tag = "14")]
+    retired: Vec<i32>,
+    #[prost(message, optional, tag = "15")]
+    balancer: Option<WireSettings>,
     #[prost(message, repeated, tag = "7")]
     topics: Vec<WireTopic>,
     /// 16 bytes for each deleted topic.
@@ -79,6 +84,10 @@ struct WireMember {
     draining: bool,
     #[prost(bool, tag = "9")]
     removing: bool,
+    #[prost(string, optional, tag = "10")]
+    name: Option<String>,
+    #[prost(int32, optional, tag = "11")]
+    replaced_by: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -120,6 +129,14 @@ struct WirePartition {
     successor: Option<WireSuccessor>,
     #[prost(uint64, optional, tag = "9")]
     move_rate: Option<u64>,
+    #[prost(uint64, tag = "10")]
+    epoch: u64,
+    #[prost(int32, tag = "11")]
+    reason: i32,
+    #[prost(int32, tag = "12")]
+    pin: i32,
+    #[prost(int32, tag = "13")]
+    pending_pin: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -145,6 +162,8 @@ impl Catalog {
             next_replica: self.next_replica.0,
             next_producer: self.next_producer,
             members: self.members.values().map(write_member).collect(),
+            retired: self.retired.iter().map(|node| node.0).collect(),
+            balancer: WireSettings::new(self.balancer),
             topics: self.by_id.values().map(|topic| write_topic(topic)).collect(),
             deleted: self.deleted.iter().flat_map(|id| *id.as_bytes()).collect(),
             access: WireAccess::new(&self.access),
@@ -169,6 +188,9 @@ impl Catalog {
         let members = wire.members.into_iter().map(read_member);
         let members = members.collect::<Option<_>>().ok_or(SnapshotError::Field { field: "broker" })?;
         catalog.members = Arc::new(members);
+        catalog.retired = Arc::new(wire.retired.into_iter().map(NodeId).collect());
+        let settings = wire.balancer.unwrap_or_default().read();
+        catalog.balancer = catalog.balancer.with(settings.ok_or(SnapshotError::Field { field: "balancer" })?);
         for topic in wire.topics {
             let topic = read_topic(topic).ok_or(SnapshotError::Field { field: "topic" })?;
             if catalog.topic(&topic.name).is_some() || catalog.topic_by_id(topic.id).is_some() {
@@ -195,6 +217,8 @@ fn write_member(member: &Member) -> WireMember {
         control: member.control.0,
         draining: member.draining,
         removing: member.removing,
+        name: member.name.clone(),
+        replaced_by: member.replaced_by.map(|node| node.0),
     }
 }
 
@@ -210,6 +234,8 @@ fn read_member(wire: WireMember) -> Option<(NodeId, Member)> {
         control: ReplicaId(wire.control),
         draining: wire.draining,
         removing: wire.removing,
+        name: wire.name,
+        replaced_by: wire.replaced_by.map(NodeId),
     };
     Some((id, member))
 }
@@ -224,6 +250,10 @@ fn write_topic(topic: &Topic) -> WireTopic {
         new_replicas: replicas(partition.moving.as_deref().unwrap_or_default()),
         move_rate: partition.move_rate,
         moved: partition.moved,
+        epoch: partition.epoch,
+        reason: partition.reason.into(),
+        pin: partition.pin.into(),
+        pending_pin: partition.pending_pin.into(),
         cancelled_nodes: nodes(&partition.cancelled),
         cancelled_replicas: replicas(&partition.cancelled),
         successor: partition.successor.map(|successor| WireSuccessor {
@@ -254,6 +284,10 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
             replicas: pairs(partition.nodes, partition.replicas).filter(|replicas| !replicas.is_empty())?,
             moving: Some(pairs(partition.new_nodes, partition.new_replicas)?).filter(|new| !new.is_empty()),
             move_rate: partition.move_rate,
+            epoch: partition.epoch,
+            reason: partition.reason.try_into().ok()?,
+            pin: partition.pin.try_into().ok()?,
+            pending_pin: partition.pending_pin.try_into().ok()?,
             cancelled: pairs(partition.cancelled_nodes, partition.cancelled_replicas)?,
             moved: partition.moved,
             successor: partition.successor.map(|successor| SuccessorReplica {

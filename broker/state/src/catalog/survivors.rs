@@ -47,6 +47,7 @@ impl RebuildPlan {
         catalog.skip_ids(highest.saturating_add(1), time_ms);
         for member in Arc::make_mut(&mut catalog.members).values_mut() {
             member.removing = !nodes.contains(&member.id);
+            member.replaced_by = None;
         }
         let (lost, survivors) = catalog.members().cloned().partition(|member| member.removing);
         let (unnamed_topics, without_quorum, redirected) = Default::default();
@@ -189,7 +190,7 @@ impl Planner {
         (node, log): (NodeId, &LogReport),
         newest: Option<&LogReport>,
     ) -> Option<ReplicaId> {
-        let listed = replica_on(placement, node);
+        let listed = placement.replica_on(node);
         if log.removed {
             return listed.filter(|listed| listed.0 <= log.replica).map(|_| self.catalog.new_replica());
         }
@@ -218,8 +219,7 @@ impl Planner {
             (!has_log, placement.wanted().iter().all(|(home, _)| home != node))
         });
         nodes.truncate(replica_count(placement.wanted().len().min(nodes.len())));
-        let replica =
-            |node| (node, replica_on(placement, node).unwrap_or_else(|| self.catalog.new_replica()));
+        let replica = |node| (node, placement.replica_on(node).unwrap_or_else(|| self.catalog.new_replica()));
         let target: Vec<_> = nodes.into_iter().map(replica).collect();
         let is_other = |replica: &(NodeId, ReplicaId)| {
             !target.contains(replica) && !placement.replicas.contains(replica)
@@ -233,19 +233,15 @@ impl Planner {
     }
 }
 
-fn replica_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaId> {
-    placement.all().find(|(home, _)| *home == node).map(|(_, replica)| replica)
-}
-
 /// Whether the broker's replica in the placement has this log, or is about to take it over.
 fn is_placed(placement: &PartitionPlacement, node: NodeId, log: &LogReport) -> bool {
-    let (listed, own) = (replica_on(placement, node), Some(ReplicaId(log.replica)));
+    let (listed, own) = (placement.replica_on(node), Some(ReplicaId(log.replica)));
     listed == own || placement.successor.is_some_and(|it| listed == Some(it.replica) && it.of == own)
 }
 
 /// Sets the id of a broker's replica. A replica that was not listed may vote, and stays until the partition's move ends.
 fn assign(placement: &mut PartitionPlacement, node: NodeId, replica: ReplicaId) {
-    if replica_on(placement, node).is_none() {
+    if placement.replica_on(node).is_none() {
         placement.cancelled.push((node, replica));
     }
     let PartitionPlacement { replicas, moving, cancelled, .. } = placement;

@@ -16,6 +16,7 @@ use crate::topic_defaults::TopicDefaults;
 
 mod annotations;
 mod bad_input;
+mod balancer;
 mod cluster;
 mod configuration;
 mod groups;
@@ -32,6 +33,7 @@ fn said(uuid: u128, address: &str) -> NewMember {
         peer_address: address.replace("7171", "7172"),
         rack: None,
         level: LEVEL,
+        name: None,
     }
 }
 

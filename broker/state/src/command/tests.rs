@@ -24,7 +24,8 @@ fn one_of_each() -> Vec<Command> {
     ]
     .into();
     let partitions = vec![vec![NodeId(1), NodeId(2), NodeId(3)], vec![NodeId(2)]];
-    let spec = TopicSpec { id: id(7), name: "a".into(), partitions: partitions.clone(), values };
+    let spec =
+        TopicSpec { id: id(7), name: "a".into(), partitions: partitions.clone(), values, pinned: false };
     let alteration = Alteration {
         id: id(8),
         name: "b".into(),
@@ -42,8 +43,15 @@ fn one_of_each() -> Vec<Command> {
             name: "c".into(),
             partitions: partitions.clone(),
             from: None,
+            pinned: false,
         }),
-        Command::AddPartitions(Growth { id: id(9), name: "c".into(), partitions, from: Some(3) }),
+        Command::AddPartitions(Growth {
+            id: id(9),
+            name: "c".into(),
+            partitions,
+            from: Some(3),
+            pinned: false,
+        }),
         Command::InitProducer,
         Command::RegisterNode(member()),
         Command::Found { members: vec![member(), NewMember { rack: Some("r".into()), ..member() }] },
@@ -59,6 +67,8 @@ fn one_of_each() -> Vec<Command> {
         Command::Recover(recovery(Some(ReplicaId(9)))),
         Command::Recover(recovery(None)),
         Command::UseLevel(2),
+        Command::Balancer(BalancerCommand::Reinstate(NodeId(3))),
+        Command::Balancer(BalancerCommand::FinishMoves(vec![(place(), 0)])),
     ]
 }
 
@@ -80,6 +90,7 @@ fn member() -> NewMember {
         peer_address: String::new(),
         rack: None,
         level: 1,
+        name: None,
     }
 }
 

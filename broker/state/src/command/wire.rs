@@ -6,6 +6,7 @@ use prost::Message;
 
 use super::{Alteration, Command, CommandError, Growth, LEVEL, NewPartitions, TopicSpec};
 use crate::access::wire::WireAccessChange;
+use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
@@ -17,7 +18,7 @@ use crate::topic_wire::{
 struct WireCommand {
     #[prost(uint32, tag = "1")]
     level: u32,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22")]
     kind: Option<WireKind>,
 }
 
@@ -57,6 +58,8 @@ enum WireKind {
     Access(WireAccessChange),
     #[prost(message, tag = "18")]
     Annotate(WireAnnotate),
+    #[prost(message, tag = "22")]
+    Balancer(WireBalancerCommand),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -107,6 +110,8 @@ struct WireTopic {
     /// When partitions are added: the number that the topic must have before.
     #[prost(int32, optional, tag = "5")]
     from: Option<i32>,
+    #[prost(bool, tag = "8")]
+    pinned: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -124,6 +129,9 @@ struct WireNewMember {
     peer_address: String,
     #[prost(string, optional, tag = "5")]
     rack: Option<String>,
+    /// It has no effect below format level 4.
+    #[prost(string, optional, tag = "6")]
+    name: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -206,6 +214,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
             partitions: write_nodes(&growth.partitions),
             values: Vec::new(),
             from: growth.from,
+            pinned: growth.pinned,
         }),
         Command::Annotate(change) => {
             let AnnotationChange { id, name, set, expected, limit } = AnnotationChange::clone(change);
@@ -225,6 +234,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
             replicas: replicas.iter().map(|replica| replica.0).collect(),
             ..WireMove::of(*partition)
         }),
+        Command::Balancer(command) => WireKind::Balancer(WireBalancerCommand::new(command)),
         Command::CancelMove { partition } => WireKind::CancelMove(WireMove::of(*partition)),
         Command::Drain { node, on } => WireKind::Drain(WireNode { node: node.0, on: *on }),
         Command::RemoveNode { node } => WireKind::RemoveNode(WireNode { node: node.0, on: false }),
@@ -260,6 +270,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
             name: topic.name,
             partitions: read_placed(topic.partitions)?,
             from: topic.from,
+            pinned: topic.pinned,
         }),
         WireKind::Annotate(WireAnnotate { id, name, set, expected, limit }) => {
             Command::Annotate(Box::new(AnnotationChange {
@@ -285,6 +296,9 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
             partition: wire.partition()?,
             replicas: wire.replicas.into_iter().map(ReplicaId).collect(),
         },
+        WireKind::Balancer(wire) => {
+            Command::Balancer(wire.read().ok_or(CommandError::Field { field: "balancer command" })?)
+        }
         WireKind::CancelMove(wire) => Command::CancelMove { partition: wire.partition()? },
         WireKind::Drain(WireNode { node, on }) => Command::Drain { node: NodeId(node), on },
         WireKind::RemoveNode(WireNode { node, .. }) => Command::RemoveNode { node: NodeId(node) },
@@ -329,14 +343,14 @@ fn read_recovery(wire: WireRecover) -> Result<RecoverySpec, CommandError> {
 }
 
 fn write_member(member: &NewMember) -> WireNewMember {
-    let NewMember { uuid, address, peer_address, rack, level } = member.clone();
-    WireNewMember { uuid: uuid.as_bytes().to_vec(), address, level, peer_address, rack }
+    let NewMember { uuid, address, peer_address, rack, name, level } = member.clone();
+    WireNewMember { uuid: uuid.as_bytes().to_vec(), address, level, peer_address, rack, name }
 }
 
 fn read_member(wire: WireNewMember) -> Result<NewMember, CommandError> {
-    let WireNewMember { uuid, address, level, peer_address, rack } = wire;
+    let WireNewMember { uuid, address, level, peer_address, rack, name } = wire;
     let uuid = read_uuid(&uuid).ok_or(CommandError::Field { field: "node uuid" })?;
-    Ok(NewMember { uuid, address, peer_address, rack, level })
+    Ok(NewMember { uuid, address, peer_address, rack, name, level })
 }
 
 const ID: CommandError = CommandError::Field { field: "topic id" };
@@ -360,6 +374,7 @@ fn read_all<T>(
 fn write_spec(spec: &TopicSpec) -> WireTopic {
     WireTopic {
         from: None,
+        pinned: spec.pinned,
         id: write_id(spec.id),
         name: spec.name.clone(),
         partitions: write_nodes(&spec.partitions),
@@ -372,6 +387,7 @@ fn read_spec(topic: WireTopic) -> Result<TopicSpec, CommandError> {
         id: read_id(&topic.id).ok_or(ID)?,
         name: topic.name,
         partitions: read_placed(topic.partitions)?,
+        pinned: topic.pinned,
         values: read_values(topic.values).ok_or(VALUES)?,
     })
 }
@@ -380,6 +396,7 @@ fn write_alteration(alteration: &Alteration) -> WireTopic {
     let write = |(key, value): &(String, Option<_>)| WireValue::new(key, value.as_ref());
     WireTopic {
         from: None,
+        pinned: false,
         id: write_id(alteration.id),
         name: alteration.name.clone(),
         partitions: Vec::new(),

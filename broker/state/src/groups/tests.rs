@@ -83,6 +83,7 @@ impl Coordinator {
             peer_address: String::new(),
             rack: rack.map(str::to_owned),
             level: 1,
+            name: None,
         };
         coordinator.catalog.apply(Command::Found { members: (1..).zip(racks).map(said).collect() });
         for (at, partitions) in partitions.iter().enumerate() {
@@ -102,6 +103,7 @@ impl Coordinator {
             name: format!("t{number}"),
             partitions: self.places(partitions),
             values: TopicValues::default(),
+            pinned: false,
         };
         self.catalog.apply(Command::CreateTopics { topics: vec![spec], if_not_exists: false });
     }
@@ -113,6 +115,7 @@ impl Coordinator {
             name: format!("t{number}"),
             partitions,
             from: None,
+            pinned: false,
         }));
     }
 

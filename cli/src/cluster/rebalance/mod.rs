@@ -1,17 +1,16 @@
 //! `caudal cluster rebalance`. No plan is stored: each run plans from the cluster's current state.
 
 mod execute;
-mod plan;
 mod report;
 mod slots;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use caudal_broker_balancer::plan::{self, Broker, Goal, Partition};
 use caudal_client::{Admin, ErrorKind, NodeState, PartitionState, PartitionUsage, Reason};
 use serde::Serialize;
 
-use self::plan::{Broker, Partition};
 use self::report::Report;
 use crate::confirm::confirm;
 use crate::context::Context;
@@ -95,10 +94,15 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return Err(Failure::refused(line));
     }
     let usage = usage(&admin, &nodes).await?;
-    let broker = |node: NodeState| Broker { id: node.node_id, rack: node.rack, is_draining: node.draining };
+    let broker = |node: NodeState| Broker {
+        id: node.node_id,
+        rack: node.rack,
+        is_draining: node.draining,
+        disk: None,
+    };
     let brokers: Vec<Broker> = nodes.into_iter().map(broker).collect();
     let partitions: Vec<Partition> = usage.iter().map(partition).collect();
-    let targets = plan::plan(&brokers, &partitions);
+    let targets = plan::plan(&brokers, &partitions, Goal::Requested);
     let nodes = report::nodes(&brokers, &partitions, &targets);
     let mut moves: Vec<Move> =
         usage.into_iter().zip(targets).filter_map(|(it, to)| planned(it, to)).collect();
@@ -152,7 +156,7 @@ fn nodes_of(state: &PartitionState) -> Vec<i32> {
 fn partition(usage: &PartitionUsage) -> Partition {
     let is_fixed = !usage.state.moving_to.is_empty();
     let replicas = if is_fixed { usage.state.moving_to.clone() } else { nodes_of(&usage.state) };
-    Partition { replicas, bytes: usage.bytes, is_fixed }
+    Partition { replicas, bytes: usage.bytes, is_fixed, ..Partition::default() }
 }
 
 /// The move of a partition to its target, if it needs one. A move with a rate limit is taken over from an earlier run; any

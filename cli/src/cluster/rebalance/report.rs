@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use caudal_broker_balancer::plan::{Broker, Partition};
 use serde::Serialize;
 
 use super::Move;
-use super::plan::{Broker, Partition};
 use crate::cluster::topic_partition::numbers;
 use crate::context::{Context, print};
 use crate::failure::Failure;

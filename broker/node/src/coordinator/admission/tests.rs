@@ -25,6 +25,7 @@ impl Leader {
             peer_address: address,
             rack: None,
             level,
+            name: None,
         };
         catalog.apply(Command::Found { members: vec![member] });
         catalog.apply(Command::UseLevel(level));

@@ -56,7 +56,7 @@ fn a_move_keeps_the_replicas_that_stay_and_gives_new_ones_new_ids() {
     assert_eq!(before.replicas, ids(&[(2, 5), (3, 6), (4, 7)]));
     let (reply, deltas) = control.ask(move_to(&[1, 3, 2]));
     assert_eq!(reply, Reply::Done(Ok(())));
-    assert!(matches!(&deltas[..], [Delta::Moved { partition: 0, .. }]));
+    assert!(matches!(&deltas[..], [Delta::Moved { partitions, .. }] if partitions == &[0]));
     let target = ids(&[(1, 8), (3, 6), (2, 5)]);
     let moving = control.catalog.placement(id).unwrap();
     assert_eq!((moving.wanted(), moving.all().count()), (&target[..], 4));
@@ -138,15 +138,10 @@ fn a_broker_that_is_removed_is_emptied_and_then_forgotten() {
     assert_eq!(control.ask(remove(2)).0, Reply::Done(Ok(())));
     let other = refused(control.ask_in_vain(remove(3))).to_string();
     assert!(other.contains("node 2 is being removed"), "{other}");
-    assert_eq!(control.catalog.to_forget(), None);
-    let wanted = control.catalog.wanted_moves(8);
-    assert_eq!(wanted, [(id, nodes(&[1, 3, 4]))]);
-    let [(partition, to)] = <[_; 1]>::try_from(wanted).unwrap();
-    control.catalog.apply(Command::StartMove { partition, to, rate: None });
-    assert_eq!(control.catalog.wanted_moves(8), [], "it moves already");
+    control.ask(move_to(&[1, 3, 4]));
+    assert_eq!(control.catalog.apply(Command::Forget { node: NodeId(2) }).1, [], "it still has a replica");
     let replicas = control.catalog.placement(id).unwrap().wanted().iter().map(|(_, r)| *r).collect();
-    control.catalog.apply(Command::FinishMove { partition, replicas });
-    assert_eq!(control.catalog.to_forget(), Some(NodeId(2)));
+    control.catalog.apply(Command::FinishMove { partition: id, replicas });
     let (_, deltas) = control.catalog.apply(Command::Forget { node: NodeId(2) });
     assert_eq!(deltas, [Delta::Forgotten(NodeId(2))]);
     let known = control.ask(Request::RegisterNode(said(2, "host2:7171"))).0;
@@ -195,21 +190,6 @@ fn a_replica_of_a_cancelled_move_is_kept_until_the_leader_has_undone_it() {
 }
 
 #[test]
-fn a_broker_is_emptied_also_while_another_one_drains() {
-    let (mut control, id) = with_topic(4);
-    control.ask(Request::Drain { node: NodeId(3), on: true });
-    control.ask(move_to(&[1, 3, 4]));
-    let replicas = control.catalog.placement(id).unwrap().wanted().iter().map(|(_, r)| *r).collect();
-    control.catalog.apply(Command::FinishMove { partition: id, replicas });
-    assert_eq!(control.catalog.placement(id).unwrap().moving, None);
-    control.ask(Request::RegisterNode(said(5, "host5:7171")));
-    control.ask(Request::RemoveNode { node: NodeId(4), validate_only: false });
-    let (partition, to) = control.catalog.wanted_moves(8).pop().unwrap();
-    let (reply, deltas) = control.catalog.apply(Command::StartMove { partition, to, rate: None });
-    assert_eq!((reply, deltas.len()), (Reply::Done(Ok(())), 1));
-}
-
-#[test]
 fn the_partition_with_the_most_replicas_decides_whether_a_broker_can_go() {
     let mut control = Control::with_brokers(3);
     let wide = |topic: &mut NewTopic| (topic.replicas, topic.partitions) = (Some(3), Some(2));
@@ -248,22 +228,4 @@ fn a_topic_is_not_placed_on_a_broker_that_went_meanwhile() {
     let (reply, deltas) = control.catalog.apply(command);
     assert_eq!(deltas, []);
     assert!(matches!(created(reply)[..], [Err(Refusal::UnknownNode { node: NodeId(2), .. })]));
-}
-
-#[test]
-fn replicas_of_a_broker_that_is_removed_go_to_a_rack_that_has_none() {
-    let mut control = Control::with_brokers(0);
-    for (broker, rack) in [(1, "a"), (2, "b"), (3, "c"), (4, "a"), (5, "b"), (6, "c")] {
-        let rack = Some(rack.to_owned());
-        control.ask(Request::RegisterNode(NewMember { rack, ..said(broker, "host:7171") }));
-    }
-    let wide = |topic: &mut NewTopic| (topic.replicas, topic.partitions) = (Some(3), Some(12));
-    control.create_with("t", wide).0.unwrap();
-    control.ask(Request::RemoveNode { node: NodeId(5), validate_only: false });
-    let moves = control.catalog.wanted_moves(100);
-    assert!(!moves.is_empty());
-    for (_, to) in moves {
-        let racks: BTreeMap<_, _> = to.iter().map(|node| (node.0 % 3, *node)).collect();
-        assert_eq!((racks.len(), to.contains(&NodeId(5))), (3, false), "{to:?}");
-    }
 }

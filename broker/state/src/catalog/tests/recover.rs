@@ -63,7 +63,7 @@ fn a_broker_that_lost_its_replica_of_the_control_partition_gets_another_one_once
     let (mut control, _) = with_topic();
     let member = control.catalog.members().next().unwrap().clone();
     let known = said(1, "host1:7171");
-    assert!(member.is(&known));
+    assert!(!control.catalog.is_outdated(&known));
     let ask = |control: &mut Control| {
         control.ask(Request::ReplaceControl { said: known.clone(), lost: member.control });
         control.catalog.member(member.id).unwrap().control

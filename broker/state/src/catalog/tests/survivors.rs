@@ -13,7 +13,13 @@ const PARTITION: PartitionId = PartitionId { topic: TopicId(Uuid::from_u128(900)
 fn catalog_with(nodes: [i32; 3]) -> Catalog {
     let mut catalog = Control::with_brokers(5).catalog;
     let partitions = vec![nodes.map(NodeId).to_vec()];
-    let topic = TopicSpec { id: PARTITION.topic, name: "t".into(), partitions, values: BTreeMap::new() };
+    let topic = TopicSpec {
+        id: PARTITION.topic,
+        name: "t".into(),
+        partitions,
+        values: BTreeMap::new(),
+        pinned: false,
+    };
     catalog.apply(Command::CreateTopics { topics: vec![topic], if_not_exists: false });
     catalog
 }

@@ -10,13 +10,20 @@ use super::*;
 const MIB: u64 = 1 << 20;
 
 fn brokers(racks: &[&str]) -> Vec<Broker> {
-    (1..).zip(racks).map(|(id, rack)| Broker { id, rack: (*rack).to_owned(), is_draining: false }).collect()
+    (1..).zip(racks).map(|(id, rack)| Broker { id, rack: (*rack).to_owned(), ..Broker::default() }).collect()
 }
 
 /// Partitions of these sizes with three replicas, placed in turn on the first `nodes` brokers.
 fn placed(nodes: i32, sizes: impl IntoIterator<Item = u64>) -> Vec<Partition> {
     let replicas = |at: i32| (at..at + 3).map(|node| node % nodes + 1).collect();
-    (0..).zip(sizes).map(|(at, bytes)| Partition { replicas: replicas(at), bytes, is_fixed: false }).collect()
+    (0..)
+        .zip(sizes)
+        .map(|(at, bytes)| Partition { replicas: replicas(at), bytes, ..Partition::default() })
+        .collect()
+}
+
+fn plan(brokers: &[Broker], partitions: &[Partition]) -> Vec<Vec<i32>> {
+    super::plan(brokers, partitions, Goal::Requested)
 }
 
 fn rebalanced(brokers: &[Broker], partitions: &[Partition]) -> Vec<Partition> {
@@ -63,7 +70,7 @@ fn a_fourth_broker_gets_its_share_and_nothing_else_is_copied() {
 
 #[test]
 fn sizes_count_and_not_the_number_of_replicas() {
-    let single = |bytes| Partition { replicas: vec![1], bytes, is_fixed: false };
+    let single = |bytes| Partition { replicas: vec![1], bytes, ..Partition::default() };
     let planned = plan(&brokers(&[""; 2]), &[10, 30, 10, 10].map(|size| single(size * MIB)));
     assert_eq!(planned, [[1], [2], [1], [1]]);
 }
@@ -78,7 +85,7 @@ fn a_new_broker_is_filled_only_from_its_rack_if_each_rack_has_one_replica() {
 #[test]
 fn leaders_are_balanced_without_copying() {
     let brokers = brokers(&[""; 3]);
-    let before = vec![Partition { replicas: vec![1, 2, 3], bytes: MIB, is_fixed: false }; 9];
+    let before = vec![Partition { replicas: vec![1, 2, 3], bytes: MIB, ..Partition::default() }; 9];
     let after = rebalanced(&brokers, &before);
     assert_eq!((loads(&brokers, &after, 1), copied(&before, &after)), (vec![3 * MIB; 3], 0));
 }
@@ -98,14 +105,18 @@ fn a_large_cluster_is_balanced_with_little_more_copying_than_the_new_brokers_nee
 fn cluster() -> impl Strategy<Value = (Vec<Broker>, Vec<Partition>)> {
     let broker = (prop::sample::select(vec!["", "a", "b", "c"]), prop::bool::weighted(0.1));
     prop::collection::vec(broker, 1..=8).prop_flat_map(|drawn| {
-        let broker =
-            |(id, (rack, is_draining)): (i32, (&str, bool))| Broker { id, rack: rack.into(), is_draining };
+        let broker = |(id, (rack, is_draining)): (i32, (&str, bool))| Broker {
+            id,
+            rack: rack.into(),
+            is_draining,
+            disk: None,
+        };
         let brokers: Vec<Broker> = (1..).zip(drawn).map(broker).collect();
         let nodes = Just(brokers.iter().map(|broker| broker.id).collect::<Vec<_>>()).prop_shuffle();
         let partition = (nodes, 0..3usize, 0..1000u64, 0..28u32, prop::bool::weighted(0.1));
         let partition = partition.prop_map(|(mut replicas, pairs, size, shift, is_fixed)| {
             replicas.truncate(1 + 2 * pairs.min((replicas.len() - 1) / 2));
-            Partition { replicas, bytes: size << shift, is_fixed }
+            Partition { replicas, bytes: size << shift, is_fixed, ..Partition::default() }
         });
         (Just(brokers), prop::collection::vec(partition, 0..60))
     })

@@ -1,0 +1,34 @@
+//! Chooses the voters of the control partition.
+
+use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_state::{Catalog, Member};
+
+use crate::limits::STABLE_MS;
+
+/// Up to `count` voters, by node id. The current ones stay unless they are being removed, or have failed and another broker is up.
+pub fn control_voters(
+    catalog: &Catalog,
+    current: &[u64],
+    count: usize,
+    down_ms: impl Fn(NodeId) -> Option<u64>,
+) -> Vec<ReplicaId> {
+    let rank = |member: &Member| match (current.contains(&member.control.0), down_ms(member.id)) {
+        _ if member.removing => None,
+        (_, Some(_)) if member.replaced_by.is_some() => None,
+        (true, down) if down.is_none_or(|ms| ms < STABLE_MS) => Some(0),
+        (false, None) => Some(1),
+        (true, _) => Some(2),
+        (false, Some(_)) => Some(3),
+    };
+    let mut chosen: Vec<&Member> = Vec::new();
+    for _ in 0..count {
+        let shared =
+            |member: &Member| chosen.iter().filter(|it| it.rack.is_some() && it.rack == member.rack).count();
+        let others = catalog.members().filter(|member| chosen.iter().all(|it| it.id != member.id));
+        let ranked = others.filter_map(|member| Some((rank(member)?, member)));
+        let best = ranked.min_by_key(|(rank, member)| (*rank, shared(member), member.draining, member.id));
+        chosen.extend(best.map(|(_, member)| member));
+    }
+    chosen.sort_by_key(|member| member.id);
+    chosen.into_iter().map(|member| member.control).collect()
+}
