@@ -1,11 +1,35 @@
 //! Clusters that must repair and balance themselves. Unlike in the other simulations, a host may die for good or return with an
 //! empty disk and a new node id, and nothing is revived or undrained before the result is checked.
 
+mod balancing;
+mod chaos;
 mod cluster;
 mod convergence;
+mod disks;
 mod host;
 mod invariants;
 mod links;
 mod load;
 mod operator;
 mod repairs;
+mod retargeting;
+mod scale;
+mod upgrades;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+const TWO_HOURS: u64 = 7200;
+
+/// Runs the seeds of `CAUDAL_SEEDS`, or so many in the short and in the full form. Returns their number.
+fn for_each_seed(counts: (u64, u64), mut run: impl FnMut(u64)) -> usize {
+    let seeds = crate::seeds(&crate::Plan { seeds: counts, ..crate::THREE });
+    let failed: Vec<u64> =
+        seeds.clone().filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err()).collect();
+    assert!(
+        failed.is_empty(),
+        "seeds {failed:?} failed; repeat one with CAUDAL_SEEDS={}..{}",
+        failed[0],
+        failed[0] + 1
+    );
+    seeds.count()
+}

@@ -20,9 +20,6 @@ use crate::rng::Rng;
 /// In ticks.
 pub(super) const SECOND: u64 = 10;
 
-/// How often messages can travel between brokers in one tick.
-const HOPS: usize = 6;
-
 pub(super) const TOPIC: TopicId = TopicId(uuid::Uuid::from_u128(0xca0d_a147));
 
 pub(super) fn partition(partition: i32) -> PartitionId {
@@ -49,6 +46,8 @@ pub(super) struct Cluster {
     pub(super) layout: Layout,
     pub(super) rng: Rng,
     pub(super) ticks: u64,
+    /// How often messages can travel between brokers in one tick.
+    pub(super) hops: usize,
     pub(super) hosts: Vec<Host>,
     /// The host of each running broker.
     pub(super) running: BTreeMap<NodeId, usize>,
@@ -56,6 +55,8 @@ pub(super) struct Cluster {
     pub(super) catalog: Arc<Catalog>,
     pub(super) links: Links,
     pub(super) load: Load,
+    /// The size that brokers report for each partition of the topic; 0 for those beyond the end.
+    pub(super) sizes: Vec<u64>,
     pub(super) observed: Observed,
     pub(super) replies: BTreeMap<Ticket, Reply>,
     /// Requests of empty volumes for a node id.
@@ -72,11 +73,13 @@ impl Cluster {
             layout,
             rng: Rng::new(layout.seed, "self-healing"),
             ticks: 0,
+            hops: 6,
             hosts: Vec::new(),
             running: BTreeMap::new(),
             catalog: Arc::default(),
             links: Links::default(),
             load: Load::default(),
+            sizes: Vec::new(),
             observed: Observed::default(),
             replies: BTreeMap::new(),
             joins: BTreeMap::new(),
@@ -206,7 +209,8 @@ impl Cluster {
         }
         self.detect_failures();
         self.produce_in_background();
-        for _ in 0..HOPS {
+        self.report_usage();
+        for _ in 0..self.hops {
             self.deliver();
             let mut is_idle = true;
             for at in 0..self.hosts.len() {
@@ -303,7 +307,7 @@ impl Cluster {
     }
 
     pub(super) fn placement(&self, id: PartitionId) -> &PartitionPlacement {
-        placement_in(&self.catalog, id).expect("the partition exists")
+        self.catalog.placement_of(id).expect("the partition exists")
     }
 
     /// All partitions except the control partition.
@@ -327,8 +331,4 @@ impl Cluster {
         let names = [(TOPIC, "t"), (TopicId::GROUPS, "__groups"), (TopicId::CONTROL, "__control")];
         panic!("{}", names.iter().fold(text, |text, (id, name)| text.replace(&id.to_string(), name)));
     }
-}
-
-pub(super) fn placement_in(catalog: &Catalog, id: PartitionId) -> Option<&PartitionPlacement> {
-    catalog.topic_by_id(id.topic)?.partitions.get(id.partition as usize)
 }

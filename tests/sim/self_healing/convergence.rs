@@ -4,11 +4,14 @@
 use std::collections::BTreeSet;
 
 use caudal_broker::ids::{NodeId, PartitionId, TopicId};
-use caudal_broker::state::{Member, PartitionPlacement};
+use caudal_broker::state::{BalancerMode, Member, PartitionPlacement};
 
 use super::cluster::Cluster;
 use super::host::Power;
 use super::invariants::describe;
+
+/// Seconds without a move after which balancing has ended: it waits for a minute of stable membership.
+const QUIET: u64 = 90;
 
 impl Cluster {
     /// Runs until the cluster has healed, and checks the records. Returns the seconds that it took.
@@ -27,6 +30,19 @@ impl Cluster {
         }
         self.check_records();
         elapsed
+    }
+
+    /// Runs until balancing has ended too.
+    pub(super) fn settle(&mut self) {
+        for _ in 0..10 {
+            let before = self.observed.moves;
+            self.run(QUIET);
+            self.converge(120);
+            if self.observed.moves == before {
+                return;
+            }
+        }
+        self.fail("partitions keep moving");
     }
 
     /// No partition may get a new target during this time.
@@ -49,7 +65,7 @@ impl Cluster {
                 .map_err(|why| format!("{id} {why}: {}", describe(placement)))?;
             self.check_replicas(id)?;
         }
-        // The remaining replicas and votes have been excused above. A dead voter blocks changes of the control partition.
+        // The remaining replicas and votes have been excused above.
         let voters = self.voting_nodes(PartitionId::CONTROL);
         let is_needed = |node| self.holds_replicas(node) || voters.contains(&node);
         match self.catalog.members().find(|member| self.is_leaving(member) && !is_needed(member.id)) {
@@ -68,23 +84,31 @@ impl Cluster {
 
     /// Whether a member is being removed, or its host has joined again with another volume.
     fn is_leaving(&self, member: &Member) -> bool {
-        let replaces = |other: &Member| other.id > member.id && other.peer_address == member.peer_address;
-        member.removing || (!self.is_up(member.id) && self.catalog.members().any(replaces))
+        member.removing || (!self.is_up(member.id) && self.observed.replaced.contains(&member.id))
     }
 
-    fn repairs_dead_brokers(&self) -> bool {
+    /// Whether a member's replicas must move elsewhere. The excuses are the mode, a pause and a mass outage.
+    fn must_vacate(&self, member: &Member) -> bool {
+        let settings = self.catalog.balancer();
+        let is_repaired = || settings.mode >= BalancerMode::Repair && !self.is_mass_outage();
+        member.removing
+            || (!settings.paused && !self.is_up(member.id) && (self.is_leaving(member) || is_repaired()))
+    }
+
+    fn is_mass_outage(&self) -> bool {
         let members = || self.catalog.members().filter(|member| !self.is_leaving(member));
         let down = members().filter(|it| !self.is_up(it.id) && self.holds_replicas(it.id)).count();
-        down <= (members().count() / 5).max(1)
+        down > (members().count() / 5).max(1)
     }
 
     fn check_placement(&self, id: PartitionId, placement: &PartitionPlacement) -> Result<(), String> {
         let wanted: Vec<NodeId> = placement.wanted().iter().map(|(node, _)| *node).collect();
-        let is_eligible = |it: &&Member| self.is_up(it.id) && !it.draining && !it.removing;
+        let is_eligible =
+            |it: &&Member| self.is_up(it.id) && !it.draining && !it.removing && self.has_space(it.id, id);
         let spare = self.catalog.members().filter(is_eligible).filter(|it| !wanted.contains(&it.id)).count();
         for node in &wanted {
             let member = self.catalog.member(*node).ok_or("has a replica on a former member")?;
-            if spare > 0 && (self.is_leaving(member) || (!self.is_up(*node) && self.repairs_dead_brokers())) {
+            if spare > 0 && self.must_vacate(member) {
                 return Err(format!("still has a replica on node {node}"));
             }
         }
@@ -95,7 +119,11 @@ impl Cluster {
         if placement.moving.is_some() {
             return Err("is still moving".into());
         }
-        if id.topic == TopicId::GROUPS && wanted.len() < 3 && wanted.len() + spare >= 3 {
+        if id.topic == TopicId::GROUPS
+            && !self.catalog.balancer().paused
+            && wanted.len() < 3
+            && wanted.len() + spare >= 3
+        {
             return Err("lacks replicas".into());
         }
         let voters = self.voting_nodes(id);

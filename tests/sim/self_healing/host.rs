@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use caudal_broker::ids::NodeId;
 use caudal_broker::node::Identity;
+use caudal_broker::node::balancer::Disk;
 use caudal_harness::lying_fs::LyingFs;
 
+use super::disks::GIB;
 use crate::broker::Broker;
 
 pub(super) struct Volume {
@@ -32,6 +34,8 @@ pub(super) enum Power {
 
 pub(super) struct Host {
     pub(super) volume: Volume,
+    /// The size of its disk, and the space that other programs use.
+    pub(super) disk: Disk,
     pub(super) power: Power,
     /// `None` while it is off or waits for its node id.
     pub(super) broker: Option<Broker>,
@@ -41,7 +45,7 @@ pub(super) struct Host {
     pub(super) peers: BTreeMap<NodeId, bool>,
     /// Until this tick it reaches no other host.
     pub(super) isolated_until: u64,
-    /// Until this tick it receives no entries of the control partition, so its catalog is stale.
+    /// Until this tick it receives no messages of the control partition, so its catalog is stale.
     pub(super) stale_until: u64,
     /// Until this tick the statuses that it sends are delayed.
     pub(super) statuses_held_until: u64,
@@ -51,6 +55,7 @@ impl Host {
     pub(super) fn new(volume: Volume) -> Host {
         Host {
             volume,
+            disk: Disk { capacity: 100 * GIB, used: 0 },
             power: Power::On,
             broker: None,
             is_busy: false,

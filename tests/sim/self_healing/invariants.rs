@@ -7,7 +7,7 @@ use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, TopicId};
 use caudal_broker::log::Voters;
 use caudal_broker::state::{Catalog, PartitionPlacement};
 
-use super::cluster::{Cluster, placement_in};
+use super::cluster::Cluster;
 use super::host::Power;
 
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub(super) struct Observed {
     /// The newest Raft configuration that a replica of each partition has applied.
     pub(super) voters: BTreeMap<PartitionId, (Voters, Index)>,
     pub(super) deleted: BTreeSet<ReplicaId>,
+    /// Nodes whose hosts have joined again with another volume, at level 4 or later.
+    pub(super) replaced: BTreeSet<NodeId>,
     /// The lowest replication factor of each partition for which the operator has requested a different one.
     pub(super) requested_factors: BTreeMap<PartitionId, usize>,
     /// How often a partition's target has changed.
@@ -39,7 +41,13 @@ pub(super) fn describe(placement: &PartitionPlacement) -> String {
     };
     match &placement.moving {
         Some(target) => {
-            format!("{} -> {} ({})", list(&placement.replicas), list(target), list(&placement.cancelled))
+            format!(
+                "{:?} {} -> {} ({})",
+                placement.reason,
+                list(&placement.replicas),
+                list(target),
+                list(&placement.cancelled)
+            )
         }
         None => list(&placement.replicas),
     }
@@ -81,7 +89,7 @@ impl Cluster {
         self.observed.commit = probe.commit;
         let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
         for (id, placement) in catalog.topics().flat_map(|topic| topic.placements()) {
-            let previous = placement_in(&before, id);
+            let previous = before.placement_of(id);
             if previous != Some(placement) {
                 self.observed.nodes.extend(placement.all().map(|(node, replica)| (replica.0, node)));
                 if id != PartitionId::CONTROL {
@@ -90,18 +98,27 @@ impl Cluster {
             }
         }
         if members(&before) != members(&catalog) {
-            self.note(members(&catalog));
-            self.links.have_changed = true;
-            // A broker exits when it has been removed, and is rejected if it cannot read the level in use.
-            for at in 0..self.hosts.len() {
-                let host = &self.hosts[at];
-                let is_removed =
-                    host.node().is_some_and(|it| it < catalog.next_node() && catalog.member(it).is_none());
-                if host.power != Power::Dead
-                    && (is_removed || host.volume.identity.level < catalog.level_in_use())
-                {
-                    self.kill(at);
-                }
+            self.observe_members(&before, &catalog);
+        }
+    }
+
+    fn observe_members(&mut self, before: &Catalog, catalog: &Catalog) {
+        self.note(members(catalog));
+        self.links.have_changed = true;
+        for new in catalog.members().filter(|it| it.id >= before.next_node() && catalog.has_balancer()) {
+            let predecessors =
+                catalog.members().filter(|it| it.id < new.id && it.peer_address == new.peer_address);
+            self.observed.replaced.extend(predecessors.map(|it| it.id));
+        }
+        // A broker exits when it has been removed, and is rejected if it cannot read the level in use.
+        for at in 0..self.hosts.len() {
+            let host = &self.hosts[at];
+            let is_removed =
+                host.node().is_some_and(|it| it < catalog.next_node() && catalog.member(it).is_none());
+            if host.power != Power::Dead
+                && (is_removed || host.volume.identity.level < catalog.level_in_use())
+            {
+                self.kill(at);
             }
         }
     }
@@ -119,7 +136,11 @@ impl Cluster {
             self.observed.copies +=
                 after.wanted().iter().filter(|new| before.all().all(|old| old != **new)).count();
         }
-        let remaining = self.catalog.members().filter(|member| !member.removing).count();
+        let remaining = self
+            .catalog
+            .members()
+            .filter(|it| !it.removing && !self.observed.replaced.contains(&it.id))
+            .count();
         let least = match self.observed.requested_factors.get(&id) {
             Some(factor) => *factor,
             None if id.topic == TopicId::GROUPS && remaining < 3 => 1,
@@ -149,7 +170,7 @@ impl Cluster {
             self.note(format!("    {id}: voters {voters:?} {voters_outgoing:?}, learners {learners:?}"));
         }
         for (id, (voters, _)) in &self.observed.voters {
-            let Some(placement) = placement_in(&self.catalog, *id) else { continue };
+            let Some(placement) = self.catalog.placement_of(*id) else { continue };
             for voter in voters.voters.iter().chain(&voters.voters_outgoing).map(|it| ReplicaId(*it)) {
                 if self.observed.deleted.contains(&voter) || placement.all().all(|(_, it)| it != voter) {
                     self.fail(&format!("replica {voter} of {id} is deleted, but votes: {voters:?}"));

@@ -106,9 +106,7 @@ impl Cluster {
             for (from, to, letter) in due.remove() {
                 let Some(&at) = self.running.get(&to) else { continue };
                 let id = partition_of(&letter);
-                let is_withheld = self.hosts[at].stale_until > self.ticks
-                    && id == PartitionId::CONTROL
-                    && matches!(&letter, Letter::Message(it) if !it.entries.is_empty() || it.snapshot.is_some());
+                let is_withheld = self.hosts[at].stale_until > self.ticks && id == PartitionId::CONTROL;
                 if !is_withheld && let Some(input) = letter.input(from) {
                     self.input(at, id, input);
                 }

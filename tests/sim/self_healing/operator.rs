@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 use caudal_broker::ids::NodeId;
 use caudal_broker::node::Reply;
 use caudal_broker::refusal::Refusal;
-use caudal_broker::state::{self, NewTopic, Request};
+use caudal_broker::state::{self, BalancerChange, BalancerMode, BalancerRequest, LEVEL, NewTopic, Request};
 
 use super::cluster::{Cluster, SECOND, TOPIC, partition};
+use super::host::Power;
 use crate::replies::is_passing;
+
+/// In seconds.
+pub(super) const DEAD_AFTER: u64 = 10;
 
 pub(super) fn nodes(ids: &[i32]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
@@ -30,6 +34,35 @@ pub(super) fn drain(node: i32, on: bool) -> Request {
     Request::Drain { node: NodeId(node), on }
 }
 
+pub(super) fn reassign(partition: i32, to: &[i32]) -> Request {
+    Request::Balancer(BalancerRequest::Reassign { topic: "t".into(), partition, to: nodes(to) })
+}
+
+pub(super) fn cancel_removal(node: i32) -> Request {
+    Request::Balancer(BalancerRequest::CancelRemoval(NodeId(node)))
+}
+
+pub(super) fn unpin() -> Request {
+    Request::Balancer(BalancerRequest::Pin { topic: None, partition: None, pinned: false })
+}
+
+/// Also sets `dead-after` to [`DEAD_AFTER`].
+pub(super) fn set_mode(mode: BalancerMode) -> Request {
+    let change = BalancerChange {
+        mode: Some(mode),
+        dead_after_ms: Some(DEAD_AFTER * 1000),
+        ..BalancerChange::default()
+    };
+    Request::Balancer(BalancerRequest::Configure(change))
+}
+
+pub(super) fn pause(paused: bool) -> Request {
+    Request::Balancer(BalancerRequest::Configure(BalancerChange {
+        paused: Some(paused),
+        ..BalancerChange::default()
+    }))
+}
+
 impl Cluster {
     /// Repeats a request until the controller accepts or rejects it.
     pub(super) fn try_request(&mut self, request: &Request) -> Result<(), Refusal> {
@@ -40,9 +73,10 @@ impl Cluster {
                 self.tick();
                 match ticket.and_then(|ticket| self.replies.remove(&ticket)) {
                     Some(Reply::Control(Err(refusal) | Ok(state::Reply::Done(Err(refusal))))) => {
-                        if !is_passing(&refusal) {
-                            return Err(refusal);
+                        if is_passing(&refusal) {
+                            continue;
                         }
+                        return Err(refusal);
                     }
                     Some(_) => return Ok(()),
                     None => {}
@@ -81,6 +115,49 @@ impl Cluster {
             self.produce(id, 20);
         }
         self.until("the records are acknowledged", 30, |it| it.load.acknowledged() == partitions as usize);
+    }
+
+    /// Restarts each host that is not dead with the current release.
+    pub(super) fn rolling_restart(&mut self) {
+        self.layout.level = LEVEL;
+        for at in 0..self.hosts.len() {
+            if self.hosts[at].power != Power::Dead {
+                self.hosts[at].volume.identity.level = LEVEL;
+                self.restart_after(at, 2);
+                self.run(5);
+            }
+        }
+        self.until("the brokers announce their level", 60, |it| {
+            it.catalog.members().all(|member| member.level == LEVEL || !it.running.contains_key(&member.id))
+        });
+    }
+
+    /// Activates level 4 without the brokers that are down, as a blocked `caudal cluster remove` does.
+    pub(super) fn activate_level(&mut self) {
+        for _ in 0..12 {
+            let older = self.catalog.members().filter(|it| it.level < LEVEL).map(|it| it.id).collect();
+            if self.try_request(&Request::Balancer(BalancerRequest::UseLevelWithout(older))).is_ok() {
+                return;
+            }
+            self.run(10);
+        }
+        self.fail("level 4 cannot be activated");
+    }
+
+    /// The sorted nodes on which a partition of the topic is, or to which it is moving.
+    pub(super) fn targets(&self, number: i32) -> Vec<i32> {
+        let mut nodes: Vec<i32> =
+            self.placement(partition(number)).wanted().iter().map(|(node, _)| node.0).collect();
+        nodes.sort_unstable();
+        nodes
+    }
+
+    pub(super) fn replicas_on(&self, node: i32) -> usize {
+        self.placements().filter(|(_, it)| it.all().any(|(home, _)| home.0 == node)).count()
+    }
+
+    pub(super) fn member_ids(&self) -> Vec<i32> {
+        self.catalog.members().map(|member| member.id.0).collect()
     }
 
     /// Adds hosts, and waits until their brokers run.

@@ -1,7 +1,11 @@
 //! Scenes in which brokers die, lose their volumes or are removed.
 
-use super::cluster::{Cluster, Layout};
-use super::operator::{cancel_move, drain, move_to, remove};
+use caudal_broker::ids::PartitionId;
+use caudal_broker::log::Voters;
+use caudal_broker::state::BalancerMode;
+
+use super::cluster::{Cluster, Layout, partition};
+use super::operator::{DEAD_AFTER, cancel_move, cancel_removal, drain, move_to, pause, remove, set_mode};
 
 /// Two partitions on nodes 1, 2 and 3, and further brokers that are empty.
 pub(super) fn three_and(empty: usize) -> Cluster {
@@ -66,14 +70,91 @@ fn hosts_that_are_wiped_in_turn_take_over_without_a_command() {
         cluster.wipe(at);
         cluster.converge(30);
     }
-    assert_eq!(cluster.catalog.members().map(|it| it.id.0).collect::<Vec<_>>(), [4, 5, 6]);
+    assert_eq!(cluster.member_ids(), [4, 5, 6]);
 }
 
 #[test]
-fn a_dead_broker_can_be_removed() {
+fn a_volume_that_was_not_mounted_returns_and_replaces_its_substitute() {
+    let mut cluster = three_and(0);
+    let volume = cluster.wipe(2);
+    cluster.until("it joins", 30, |it| it.running.len() == 3);
+    cluster.mount(2, volume);
+    cluster.until("the substitute is forgotten", 60, |it| it.member_ids() == [1, 2, 3]);
+    cluster.converge(30);
+}
+
+#[test]
+fn a_dead_broker_is_repaired_only_after_its_time_in_a_mode_that_allows_it_and_without_a_pause() {
+    for excuse in [None, Some(set_mode(BalancerMode::Manual)), Some(pause(true))] {
+        let mut cluster = three_and(1);
+        cluster.request(&set_mode(BalancerMode::Repair));
+        excuse.iter().for_each(|request| cluster.request(request));
+        cluster.kill(2);
+        cluster.expect_no_moves(if excuse.is_some() { 3 * DEAD_AFTER } else { DEAD_AFTER - 1 });
+        cluster.request(&set_mode(BalancerMode::Repair));
+        cluster.request(&pause(false));
+        assert!(cluster.check_healed().is_err());
+        cluster.converge(DEAD_AFTER + 120);
+        assert_eq!((cluster.replicas_on(3), cluster.member_ids()), (0, vec![1, 2, 3, 4]));
+    }
+}
+
+#[test]
+fn a_target_may_die_before_during_or_after_joint_consensus() {
+    let stages: [fn(&Voters, u64) -> bool; 3] = [
+        |voters, target| voters.learners.contains(&target),
+        |voters, target| voters.has(target) && !voters.voters_outgoing.is_empty(),
+        |voters, target| voters.has(target) && voters.voters_outgoing.is_empty(),
+    ];
+    for has_reached in stages {
+        let (mut cluster, id) = (three_and(2), partition(0));
+        cluster.request(&set_mode(BalancerMode::Repair));
+        cluster.request(&move_to(0, &[1, 2, 4]));
+        let target = cluster.placement(id).wanted()[2].1.0;
+        cluster.hops = 2;
+        cluster.until("the move reaches the stage", 30, |it| {
+            let voters = it.leader(id).and_then(|at| it.hosts[at].broker.as_ref()?.voters(id));
+            voters.is_some_and(|voters| has_reached(&voters, target))
+        });
+        cluster.kill(3);
+        cluster.converge(DEAD_AFTER + 120);
+        assert_eq!(cluster.replicas_on(4), 0);
+    }
+}
+
+#[test]
+fn a_new_controller_restarts_the_timers() {
     let mut cluster = three_and(1);
-    cluster.kill(2);
+    cluster.request(&set_mode(BalancerMode::Repair));
+    cluster.request(&move_to(0, &[2, 3, 4]));
+    cluster.converge(30);
+    cluster.kill(3);
+    cluster.run(DEAD_AFTER - 3);
+    cluster.restart_after(cluster.leader(PartitionId::CONTROL).expect("a controller"), 2);
+    cluster.expect_no_moves(DEAD_AFTER - 1);
+    cluster.converge(120);
+}
+
+#[test]
+fn a_flapping_broker_counts_as_dead() {
+    let mut cluster = three_and(1);
+    cluster.request(&set_mode(BalancerMode::Repair));
+    for _ in 0..6 {
+        cluster.restart_after(2, DEAD_AFTER - 2);
+        cluster.run(DEAD_AFTER);
+    }
+    cluster.converge(30);
+    assert_eq!(cluster.replicas_on(3), 0);
+}
+
+#[test]
+fn removals_can_overlap_and_be_cancelled_but_not_leave_too_few_brokers() {
+    let mut cluster = three_and(2);
+    cluster.request(&remove(2));
     cluster.request(&remove(3));
+    assert!(cluster.try_request(&remove(1)).is_err());
+    cluster.run(2);
+    cluster.request(&cancel_removal(2));
     cluster.converge(60);
-    cluster.expect_no_moves(1000);
+    assert_eq!(cluster.member_ids(), [1, 2, 4, 5]);
 }
