@@ -101,7 +101,7 @@ async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
 
     others[0].go_on().unwrap();
     until("two of three brokers are a majority", async || get(window(broker), "/readyz").0 == 200).await;
-    until("the paused broker is omitted", async || metadata().await.brokers.len() == 2).await;
+    until("there is a controller again", async || metadata().await.controller_id != -1).await;
 }
 
 #[tokio::test]

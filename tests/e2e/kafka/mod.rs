@@ -279,7 +279,12 @@ async fn clients_of_a_cluster_are_told_every_broker_and_each_partition_s_leader(
         assert_eq!(refused.node_endpoints[0].node_id, partition.leader_id);
     }
     cluster.brokers[2].kill().unwrap();
-    while client.topics(&["t"], false).await.brokers.len() == 3 {
-        pause(50);
+    let killed: i32 = cluster.brokers[2].ready("node").unwrap().parse().unwrap();
+    while client.topics(&["t"], false).await.topics[0].partitions[0].offline_replicas != [killed] {
+        pause(10);
     }
+    let after = client.topics(&["t"], false).await;
+    assert!(after.brokers.iter().any(|broker| broker.node_id == killed), "librdkafka still needs it");
+    let leaders = after.topics[0].partitions.iter().map(|partition| partition.leader_id);
+    assert!(leaders.chain([after.controller_id]).all(|node| node != killed));
 }

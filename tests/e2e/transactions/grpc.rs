@@ -113,3 +113,42 @@ async fn a_fetch_without_an_isolation_level_advances_without_aborted_records_or_
     assert_eq!((gap.count, gap.last_offset(), gap.is_control()), (0, 3, false));
     assert_eq!(fetch(0, FetchFormat::Batches, 9).await.unwrap_err().code(), Code::InvalidArgument);
 }
+
+#[tokio::test]
+async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays() {
+    let setup = Setup::start(1).await;
+    let mut producer = setup.producer("p").await;
+    // Offsets 0 to 11 and 15 to 26 are aborted.
+    for (count, value) in [(12, "x".repeat(900_000)), (1, "kept".to_owned()), (12, "x".repeat(900_000))] {
+        producer.begin().unwrap();
+        for _ in 0..count {
+            producer.send(NewRecord::to("out").partition(0).value(value.as_str())).await.unwrap();
+        }
+        producer.flush().await.unwrap();
+        if count == 1 {
+            producer.commit().await.unwrap();
+        } else {
+            producer.abort().await.unwrap();
+        }
+    }
+    setup.completed().await;
+    let mut service = FetchServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+    let mut fetch = async |offsets: &[i64]| {
+        let item = |&offset: &i64| v1::FetchItem {
+            topic: Some(named("out")),
+            partition: Some(0),
+            offset,
+            ..Default::default()
+        };
+        let items = offsets.iter().map(item).collect();
+        let request = v1::FetchRequest { items, format: FetchFormat::Records.into(), ..Default::default() };
+        let results = service.fetch(request).await.unwrap().into_inner().results;
+        results.iter().map(|result| (result.next_offset, result.records.len())).collect::<Vec<_>>()
+    };
+    for expected in [(Some(5), 0), (Some(10), 0), (None, 1)] {
+        assert_eq!(fetch(&[0]).await, [expected]);
+    }
+    assert_eq!(fetch(&[13; 5]).await[3..], [(None, 1), (None, 0)], "the whole request has a limit too");
+    assert_eq!(setup.command(&["consume", "out", "-e", "-g", "g"]), "kept\n");
+    assert_eq!(setup.values(0, Isolation::Committed).await, ["kept"]);
+}

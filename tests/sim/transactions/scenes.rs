@@ -4,6 +4,7 @@
 mod markers;
 mod producers;
 mod storage;
+mod timeouts;
 
 use caudal_broker::ids::{PartitionId, TopicId};
 use caudal_broker::node::{Call, Input};

@@ -1,5 +1,6 @@
 //! Transactions, in the versions of old clients and in those of KIP-890.
 
+mod budgets;
 mod cluster;
 mod ends;
 mod import;

@@ -112,3 +112,50 @@ async fn a_fetch_session_follows_the_last_stable_offset_and_the_isolation_level(
     assert_eq!(values(&result), ["first", "COMMIT"]);
     assert_eq!(result.last_stable_offset, 2);
 }
+
+/// The position of a consumer after a response.
+fn position(result: &fetch::PartitionResult) -> Option<i64> {
+    let last = caudal_proto::batch::batches(&result.records.0.concat().into()).last()?.unwrap();
+    Some(caudal_proto::batch::Header::parse(&last).unwrap().last_offset() + 1)
+}
+
+#[tokio::test]
+async fn a_fetch_passes_only_part_of_a_long_aborted_range_and_does_not_wait() {
+    let (stage, mut reader) = start().await;
+    let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
+    for _ in 0..12 {
+        producer.write(0, &"x".repeat(900_000)).await;
+    }
+    producer.abort().await;
+    read_committed(&mut reader, 0, 13).await;
+    for version in [4, 12] {
+        for (from, to) in [(0, 5), (5, 10), (10, 13)] {
+            let request =
+                fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, from, i32::MAX) };
+            let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);
+            assert_eq!((position(&result), result.high_watermark), (Some(to), 13), "version {version}");
+            assert_eq!(values(&result), ["ABORT"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_marker() {
+    let stage = crate::api::Stage::with(&[crate::kafka::LISTEN]).await;
+    stage.api.create("t", 1, &[("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")]).await;
+    let mut reader = Client::connect(&stage.broker).await;
+    let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
+    producer.write(0, "aborted").await;
+    producer.abort().await;
+    let compact = [(0, "cleanup.policy", Some("compact"))];
+    assert_eq!(crate::kafka::admin::alter_some(&mut reader, "t", &compact).await, ErrorCode::NONE);
+    super::completed(&mut reader, "id").await;
+    while values(&fetch(&mut reader, 0, UNCOMMITTED).await).len() == 2 {
+        crate::load::pause(100);
+    }
+    for (version, isolation_level) in [(4, UNCOMMITTED), (4, COMMITTED), (12, UNCOMMITTED), (12, COMMITTED)] {
+        let request = fetch::Request { isolation_level, ..fetch_request("t", 0, 0, 0) };
+        let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);
+        assert_eq!((position(&result), values(&result).concat().as_str()), (Some(2), "ABORT"), "{version}");
+    }
+}

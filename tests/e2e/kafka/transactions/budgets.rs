@@ -1,0 +1,37 @@
+//! The broker's budget for producer ids.
+
+use caudal_harness::broker_bin::caudal;
+use caudal_kafka::ErrorCode;
+use caudal_proto::batch::{Builder, Codec, Producer};
+
+use crate::api::Stage;
+use crate::batches::WHEN;
+use crate::kafka::LISTEN;
+use crate::kafka::client::Client;
+use crate::load::pause;
+
+#[tokio::test]
+async fn a_flood_of_producer_ids_delays_only_new_producers_of_its_partition() {
+    let stage = Stage::with(&[LISTEN, "max_producer_ids=100"]).await;
+    stage.api.create("t", 2, &[]).await;
+    let mut client = Client::connect(&stage.broker).await;
+    let mut produce = async |partition, id, sequence| {
+        let mut builder = Builder::new();
+        builder.push(WHEN, None, None, []).unwrap();
+        let batch = builder.finish(Codec::None, Some(Producer { id, epoch: 0, sequence })).unwrap();
+        let result = client.produce("t", partition, batch).await;
+        (result.error_code, result.base_offset)
+    };
+    let mut id = 0;
+    while produce(0, id, 0).await.0 == ErrorCode::NONE {
+        id += 1;
+        assert!(id < 1000, "there is no limit");
+        pause(if id > 100 { 50 } else { 0 });
+    }
+    assert_eq!(produce(0, id, 0).await.0, ErrorCode::NOT_ENOUGH_REPLICAS);
+    assert_eq!(produce(0, 0, 0).await, (ErrorCode::NONE, 0), "a retry is still recognized");
+    assert_eq!(produce(0, 0, 1).await, (ErrorCode::NONE, id));
+    assert_eq!(produce(1, id, 0).await, (ErrorCode::NONE, 0));
+    let health = caudal(stage.broker.address(), &["cluster", "health", "--json"], b"").unwrap();
+    assert!(String::from_utf8_lossy(&health.stdout).contains("max_producer_ids"), "{health:?}");
+}
