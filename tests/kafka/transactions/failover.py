@@ -50,7 +50,9 @@ class Worker(threading.Thread):
             self.producer.begin_transaction()
             try:
                 self.producer.produce("t", f"{self.name} {self.commits}")
-                self.step(self.producer.send_offsets_to_transaction, [TopicPartition("t", 0, 0)], self.group)
+                # Several calls, so that the kill probably interrupts one.
+                for _ in range(5):
+                    self.step(self.producer.send_offsets_to_transaction, [TopicPartition("t", 0, 0)], self.group)
                 self.step(self.producer.commit_transaction)
                 self.commits += 1
             except KafkaException as error:
