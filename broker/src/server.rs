@@ -46,8 +46,8 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, isolation, memory, system_limits,
-    watchdog,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory,
+    system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis};
@@ -374,6 +374,7 @@ impl Broker {
             let root = self.folder.root().to_owned();
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}
+                () = disk_usage::report(root.clone(), &self.views, &self.mailboxes[0]) => {}
                 () = control_rebuild::watch(root.clone(), Arc::clone(&self.fs), Arc::clone(&self.views)) => {}
                 () = format.watch(&self.views) => {}
                 () = isolation::watch(&self.views) => {}

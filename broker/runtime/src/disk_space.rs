@@ -92,7 +92,12 @@ mod tests {
     fn a_disk_without_inodes_is_reported_until_it_has_some() {
         let views = Views::new(1);
         let said = |inodes| {
-            let disk = DiskReading { size_bytes: 1 << 30, free_bytes: 1 << 29, free_inodes: Some(inodes) };
+            let disk = DiskReading {
+                size_bytes: 1 << 30,
+                free_bytes: 1 << 29,
+                free_inodes: Some(inodes),
+                ..Default::default()
+            };
             note(disk, "data".as_ref(), &views);
             views.problems.text_of(ProblemKind::DiskNearlyFull)
         };
@@ -103,7 +108,11 @@ mod tests {
     #[test]
     fn small_disks_and_large_ones_are_nearly_full_in_time() {
         let judged = |size_gib: u64, free_mib: u64| {
-            judge(DiskReading { size_bytes: size_gib << 30, free_bytes: free_mib << 20, free_inodes: None })
+            judge(DiskReading {
+                size_bytes: size_gib << 30,
+                free_bytes: free_mib << 20,
+                ..Default::default()
+            })
         };
         assert_eq!(judged(10, 2000), None);
         assert_eq!(judged(0, 0), None, "it tells no size");

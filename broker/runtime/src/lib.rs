@@ -29,6 +29,7 @@ pub mod data_format;
 pub mod deleted_files;
 pub mod disk;
 pub mod disk_space;
+pub mod disk_usage;
 pub mod elections;
 pub mod event_loop;
 pub mod handle;

@@ -32,6 +32,8 @@ pub fn anonymous_bytes() -> u64 {
 pub struct DiskReading {
     /// Its size.
     pub size_bytes: u64,
+    /// How much its files occupy.
+    pub used_bytes: u64,
     /// How much this process may still write.
     pub free_bytes: u64,
     /// How many more files it can hold; `None` if it has no such limit.
@@ -58,6 +60,7 @@ pub fn disk(folder: &Path) -> Option<DiskReading> {
     let disk = rustix::fs::statvfs(folder).ok()?;
     Some(DiskReading {
         size_bytes: disk.f_blocks * disk.f_frsize,
+        used_bytes: disk.f_blocks.saturating_sub(disk.f_bfree) * disk.f_frsize,
         free_bytes: disk.f_bavail * disk.f_frsize,
         free_inodes: (disk.f_files > 0).then_some(disk.f_favail),
     })
