@@ -132,8 +132,9 @@ pub enum ServeError {
     Disk(Fatal),
     /// The cluster has removed this broker.
     #[error(
-        "this broker is no longer a member of the cluster ({why}): to join again, start it with an empty \
-         data.dir; keep the old directory until `caudal cluster health` shows that all replicas are in sync"
+        "this broker is no longer a member of the cluster ({why}): start it with the data.dir of the broker \
+         that replaced it, if any, or else with an empty data.dir; keep the old directory until `caudal cluster \
+         health` shows that all replicas are in sync"
     )]
     Removed {
         /// Which broker reported it.
@@ -219,7 +220,7 @@ fn run_boxed(
             data_dir: folder.root().to_owned(),
             directory: Arc::clone(transport.directory()),
         }),
-        identity: peers::identity(&home, transport.directory().me(), address, config.node_rack.clone()),
+        identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
         views: Arc::new(Views::new(shards)),

@@ -82,6 +82,8 @@ pub struct Config {
     pub compaction_bytes_per_second: u64,
     /// `node.host`, or the seed that is this machine. The addresses above follow from it already.
     pub node_host: Option<String>,
+    /// `node.name`: a new broker replaces the members that have its name.
+    pub node_name: Option<String>,
     /// `node.rack`: where the machine stands.
     pub node_rack: Option<String>,
     /// `shards`: threads that own partitions; 0 is one for each core.
@@ -260,6 +262,7 @@ impl Draft {
             scrub_bytes_per_second: 0,
             compaction_bytes_per_second: 0,
             node_host: None,
+            node_name: None,
             node_rack: None,
             shards: 0,
             poll_us: 0,

@@ -112,8 +112,10 @@ impl Transport {
     }
 
     /// Sets the brokers of the cluster; see [`Transport::set_membership`].
-    pub fn set_nodes(&self, nodes: BTreeMap<NodeId, Contact>, next_node: NodeId, level: u32) {
+    pub fn set_nodes(&self, mut nodes: BTreeMap<NodeId, Contact>, next_node: NodeId, level: u32) {
         let known = self.directory.membership();
+        // A new broker replays the catalog from its beginning, whose members may all have been replaced since.
+        nodes.extend(known.nodes.range(next_node..).map(|(node, contact)| (*node, contact.clone())));
         self.set_membership(Membership { cluster: known.cluster, node: known.node, nodes, next_node, level });
     }
 

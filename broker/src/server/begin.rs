@@ -123,8 +123,7 @@ impl Begin<'_> {
     /// Rebuilds the control partition from what is left, if its log is damaged and this broker was always alone.
     fn rebuild_control(&self, folder: &Folder, mut opened: OpenedFolder) -> Result<OpenedFolder, ServeError> {
         let (root, me) = (folder.root(), self.transport.directory().me());
-        let rack = self.config.node_rack.clone();
-        let identity = peers::identity(&opened.home, me, self.address.to_owned(), rack);
+        let identity = peers::identity(&opened.home, me, self.address.to_owned(), self.config);
         let now_ms = self.clock.wall_ms();
         let alone = Alone { fs: &opened.fs, root, identity: &identity, logs: &opened.logs, now_ms };
         if let Some((why, catalog)) = alone.what_is_left() {
@@ -162,7 +161,7 @@ impl Begin<'_> {
 
     fn introduction(&self) -> Join {
         let me = self.transport.directory().me();
-        peers::introduction(me, self.address.to_owned(), self.config.node_rack.as_deref())
+        peers::introduction(me, self.address.to_owned(), self.config)
     }
 
     /// The broker's place: from its folder, or from the seeds; without seeds it is a cluster alone. First it makes sure that no

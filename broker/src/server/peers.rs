@@ -62,14 +62,14 @@ pub(super) fn elsewhere(config: &Config, home: Option<&Home>, me: &Me) -> BTreeS
 }
 
 /// The identity for the state machine.
-pub(super) fn identity(home: &Home, me: &Me, address: String, rack: Option<String>) -> Identity {
+pub(super) fn identity(home: &Home, me: &Me, address: String, config: &Config) -> Identity {
     let founders = home.founders.iter();
     Identity {
         node_uuid: me.uuid,
         address,
         peer_address: me.peer_address.clone(),
-        rack,
-        name: None,
+        rack: config.node_rack.clone(),
+        name: config.node_name.clone(),
         level: me.level,
         node: home.node_id,
         control: home.control,
@@ -80,15 +80,15 @@ pub(super) fn identity(home: &Home, me: &Me, address: String, rack: Option<Strin
 }
 
 /// How a broker introduces itself when it asks to join.
-pub(super) fn introduction(me: &Me, grpc_address: String, rack: Option<&str>) -> Join {
+pub(super) fn introduction(me: &Me, grpc_address: String, config: &Config) -> Join {
     Join {
         node_uuid: me.uuid.as_bytes().to_vec().into(),
         grpc_address,
         peer_address: me.peer_address.clone(),
-        rack: rack.unwrap_or_default().to_owned(),
+        rack: config.node_rack.clone().unwrap_or_default(),
         level: me.level,
         lost_control: 0,
-        name: String::new(),
+        name: config.node_name.clone().unwrap_or_default(),
     }
 }
 

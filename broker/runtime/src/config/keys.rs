@@ -7,7 +7,7 @@ use crate::limits::{
 };
 
 use super::error::unknown;
-use super::values::{boolean, host, host_and_port, listen, not_blank, one_of, path, seed, size_in};
+use super::values::{boolean, host, host_and_port, label, listen, not_blank, one_of, path, seed, size_in};
 use super::{
     Config, ConfigError, ConsoleMode, KeySource, LogFormat, LogLevel, console, parse_duration, parse_size,
     push,
@@ -304,14 +304,16 @@ pub(super) const KEYS: &[Key] = &[
         example: "rack-7",
         doc: "The rack or availability zone of this broker. The replicas of a partition are placed in \
               different racks if there are enough racks.",
-        set: |config, text| {
-            let text = not_blank(text)?;
-            if text.len() > 249 || text.chars().any(char::is_control) {
-                return Err("expected at most 249 bytes without control characters".to_owned());
-            }
-            config.node_rack = Some(text.to_owned());
-            Ok(())
-        },
+        set: |config, text| label(text).map(|rack| config.node_rack = Some(rack)),
+    },
+    Key {
+        name: "node.name",
+        kind: Kind::Text,
+        default: None,
+        example: "broker-1",
+        doc: "A name that is unique in the cluster. A broker with an empty data directory takes over from \
+              the member that has its name or its peer address.",
+        set: |config, text| label(text).map(|name| config.node_name = Some(name)),
     },
     Key {
         name: "shards",

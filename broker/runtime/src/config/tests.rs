@@ -133,6 +133,7 @@ bytes_per_second = 2097152
 bytes_per_second = 1048576
 [node]
 rack = "r"
+name = "n"
 [security]
 allow_insecure = true
 [log]
@@ -179,6 +180,7 @@ fn every_key_reaches_its_place() {
         scrub_bytes_per_second: 1 << 20,
         compaction_bytes_per_second: 2 << 20,
         node_host: None,
+        node_name: Some("n".into()),
         node_rack: Some("r".into()),
         shards: 2,
         poll_us: 7,

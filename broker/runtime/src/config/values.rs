@@ -15,6 +15,14 @@ pub(super) fn not_blank(text: &str) -> Result<&str, String> {
     }
 }
 
+/// The name of a broker or a rack.
+pub(super) fn label(text: &str) -> Result<String, String> {
+    match not_blank(text)?.len() > 249 || text.chars().any(char::is_control) {
+        true => Err("expected at most 249 bytes without control characters".to_owned()),
+        false => Ok(text.to_owned()),
+    }
+}
+
 pub(super) fn path(text: &str) -> Result<PathBuf, String> {
     folder(Path::new(not_blank(text)?))
 }

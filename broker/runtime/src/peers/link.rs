@@ -60,7 +60,7 @@ impl Route {
                 {
                     transport.liveness.refused(*to);
                 }
-                transport.troubles.note(*to, error.to_string());
+                self.note_trouble(transport, error.to_string());
                 if let GreetError::Removed { .. } = &error {
                     transport.removed.send_replace(Some(error.to_string()));
                 }
@@ -78,10 +78,23 @@ impl Route {
                 Some(Connected { stream: frames.into_inner(), _lives: lives })
             }
             Err(refusal) => {
-                transport.troubles.note(*to, format!("cannot use {address}: {refusal}"));
+                self.note_trouble(transport, format!("cannot use {address}: {refusal}"));
                 None
             }
         }
+    }
+
+    /// A replaced broker is still dialled, because it may return. Reaching its successor instead is expected.
+    fn note_trouble(&self, transport: &Transport, trouble: String) {
+        let (membership, address) = (transport.directory.membership(), &self.address);
+        let newer =
+            membership.nodes.iter().rfind(|(node, contact)| **node > self.to && contact.address == *address);
+        let trouble = newer.map_or(trouble, |(node, _)| {
+            format!(
+                "node {node} now has the address {address}: check peer.advertise unless it is a replacement"
+            )
+        });
+        transport.troubles.note(self.to, trouble);
     }
 
     /// A connection to take the place of one that uses `key`, when that is not the first cluster key. So no link depends on an
