@@ -137,6 +137,9 @@ impl Monitor {
     fn drained(&self) -> Option<String> {
         let views = &self.running()?.views;
         let (node, catalog) = (views.node()?, views.catalog());
+        if let Some(successor) = catalog.member(node)?.replaced_by {
+            return Some(format!("node {node} was replaced by node {successor}, and waits to be reinstated"));
+        }
         let draining = catalog.member(node).is_some_and(|member| !member.takes_replicas());
         draining.then(|| {
             format!(
