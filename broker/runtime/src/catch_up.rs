@@ -3,7 +3,7 @@
 //! * Memory: entries count until they have been sent to the other broker.
 //! * Bytes a second, for replicas that do not vote yet: their reads run one at a time. A voter has no such limit: if more is
 //!   written than it allows, the voter would lag for ever, and the next broker that fails would stop the partition.
-//!   A move can have a limit of its own as well.
+//!   A move can have a limit of its own as well, and Kafka's throttles.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +13,15 @@ use bytes::Bytes;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_log::Entry;
 use caudal_broker_node::{Input, LogEvent};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use caudal_broker_state::Throttle;
+use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::sleep;
 
 use super::clock::Clock;
 use super::readers::{NotRead, Readers};
 use super::shard::{LogRead, ShardInput};
-use crate::limits::CATCH_UP_READS_AT_ONCE;
+use super::views::Views;
+use crate::limits::{CATCH_UP_READS_AT_ONCE, MOVE_RATE_CHECK_MS};
 
 /// Shared by the shards of a broker.
 pub struct CatchUpReader {
@@ -29,42 +31,95 @@ pub struct CatchUpReader {
     bytes_per_second: u64,
     rate: Mutex<RateLimit>,
     moves: Mutex<MoveLimits>,
+    /// For `leader.replication.throttled.rate`.
+    leader_rate: Mutex<RateLimit>,
+    /// The throttled moves as of a revision of the catalog.
+    throttled: parking_lot::Mutex<(u64, BTreeMap<PartitionId, Throttle>)>,
     room: Arc<Semaphore>,
+}
+
+/// The limits of one move, in bytes per second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Rates {
+    own: Option<u64>,
+    /// For all throttled moves that this broker leads.
+    shared: Option<u64>,
 }
 
 impl CatchUpReader {
     /// Nothing is read yet.
     pub fn new(readers: Readers, clock: Clock, bytes_per_second: u64) -> CatchUpReader {
         let (rate, room) = (Mutex::default(), Arc::new(Semaphore::new(CATCH_UP_READS_AT_ONCE)));
-        CatchUpReader { readers, clock, bytes_per_second, rate, moves: Mutex::default(), room }
+        let (moves, leader_rate, throttled) = Default::default();
+        CatchUpReader { readers, clock, bytes_per_second, rate, moves, leader_rate, throttled, room }
     }
 
     /// Works on a log's files. Reads for other replicas first wait for memory, and perhaps for their turn.
     ///
     /// # Errors
     /// [`NotRead`].
-    pub async fn run(&self, read: LogRead) -> Result<ShardInput, NotRead> {
+    pub async fn run(&self, mut read: LogRead, views: &Views) -> Result<ShardInput, NotRead> {
         let Some(can_wait) = read.catch_up_can_wait() else {
             return self.readers.run(move || read.run()).await;
         };
         if !can_wait {
             return Ok(self.read(read).await?.0);
         }
-        let limited = read.move_rate.map(|rate| (read.partition, rate));
-        if let Some(limited) = limited {
-            let wait = self.moves.lock().await.wait_ms(limited, self.clock.now().mono_ms);
-            sleep(Duration::from_millis(wait)).await;
-        }
-        let began_ms = self.clock.now().mono_ms;
+        let partition = read.partition;
+        let (rates, (began_ms, shared)) = loop {
+            let rates = self.rates(partition, views);
+            let changed = async {
+                while self.rates(partition, views) == rates {
+                    sleep(Duration::from_millis(MOVE_RATE_CHECK_MS)).await;
+                }
+            };
+            tokio::select! {
+                turn = self.wait_for_turn(partition, rates) => break (rates, turn),
+                () = changed => {}
+            }
+        };
+        read.move_rate = rates.own.into_iter().chain(rates.shared).min();
         let mut rate = self.rate.lock().await;
         let wait = rate.wait_ms(self.clock.now().mono_ms, self.bytes_per_second);
         sleep(Duration::from_millis(wait)).await;
         let (input, bytes) = self.read(read).await?;
         rate.bytes += bytes;
-        if let Some(limited) = limited {
-            self.moves.lock().await.charge(limited, began_ms, bytes);
+        if let Some(mut shared) = shared {
+            shared.bytes += bytes;
+        }
+        if let Some(own) = rates.own {
+            self.moves.lock().await.charge((partition, own), began_ms, bytes);
         }
         Ok(input)
+    }
+
+    fn rates(&self, partition: PartitionId, views: &Views) -> Rates {
+        let (mut throttled, catalog) = (self.throttled.lock(), views.catalog());
+        if let Some(node) = views.node().filter(|_| throttled.0 != catalog.revision()) {
+            *throttled = (catalog.revision(), catalog.throttled_moves(node));
+        }
+        let Throttle { leader, follower } = throttled.1.get(&partition).copied().unwrap_or_default();
+        let own =
+            catalog.placement_of(partition).and_then(|it| it.move_rate).into_iter().chain(follower).min();
+        Rates { own: own.map(|rate| rate.max(1)), shared: leader.map(|rate| rate.max(1)) }
+    }
+
+    /// Returns when the move's own limit allowed the read, and the shared limit that is to be charged for it.
+    async fn wait_for_turn(
+        &self,
+        partition: PartitionId,
+        rates: Rates,
+    ) -> (u64, Option<MutexGuard<'_, RateLimit>>) {
+        let mut due_ms = self.clock.now().mono_ms;
+        if let Some(own) = rates.own {
+            let wait = self.moves.lock().await.wait_ms((partition, own), due_ms);
+            sleep(Duration::from_millis(wait)).await;
+            due_ms += wait;
+        }
+        let Some(rate) = rates.shared else { return (due_ms, None) };
+        let mut shared = self.leader_rate.lock().await;
+        sleep(Duration::from_millis(shared.wait_ms(self.clock.now().mono_ms, rate))).await;
+        (due_ms, Some(shared))
     }
 
     async fn read(&self, read: LogRead) -> Result<(ShardInput, u64), NotRead> {
@@ -103,19 +158,23 @@ impl RateLimit {
 /// A partition and the rate limit of its move, in bytes per second.
 type LimitedMove = (PartitionId, u64);
 
-/// When each move with a rate limit may read again. A move that may read now has no entry.
+/// When each move with a rate limit may read again, and at which rate. A move that may read now has no entry.
 #[derive(Debug, Default)]
-struct MoveLimits(BTreeMap<LimitedMove, u64>);
+struct MoveLimits(BTreeMap<PartitionId, (u64, u64)>);
 
 impl MoveLimits {
-    fn wait_ms(&self, limited: LimitedMove, now_ms: u64) -> u64 {
-        self.0.get(&limited).map_or(0, |next_ms| next_ms.saturating_sub(now_ms))
+    /// If the rate has changed, the remaining bytes count at the new one.
+    fn wait_ms(&mut self, (partition, rate): LimitedMove, now_ms: u64) -> u64 {
+        let Some((next_ms, before)) = self.0.get_mut(&partition) else { return 0 };
+        let wait = next_ms.saturating_sub(now_ms).saturating_mul(*before) / rate;
+        (*next_ms, *before) = (now_ms + wait, rate);
+        wait
     }
 
     /// Counts a read that began at `began_ms`.
-    fn charge(&mut self, limited: LimitedMove, began_ms: u64, bytes: u64) {
-        self.0.retain(|_, next_ms| *next_ms > began_ms);
-        *self.0.entry(limited).or_insert(began_ms) += (bytes * 1000).div_ceil(limited.1);
+    fn charge(&mut self, (partition, rate): LimitedMove, began_ms: u64, bytes: u64) {
+        self.0.retain(|_, (next_ms, _)| *next_ms > began_ms);
+        self.0.entry(partition).or_insert((began_ms, rate)).0 += bytes * 1000 / rate;
     }
 }
 
@@ -184,6 +243,7 @@ mod tests {
         // Unused time is not saved up, and a move that has ended is forgotten.
         limits.charge(limited(2), 9000, 5_000);
         assert_eq!((limits.wait_ms(limited(2), 9000), limits.0.len()), (1000, 1));
+        assert_eq!(limits.wait_ms((limited(2).0, 25_000), 9500), 100, "a new rate applies at once");
     }
 
     #[test]

@@ -404,9 +404,10 @@ impl EventLoop {
     fn read(&self, read: LogRead) {
         let Parts { catch_up, mailboxes, id, .. } = &self.parts;
         let (catch_up, mailboxes, id) = (Arc::clone(catch_up), Arc::clone(mailboxes), *id);
+        let views = Arc::clone(&self.parts.views);
         tokio::spawn(async move {
             // There is no result only if the readers have ended, and the broker with them.
-            if let Ok(input) = catch_up.run(read).await {
+            if let Ok(input) = catch_up.run(read, &views).await {
                 mailboxes[id.0 as usize].post(&mut vec![Mail::Input(Box::new(input))]);
             }
         });

@@ -65,6 +65,9 @@ pub const CATCH_UP_READS_AT_ONCE: usize = 16;
 /// A move with a rate limit spreads each second's bytes over this many reads, so that it causes no bursts.
 pub const MOVE_READS_PER_SECOND: u64 = 20;
 
+/// How soon a waiting read notices that the rate of its move has changed. At a low rate, it could wait for hours.
+pub const MOVE_RATE_CHECK_MS: u64 = 500;
+
 /// The lowest value of `cluster.move_bytes_per_second`.
 pub const MOVE_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
 

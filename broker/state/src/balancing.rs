@@ -2,6 +2,7 @@
 
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 
+use crate::catalog::ThrottleChange;
 use crate::limits::{BALANCING_RATE_DEFAULT, DEAD_AFTER_MS_DEFAULT};
 
 pub(crate) mod wire;
@@ -120,6 +121,7 @@ pub enum BalancerCommand {
     CancelRemoval(NodeId),
     /// A replaced broker has returned with its data.
     Reinstate(NodeId),
+    Throttle(ThrottleChange),
     /// Activates a level that these dead brokers do not support.
     UseLevelWithout {
         level: u32,
@@ -145,6 +147,7 @@ pub enum BalancerRequest {
     CancelRemoval(NodeId),
     /// Activates the level of the balancer, although these brokers are down and may not support it.
     UseLevelWithout(Vec<NodeId>),
+    Throttle(ThrottleChange),
     /// Starts no balancing move for a minute, while a client carries out a plan of its own. This is not replicated.
     Hold,
 }

@@ -6,7 +6,7 @@
 //! * `plan.rs`: checks a request, and turns it into a command or an answer (`items.rs`: for several topics; `bounds.rs`:
 //!   limits);
 //! * `apply.rs`: applies a command (`cluster.rs`: brokers; `moves.rs`: the placement of replicas);
-//! * `balancer.rs`: plans and applies the requests and commands of the balancer;
+//! * `balancer.rs`: plans and applies the requests and commands of the balancer (`throttles.rs`: Kafka's throttles);
 //! * `annotations.rs`: named values that are stored with topics;
 //! * `groups.rs`: the topic that holds consumer groups;
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
@@ -46,11 +46,13 @@ mod snapshot;
 mod survivors;
 #[cfg(test)]
 mod tests;
+mod throttles;
 mod usage;
 
 pub use annotations::{Annotated, AnnotationChange, Annotations};
 pub use bounds::{ReplicaLimit, Takers};
 pub use snapshot::SnapshotError;
+pub use throttles::{Throttle, ThrottleChange};
 
 /// The control partition's replica on the first broker of a cluster.
 pub const FIRST_CONTROL_REPLICA: ReplicaId = ReplicaId(1);
@@ -70,6 +72,7 @@ pub struct Catalog {
     /// Brokers that left because they were replaced. A script may still ask for their removal.
     retired: Arc<BTreeSet<NodeId>>,
     balancer: BalancerSettings,
+    throttles: Arc<BTreeMap<Option<NodeId>, Throttle>>,
     /// The number of partitions and of replicas, over all topics.
     partitions: u64,
     replicas: u64,
@@ -128,6 +131,7 @@ impl Default for Catalog {
             members: Arc::default(),
             retired: Arc::default(),
             balancer: BalancerSettings::default(),
+            throttles: Arc::default(),
             partitions: 0,
             replicas: 0,
             annotation_bytes: 0,

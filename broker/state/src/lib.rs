@@ -55,7 +55,7 @@ pub use balancing::{
 pub use budgets::Budgets;
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
-    ReplicaLimit, SnapshotError, Takers,
+    ReplicaLimit, SnapshotError, Takers, Throttle, ThrottleChange,
 };
 pub use command::{Alteration, Command, CommandError, Growth, NewPartitions, TopicSpec};
 pub use groups::{

@@ -14,6 +14,9 @@ pub const REPLICAS_PER_BROKER_MAX: u64 = 20_000;
 /// The lowest rate limit of a move, in bytes per second. At this rate, a batch of the default maximum size takes four minutes.
 pub const MOVE_RATE_MIN: u64 = 4096;
 
+/// The length of a topic's list of throttled replicas: the longest string in the older versions of Kafka's protocol.
+pub const THROTTLED_REPLICAS_BYTES_MAX: usize = 32_767;
+
 /// Bytes per second that balancing copies to one broker.
 pub const BALANCING_RATE_DEFAULT: u64 = 50 << 20;
 

@@ -20,7 +20,7 @@ mod keys;
 mod tests;
 
 pub use keys::{Accepts, Effect, IMPORT_SOURCE, KEYS, TopicKey};
-pub(super) use keys::{CLEANUP_POLICY, MEMORY_SYNC, level};
+pub(super) use keys::{CLEANUP_POLICY, FOLLOWER_THROTTLED, LEADER_THROTTLED, MEMORY_SYNC, level};
 
 /// A topic's configuration as the broker uses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

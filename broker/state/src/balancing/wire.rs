@@ -4,11 +4,12 @@ use caudal_broker_base::ids::{NodeId, PartitionId};
 use prost::Message;
 
 use super::{BalancerChange, BalancerCommand, BalancerMode, BalancerSettings, Target};
+use crate::catalog::ThrottleChange;
 use crate::topic_wire::{read_id, write_id};
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WireBalancerCommand {
-    #[prost(oneof = "WireKind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "WireKind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     kind: Option<WireKind>,
 }
 
@@ -28,6 +29,8 @@ enum WireKind {
     Reinstate(i32),
     #[prost(message, tag = "7")]
     UseLevelWithout(WireLevel),
+    #[prost(message, tag = "8")]
+    Throttle(ThrottleChange),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -107,6 +110,7 @@ impl WireBalancerCommand {
             }
             BalancerCommand::CancelRemoval(node) => WireKind::CancelRemoval(node.0),
             BalancerCommand::Reinstate(node) => WireKind::Reinstate(node.0),
+            BalancerCommand::Throttle(change) => WireKind::Throttle(*change),
             BalancerCommand::UseLevelWithout { level, nodes } => WireKind::UseLevelWithout(WireLevel {
                 level: *level,
                 nodes: nodes.iter().map(|node| node.0).collect(),
@@ -132,6 +136,7 @@ impl WireBalancerCommand {
             }
             WireKind::CancelRemoval(node) => BalancerCommand::CancelRemoval(NodeId(node)),
             WireKind::Reinstate(node) => BalancerCommand::Reinstate(NodeId(node)),
+            WireKind::Throttle(change) => BalancerCommand::Throttle(change),
             WireKind::UseLevelWithout(WireLevel { level, nodes }) => {
                 BalancerCommand::UseLevelWithout { level, nodes: nodes.into_iter().map(NodeId).collect() }
             }

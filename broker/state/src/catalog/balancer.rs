@@ -54,6 +54,7 @@ impl Catalog {
                 (!self.has_balancer())
                     .then_some(BalancerCommand::UseLevelWithout { level: BALANCER_LEVEL, nodes })
             }
+            BalancerRequest::Throttle(change) => self.plan_throttle(change)?,
             BalancerRequest::Hold => None,
         };
         Ok(command.map(Command::Balancer))
@@ -90,6 +91,7 @@ impl Catalog {
                 deltas.push(Delta::Balancer);
             }
             BalancerCommand::CancelRemoval(node) => self.cancel_removal(node, deltas)?,
+            BalancerCommand::Throttle(change) => self.apply_throttle(change, deltas),
             BalancerCommand::Reinstate(node) => self.reinstate(node, deltas),
             BalancerCommand::UseLevelWithout { level, nodes } => {
                 self.use_level_without(level, &nodes, deltas)?

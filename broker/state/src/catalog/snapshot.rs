@@ -6,7 +6,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{NodeId, Offset, ReplicaId, Term, TopicId};
 use prost::Message;
 
-use super::{Annotations, Catalog};
+use super::{Annotations, Catalog, ThrottleChange};
 use crate::access::wire::WireAccess;
 use crate::balancing::wire::WireSettings;
 use crate::level::{FIRST_LEVEL, LEVEL};
@@ -55,6 +55,8 @@ struct WireCatalog {
     retired: Vec<i32>,
     #[prost(message, optional, tag = "15")]
     balancer: Option<WireSettings>,
+    #[prost(message, repeated, tag = "16")]
+    throttles: Vec<ThrottleChange>,
     #[prost(message, repeated, tag = "7")]
     topics: Vec<WireTopic>,
     /// 16 bytes for each deleted topic.
@@ -164,6 +166,7 @@ impl Catalog {
             members: self.members.values().map(write_member).collect(),
             retired: self.retired.iter().map(|node| node.0).collect(),
             balancer: WireSettings::new(self.balancer),
+            throttles: self.throttle_changes(),
             topics: self.by_id.values().map(|topic| write_topic(topic)).collect(),
             deleted: self.deleted.iter().flat_map(|id| *id.as_bytes()).collect(),
             access: WireAccess::new(&self.access),
@@ -191,6 +194,7 @@ impl Catalog {
         catalog.retired = Arc::new(wire.retired.into_iter().map(NodeId).collect());
         let settings = wire.balancer.unwrap_or_default().read();
         catalog.balancer = catalog.balancer.with(settings.ok_or(SnapshotError::Field { field: "balancer" })?);
+        wire.throttles.into_iter().for_each(|change| catalog.apply_throttle(change, &mut Vec::new()));
         for topic in wire.topics {
             let topic = read_topic(topic).ok_or(SnapshotError::Field { field: "topic" })?;
             if catalog.topic(&topic.name).is_some() || catalog.topic_by_id(topic.id).is_some() {

@@ -23,6 +23,7 @@ mod groups;
 mod levels;
 mod recover;
 mod survivors;
+mod throttles;
 mod topics;
 
 /// The entry of a broker.

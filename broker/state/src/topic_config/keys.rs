@@ -4,9 +4,12 @@ use caudal_proto::batch::Codec;
 
 use super::{Durability, TopicConfig};
 use crate::level::{
-    BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, PACED_SYNCS_LEVEL,
+    BALANCER_LEVEL, BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
+    PACED_SYNCS_LEVEL,
 };
-use crate::limits::{BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN};
+use crate::limits::{
+    BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
+};
 
 /// A key of a topic's configuration.
 pub struct TopicKey {
@@ -96,6 +99,9 @@ impl Accepts {
             Accepts::Identifier(max) => {
                 Err(format!("expected at most {max} printable ASCII characters without spaces"))
             }
+            Accepts::Replicas if value.len() > THROTTLED_REPLICAS_BYTES_MAX => {
+                Err(format!("expected at most {THROTTLED_REPLICAS_BYTES_MAX} bytes: use * for all replicas"))
+            }
             Accepts::Replicas => {
                 let number = |text: &str| text.parse::<i32>().is_ok_and(|number| number >= 0);
                 let pair = |pair: &str| pair.split_once(':').is_some_and(|(p, b)| number(p) && number(b));
@@ -114,6 +120,8 @@ pub(super) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 pub(crate) const MEMORY_SYNC: &str = "memory.sync";
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(crate) const LEADER_THROTTLED: &str = "leader.replication.throttled.replicas";
+pub(crate) const FOLLOWER_THROTTLED: &str = "follower.replication.throttled.replicas";
 pub const IMPORT_SOURCE: &str = "import.source";
 pub(super) const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
 pub(super) const PACED: &str = "paced";
@@ -132,7 +140,6 @@ const MESSAGE_BYTES_MIN: i64 = 61;
 const ANY_LENGTH: Accepts = Accepts::Integer(0, i64::MAX);
 const NONE_OR_LENGTH: Accepts = Accepts::Integer(-1, i64::MAX);
 const NO_TIERS: &str = "records are stored only on the brokers' local disks";
-const NO_THROTTLE: &str = "replication cannot be throttled per topic";
 
 /// The lowest level whose brokers support this value of a key. Values from later releases must be listed here: an older broker
 /// would refuse them, or act differently.
@@ -148,6 +155,7 @@ pub(crate) fn level(key: &str, value: &str) -> u32 {
         (COMPRESSION_TYPE | TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE, _) => BATCHES_CHANGED_LEVEL,
         (MEMORY_SYNC, _) => PACED_SYNCS_LEVEL,
         (IMPORT_SOURCE, _) => IMPORT_LEVEL,
+        (LEADER_THROTTLED | FOLLOWER_THROTTLED, list) if !list.is_empty() => BALANCER_LEVEL,
         // The other settings of compaction have no effect without it, and every release stores them.
         (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
         _ => FIRST_LEVEL,
@@ -332,8 +340,21 @@ pub static KEYS: &[TopicKey] = &[
     only("remote.log.delete.on.disable", "false", Accepts::Boolean, NO_TIERS),
     only("local.retention.bytes", "-2", Accepts::Integer(-2, i64::MAX), NO_TIERS),
     only("local.retention.ms", "-2", Accepts::Integer(-2, i64::MAX), NO_TIERS),
-    only("leader.replication.throttled.replicas", "", Accepts::Replicas, NO_THROTTLE),
-    only("follower.replication.throttled.replicas", "", Accepts::Replicas, NO_THROTTLE),
+    // The catalog reads these two lists as text.
+    acts_where_set(
+        LEADER_THROTTLED,
+        "",
+        Accepts::Replicas,
+        |_, _| {},
+        "The replicas that send at most leader.replication.throttled.rate during a reassignment.",
+    ),
+    acts_where_set(
+        FOLLOWER_THROTTLED,
+        "",
+        Accepts::Replicas,
+        |_, _| {},
+        "The new replicas that receive at most follower.replication.throttled.rate during a reassignment.",
+    ),
     stored(
         "flush.messages",
         "9223372036854775807",

@@ -77,7 +77,8 @@ fn what_the_first_release_does_not_know_of_a_key_is_of_a_later_level() {
                 words.iter().map(ToString::to_string).collect()
             }
             Accepts::Boolean => vec!["false".into(), "true".into()],
-            Accepts::Ratio | Accepts::Replicas | Accepts::Identifier(_) => vec![key.default.into()],
+            Accepts::Replicas => vec!["*".into()],
+            Accepts::Ratio | Accepts::Identifier(_) => vec![key.default.into()],
         };
         let is_later = ends.iter().any(|value| level(key.name, value) > FIRST_LEVEL);
         assert!(
@@ -200,6 +201,7 @@ fn values_outside_their_range_are_refused_and_say_what_does() {
         ("unclean.leader.election.enable", "yes", "true or false"),
         ("min.cleanable.dirty.ratio", "NaN", "from 0 to 1"),
         ("leader.replication.throttled.replicas", "1", "partition:broker"),
+        ("leader.replication.throttled.replicas", &["0:1"; 9000].join(","), "use *"),
     ] {
         let refusal = check(key, value).unwrap_err();
         assert!(
@@ -213,11 +215,7 @@ fn values_outside_their_range_are_refused_and_say_what_does() {
 
 #[test]
 fn what_kafka_knows_and_we_lack_is_never_stored_as_if_it_worked() {
-    for (key, value) in [
-        ("unclean.leader.election.enable", "TRUE"),
-        ("remote.storage.enable", "true"),
-        ("follower.replication.throttled.replicas", "0:1,1:2"),
-    ] {
+    for (key, value) in [("unclean.leader.election.enable", "TRUE"), ("remote.storage.enable", "true")] {
         let refusal = check(key, value).unwrap_err();
         assert!(
             matches!(&refusal, Refusal::UnsupportedConfig { key: named, .. } if named == key),
