@@ -3,7 +3,7 @@
 //! * `messages.rs`: requests and responses; `settings.rs`, `filter.rs`: what users configure;
 //! * `queue.rs`: one queue; `window.rs`: the open records of one partition; `ledger.rs`: leases and deadlines;
 //! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave;
-//! * `status.rs`, `progress.rs`, `backlog.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
+//! * `status.rs`, `progress.rs`, `backlog.rs`, `selection.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
@@ -16,6 +16,7 @@ pub mod limits;
 mod messages;
 mod progress;
 mod queue;
+mod selection;
 pub mod settings;
 mod settle;
 mod snapshot;

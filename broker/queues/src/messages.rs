@@ -181,6 +181,18 @@ messages! {
         records: u64 = 3 (uint64),
     }
 
+    /// A part of a list of queues. An empty field selects all.
+    Selection {
+        /// Names begin and end with these, and sort after `after`.
+        prefix: String = 1 (string),
+        suffix: String = 2 (string),
+        after: String = 3 (string),
+        topic: Option<TopicKey> = 4 (message, optional),
+        /// The name of an annotation that the queues have.
+        annotation: String = 5 (string),
+        limit: Option<u32> = 6 (uint32, optional),
+    }
+
     /// Has the fields that its request's action names.
     Response {
         /// Nothing was done, because the queue has another revision. `definition` is the current one.
@@ -193,6 +205,8 @@ messages! {
         demand: Option<Demand> = 7 (message, optional),
         dead: Option<DeadRecords> = 8 (message, optional),
         names: Vec<String> = 9 (string, repeated),
+        /// More queues are selected than `statuses` has.
+        has_more: bool = 40 (bool),
     }
 
     /// Consecutive records of a lease. A response has them in ascending order.
@@ -302,6 +316,9 @@ pub struct Request {
     pub nonce: u64,
     #[prost(oneof = "Action", tags = "4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26")]
     pub action: Option<Action>,
+    /// With this, `List` returns only the names and definitions of these queues. Release 0.3.0 ignores it.
+    #[prost(message, optional, boxed, tag = 40)]
+    pub selection: Option<Box<Selection>>,
 }
 
 /// Those below 20 change the state, and are replicated.
@@ -371,7 +388,7 @@ pub enum SettleError {
 
 impl Request {
     pub fn new(queue: &str, action: Action) -> Request {
-        Request { queue: queue.to_owned(), revision: 0, nonce: 0, action: Some(action) }
+        Request { queue: queue.to_owned(), revision: 0, nonce: 0, action: Some(action), selection: None }
     }
 
     /// Its size in an entry.

@@ -32,6 +32,9 @@ impl Queues {
                 Response { statuses: vec![status], ..Response::default() }
             }
             Some(Action::List(_)) => {
+                if let Some(selection) = &request.selection {
+                    return Ok(self.select(selection));
+                }
                 let statuses = self.queues.iter().map(|(name, queue)| self.status(name, queue, 0)).collect();
                 Response { statuses, ..Response::default() }
             }

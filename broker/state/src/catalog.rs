@@ -192,6 +192,11 @@ impl Catalog {
         self.topic_by_id(id.topic)?.partitions.get(usize::try_from(id.partition).ok()?)
     }
 
+    /// The topics from this name on, by name.
+    pub fn topics_from<'a>(&'a self, first: &'a str) -> impl Iterator<Item = &'a Arc<Topic>> {
+        self.by_name.range::<str, _>((Bound::Included(first), Bound::Unbounded)).map(|(_, topic)| topic)
+    }
+
     /// The number of partitions, over all topics.
     pub fn partitions(&self) -> u64 {
         self.partitions

@@ -54,7 +54,7 @@ impl<'a> Resolver<'a> {
     /// Called before the request is made, so that the known backlogs are not newer than its statuses.
     pub(super) fn new(context: &'a RequestContext, request: &Request) -> Option<Self> {
         let (reading_ms, spans_max) = match request.action {
-            Some(Action::List(_)) => (BACKLOG_LIST_MS, 0),
+            Some(Action::List(_)) if request.selection.is_none() => (BACKLOG_LIST_MS, 0),
             Some(Action::Describe(false)) => (BACKLOG_DESCRIBE_MS, 0),
             Some(Action::Describe(true)) => (BACKLOG_POSITION_MS, FINISHED_SPANS_MAX),
             _ => return None,

@@ -11,6 +11,7 @@ mod describe;
 mod feeder;
 mod findings;
 mod limits;
+mod pages;
 mod positions;
 mod reading;
 mod receive;
@@ -22,6 +23,7 @@ use std::collections::BTreeMap;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_queues::Definition;
+pub use caudal_broker_queues::Selection;
 pub use caudal_broker_queues::settings::keys;
 use caudal_proto::v1;
 

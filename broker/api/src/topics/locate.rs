@@ -85,6 +85,20 @@ impl RequestContext {
         shown.cloned().collect()
     }
 
+    /// The first `limit` of those topics that are not internal, have a prefix, sort after `after`, and that `is_wanted` accepts.
+    pub fn topics_page(
+        &self,
+        prefix: &str,
+        after: &str,
+        limit: usize,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) -> Vec<Arc<Topic>> {
+        let catalog = self.views.catalog();
+        let later = catalog.topics_from(prefix.max(after)).take_while(|topic| topic.name.starts_with(prefix));
+        let is_shown = |name: &str| name != after && is_wanted(name) && self.shows_topic(name);
+        later.filter(|topic| !topic.internal && is_shown(&topic.name)).take(limit).cloned().collect()
+    }
+
     /// The name for an id that the broker has returned; `None` if the topic is deleted, or this broker does not know it yet.
     pub fn topic_name(&self, id: TopicId) -> Option<Arc<str>> {
         self.views.topic_by_id(id).map(|topic| Arc::clone(&topic.name))

@@ -94,7 +94,7 @@ async fn unary(
         "Publisher/UpdateTopic" => call!(topics::update),
         "Publisher/GetTopic" => call!(topics::get),
         "Publisher/DeleteTopic" => call!(topics::delete),
-        "Publisher/ListTopics" => Payload::new(lists::topics(context, &decode(message)?)?),
+        "Publisher/ListTopics" => call!(lists::topics),
         "Publisher/ListTopicSubscriptions" => call!(lists::topic_subscriptions),
         "Publisher/ListTopicSnapshots" => call!(lists::topic_snapshots),
         "Subscriber/Pull" => call!(pull::pull, patience),

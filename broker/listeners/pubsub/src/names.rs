@@ -35,7 +35,7 @@ impl Kind {
     }
 
     /// No ID contains `#`, so a snapshot cannot be used as a subscription.
-    fn suffix(self) -> &'static str {
+    pub(crate) fn suffix(self) -> &'static str {
         if self == Kind::Snapshot { "#snapshot" } else { "" }
     }
 
@@ -49,10 +49,7 @@ impl Kind {
             }
         };
         check_project(project).and_then(|()| check_id(project, id)).map_err(wrong)?;
-        let local = match project {
-            DEFAULT_PROJECT => format!("{id}{}", self.suffix()),
-            _ => format!("{project}.{id}{}", self.suffix()),
-        };
+        let local = prefix(project) + id + self.suffix();
         if local.len() > NAME_BYTES_MAX {
             let max = NAME_BYTES_MAX - self.suffix().len();
             return Err(wrong(&format!("PROJECT.ID is limited to {max} characters")));
@@ -74,6 +71,11 @@ impl Kind {
             .into_iter()
             .find_map(|project| self.path_in(project, local))
     }
+}
+
+/// What the names of a project's topics and queues begin with.
+pub(crate) fn prefix(project: &str) -> String {
+    if project == DEFAULT_PROJECT { String::new() } else { format!("{project}.") }
 }
 
 /// A dot would make `PROJECT.ID` ambiguous, and let the ACL of one project cover another.

@@ -96,11 +96,7 @@ impl Push {
             Arc::new(Shared { context, connector, requests: Semaphore::new(REQUESTS_PER_BROKER_MAX) });
         let mut running = BTreeMap::<String, watch::Sender<()>>::new();
         loop {
-            let queues = shared.context.local_queues(false).await.into_iter().filter_map(|local| local.queue);
-            let names: BTreeSet<String> = queues
-                .filter(|queue| queue.annotations.contains_key(ENDPOINT))
-                .map(|queue| queue.name)
-                .collect();
+            let names = BTreeSet::from_iter(shared.context.local_queues_with(ENDPOINT).await);
             running.retain(|name, task| names.contains(name) && !task.is_closed());
             for name in names {
                 running.entry(name).or_insert_with_key(|name| {
