@@ -133,7 +133,7 @@ impl<'a> Resolver<'a> {
             }
             let left_ms = self.deadline_ms.checked_sub(self.context.clock.now().mono_ms).ok_or(NOT_READ)?;
             let reads = [Read { partition, from, bytes: CHUNK_BYTES }];
-            let found = timeout(Duration::from_millis(left_ms), self.context.chunks(rules, &reads, 0)).await;
+            let found = timeout(Duration::from_millis(left_ms), self.context.chunks(rules, &reads)).await;
             match found.ok().and_then(|mut found| found.pop()?.ok()?) {
                 Some(chunk) => {
                     backlog.extend(progress, &scanner.scan(partition, from, &chunk, ADMIT_RECORDS_MAX))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_queues::{Partition, Rules};
+use caudal_broker_queues::Partition;
 use caudal_proto::batch::{Codec, Header, Indexed};
 use caudal_proto::v1::{self, Reason};
 use parking_lot::Mutex;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::limits::{CACHE_BYTES_MAX, CACHE_MS, CHUNK_BYTES, INDEX_AT_ONCE_BYTES, READ_BYTES, READ_WAIT};
 use super::positions::topic_of;
 use crate::RequestContext;
-use crate::limits::{INFLATE_BYTES_MAX, ITEMS_PER_REQUEST_MAX};
+use crate::limits::INFLATE_BYTES_MAX;
 
 /// Everything that a ready leader had at the offsets from the one that was read up to `to`. Only that proves a record's absence.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl Chunk {
 }
 
 /// Whether the chunk was read with uncommitted records, its partition and its first offset.
-type Key = (bool, Partition, i64);
+pub(super) type Key = (bool, Partition, i64);
 
 #[derive(Default)]
 pub(super) struct Cache(Mutex<Cached>);
@@ -104,43 +104,56 @@ pub(super) struct Read {
     pub bytes: usize,
 }
 
+impl Read {
+    pub(super) fn key(&self, uncommitted: bool) -> Key {
+        (uncommitted, self.partition, self.from)
+    }
+}
+
 /// `None` if there are no records yet, or the response was full. The error is a message for users.
 pub(super) type Found = Result<Option<Arc<Chunk>>, String>;
 
 impl RequestContext {
-    /// Makes one attempt at each read, for a handle of the broker itself. With `wait_ms`, it waits for the first records.
-    pub(super) async fn chunks(&self, rules: &Rules, reads: &[Read], wait_ms: u32) -> Vec<Found> {
-        let (cache, now_ms) = (&self.queues.chunks, self.clock.now().mono_ms);
-        cache.evict(now_ms);
-        let key = |read: &Read| (rules.read_uncommitted, read.partition, read.from);
-        let known = |read: &Read| Ok(self.removed(read).map(Arc::new).or_else(|| cache.get(key(read))));
-        let mut found: Vec<Found> = reads.iter().map(known).collect();
-        let missing =
-            (0..reads.len()).filter(|at| matches!(found[*at], Ok(None))).take(ITEMS_PER_REQUEST_MAX);
-        let missing: Vec<usize> = missing.collect();
-        if missing.is_empty() || (wait_ms > 0 && found.iter().any(|found| matches!(found, Ok(Some(_))))) {
-            return found;
-        }
-        let items = missing.iter().map(|at| reads[*at]).map(|read| v1::FetchItem {
+    /// The result of a read, if it needs no fetch.
+    pub(super) fn known_chunk(&self, uncommitted: bool, read: &Read) -> Option<Arc<Chunk>> {
+        self.removed(read).map(Arc::new).or_else(|| self.queues.chunks.get(read.key(uncommitted)))
+    }
+
+    /// Makes one attempt at each read, and caches the results. With `wait_ms`, it waits for the first records.
+    pub(super) async fn fetch_chunks(
+        &self,
+        uncommitted: bool,
+        reads: &[Read],
+        wait_ms: u32,
+    ) -> BTreeMap<Key, Found> {
+        let item = |read: &Read| v1::FetchItem {
             topic: topic_of(read.partition),
             partition: Some(read.partition.number),
             offset: read.from,
             leader_epoch: None,
             max_bytes: read.bytes.clamp(1, CHUNK_BYTES) as u32,
-        });
-        let isolation =
-            if rules.read_uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
-        let results = self.fetch_once(items.collect(), isolation, READ_BYTES, (wait_ms, READ_WAIT));
-        let mut bytes_left = 4 * READ_BYTES;
-        for (at, result) in Box::pin(results).await.into_iter().map(|(at, result)| (missing[at], result)) {
-            found[at] = self.chunk(reads[at].from, result).await.map(|chunk| chunk.map(Arc::new));
-            if let Ok(Some(chunk)) = &found[at] {
-                cache.insert(key(&reads[at]), Arc::clone(chunk), self.clock.now().mono_ms);
-                let Some(left) = bytes_left.checked_sub(chunk.bytes) else { break };
-                bytes_left = left;
+        };
+        let items = reads.iter().map(item).collect();
+        let isolation = if uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
+        let results = self.fetch_once(items, isolation, READ_BYTES, (wait_ms, READ_WAIT));
+        let (mut all, mut bytes) = (BTreeMap::new(), 0);
+        for (at, result) in Box::pin(results).await {
+            let (read, log_start) = (reads[at], result.log_start);
+            let found = self.chunk(read.from, result).await.map(|chunk| chunk.map(Arc::new));
+            if let Ok(Some(chunk)) = &found {
+                // A batch arrives whole, so it also serves reads of its earlier records.
+                let from =
+                    chunk.batches.first().map_or(read.from, |it| it.first.max(log_start).min(read.from));
+                let key = (uncommitted, read.partition, from);
+                self.queues.chunks.insert(key, Arc::clone(chunk), self.clock.now().mono_ms);
+                bytes += chunk.bytes;
+            }
+            all.insert(read.key(uncommitted), found);
+            if bytes > 4 * READ_BYTES {
+                break;
             }
         }
-        found
+        all
     }
 
     /// What this broker knows to be deleted without asking the leader.

@@ -9,13 +9,16 @@ use caudal_broker_queues::{Action, Admit, Definition, Demand, Filter, Request, S
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::chunks::{Found, Read};
-use super::limits::{ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, UNREADABLE_MS};
+use super::chunks::{Chunk, Found, Read};
+use super::limits::{
+    ADMIT_RECORDS_MAX, FEEDING_MS, INDEX_AT_ONCE_BYTES, READ_BYTES, SKIPPED_MS, UNREADABLE_MS,
+};
 use super::positions::topic_name;
 use super::scanner::Scanner;
+use super::skipped::Skipped;
 use crate::RequestContext;
 use crate::errors::mismatched_reply;
-use crate::limits::{RELAY_PAUSE_MS, RELAY_POLL_MS_MAX};
+use crate::limits::RELAY_PAUSE_MS;
 
 const PAUSE: Duration = Duration::from_millis(RELAY_PAUSE_MS);
 
@@ -40,7 +43,10 @@ impl Feeders {
         }
         feeders.insert(queue.to_owned(), Feeding { until_ms, ..Feeding::default() });
         let (context, queue, filter) = (context.clone(), queue.to_owned(), Filter::All(Vec::new()));
-        tokio::spawn(Feeder { context, queue, definition: Definition::default(), filter, turn: 0 }.run());
+        let (definition, skipped) = Default::default();
+        tokio::spawn(
+            Feeder { context, queue, definition, filter, turn: 0, skipped, skipped_due_ms: 0 }.run(),
+        );
     }
 
     pub(super) fn report(&self, status: &mut Status) {
@@ -67,6 +73,8 @@ struct Feeder {
     filter: Filter,
     /// Rotates the partitions, because one step may not have space for all.
     turn: usize,
+    skipped: Skipped,
+    skipped_due_ms: u64,
 }
 
 impl Feeder {
@@ -89,37 +97,40 @@ impl Feeder {
             let response = self.context.coordinate_here(Request::new(&self.queue, Action::Get(()))).await?;
             let definition = response.definition.ok_or_else(mismatched_reply)?;
             self.filter = Filter::parse(&definition.rules.filter).map_err(|why| Refusal::Internal { why })?;
-            self.definition = definition;
+            (self.definition, self.skipped) = (definition, Skipped::default());
             return Ok(());
         }
         let mut wanted = demand.scans.clone();
         wanted.rotate_left(self.turn % demand.scans.len().max(1));
-        let found = self.read(&wanted, 0).await;
+        let mut found = self.context.probe_chunks(&self.definition.rules, &self.reads(&wanted)).await;
         self.note_error(&wanted, &found);
-        let mut scans = self.scans(&wanted, &found);
-        if scans.is_empty() {
+        if !has_chunks(&found) {
             // Partitions that fail are tried again soon, and must not end the wait for the others.
-            let healthy: Vec<_> =
-                wanted.iter().zip(&found).filter(|(_, it)| it.is_ok()).map(|(it, _)| *it).collect();
-            tokio::select! {
-                found = self.read(&healthy, RELAY_POLL_MS_MAX), if !healthy.is_empty() => scans = self.scans(&healthy, &found),
+            wanted = wanted.iter().zip(&found).filter(|(_, it)| it.is_ok()).map(|(it, _)| *it).collect();
+            let (reads, has_failed) = (self.reads(&wanted), wanted.len() < found.len());
+            let due_in_ms = self.skipped_due_ms.saturating_sub(self.context.clock.now().mono_ms);
+            found = tokio::select! {
+                found = self.context.poll_chunks(&self.definition.rules, &reads), if !reads.is_empty() => found,
                 changed = self.demand(demand.clone()) => return changed.map(drop),
-                () = sleep(Duration::from_millis(UNREADABLE_MS.into())), if healthy.len() < wanted.len() => return Ok(()),
-            }
+                () = sleep(Duration::from_millis(due_in_ms)), if !self.skipped.is_empty() => Vec::new(),
+                () = sleep(Duration::from_millis(UNREADABLE_MS.into())), if has_failed => return Ok(()),
+            };
+        }
+        let (mut scans, now_ms) = (self.scans(&wanted, &found), self.context.clock.now().mono_ms);
+        if !scans.is_empty() || self.skipped_due_ms <= now_ms || self.definition.rules.filter.is_empty() {
+            scans.extend(self.skipped.take());
         }
         if scans.is_empty() {
-            return Err(Refusal::LeaderNotReady);
+            return if has_chunks(&found) { Ok(()) } else { Err(Refusal::LeaderNotReady) };
         }
-        self.turn = self.turn.wrapping_add(scans.len());
+        self.skipped_due_ms = now_ms + SKIPPED_MS;
         let admit = Request::new(&self.queue, Action::Admit(Admit { mark: demand.mark, scans }));
         self.context.coordinate_here(Request { revision: demand.revision, ..admit }).await.map(drop)
     }
 
-    async fn read(&self, wanted: &[WantedScan], wait_ms: u32) -> Vec<Found> {
+    fn reads(&self, wanted: &[WantedScan]) -> Vec<Read> {
         let bytes = (READ_BYTES / wanted.len().max(1)).max(INDEX_AT_ONCE_BYTES);
-        let reads: Vec<Read> =
-            wanted.iter().map(|it| Read { partition: it.partition, from: it.from, bytes }).collect();
-        self.context.chunks(&self.definition.rules, &reads, wait_ms).await
+        wanted.iter().map(|it| Read { partition: it.partition, from: self.skipped.next(it), bytes }).collect()
     }
 
     fn note_error(&self, wanted: &[WantedScan], found: &[Found]) {
@@ -132,21 +143,27 @@ impl Feeder {
         }
     }
 
-    fn scans(&self, wanted: &[WantedScan], found: &[Found]) -> Vec<Scan> {
+    fn scans(&mut self, wanted: &[WantedScan], found: &[Found]) -> Vec<Scan> {
         let (mut scans, mut left) = (Vec::new(), ADMIT_RECORDS_MAX);
         let scanner =
             Scanner { queue: &self.queue, filter: &self.filter, ordered: self.definition.rules.ordered };
-        for (wanted, found) in wanted.iter().zip(found) {
-            // The chunk of a deleted topic has no end.
-            if let (Ok(Some(chunk)), 1..) = (found, left)
-                && chunk.to < i64::MAX
-            {
-                let scan =
-                    scanner.scan(wanted.partition, wanted.from, chunk, left.min(wanted.records as usize));
+        for ((wanted, found), read) in wanted.iter().zip(found).zip(self.reads(wanted)) {
+            if let (Some(chunk), 1..) = (scannable(found), left) {
+                let scan = scanner.scan(read.partition, read.from, chunk, left.min(wanted.records as usize));
                 left -= scan.steps.len();
-                scans.push(scan);
+                scans.extend(self.skipped.merge(wanted, scan));
+                self.turn = self.turn.wrapping_add(1);
             }
         }
         scans
     }
+}
+
+fn scannable(found: &Found) -> Option<&Chunk> {
+    // The chunk of a deleted topic has no end.
+    found.as_ref().ok()?.as_deref().filter(|chunk| chunk.to < i64::MAX)
+}
+
+fn has_chunks(found: &[Found]) -> bool {
+    found.iter().any(|found| scannable(found).is_some())
 }

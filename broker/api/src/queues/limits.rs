@@ -37,6 +37,15 @@ pub(super) const CACHE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// How long indexed batches are used, in ms. For that long, a record can be delivered after it was deleted.
 pub(super) const CACHE_MS: u64 = 1_000;
 
+/// How many fetches of other queues a read waits for, one after another, if they do not bring its records.
+pub(super) const SHARED_ATTEMPTS: usize = 4;
+
+/// Offsets that are this close may be in one batch: a publish request has at most as many messages.
+pub(super) const NEARBY_OFFSETS: i64 = 1_000;
+
+/// A queue whose filter skips all new records replicates its progress at most this often, in ms.
+pub(super) const SKIPPED_MS: u64 = 2_000;
+
 /// Definitions that a broker remembers; others take one more request to their coordinator.
 pub(super) const DEFINITIONS_MAX: usize = 4_096;
 

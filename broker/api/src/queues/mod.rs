@@ -17,6 +17,8 @@ mod reading;
 mod receive;
 mod scanner;
 mod settle;
+mod shared_reads;
+mod skipped;
 
 use std::collections::BTreeMap;
 
@@ -39,6 +41,7 @@ pub(crate) struct QueueMemory {
     definitions: coordinator::Definitions,
     backlogs: backlogs::Backlogs,
     chunks: chunks::Cache,
+    fetches: shared_reads::Fetches,
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,
     movers: dead_letters::Movers,

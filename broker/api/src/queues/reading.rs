@@ -140,7 +140,7 @@ impl RequestContext {
             if reads.is_empty() {
                 return all;
             }
-            let found = context.chunks(rules, &reads, 0).await;
+            let found = context.chunks(rules, &reads).await;
             let (has_progress, now_ms) =
                 (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.clock.now().mono_ms);
             for (reading, found) in readings.into_iter().zip(found) {
