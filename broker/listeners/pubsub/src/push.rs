@@ -10,6 +10,7 @@ mod delivery;
 mod endpoint;
 mod envelope;
 mod limits;
+mod pool;
 mod rules;
 mod subscription;
 mod target;
@@ -19,12 +20,13 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::Config;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Status;
 
 use self::endpoint::Connector;
-use self::limits::{DISCOVERY_INTERVAL, REQUESTS_PER_BROKER_MAX};
+use self::limits::DISCOVERY_INTERVAL;
+use self::pool::Pool;
 use self::rules::Rules;
 use self::target::Target;
 
@@ -45,7 +47,7 @@ pub(crate) struct Push {
 struct Shared {
     context: RequestContext,
     connector: Connector,
-    requests: Semaphore,
+    requests: Pool,
 }
 
 impl Push {
@@ -92,8 +94,8 @@ impl Push {
     /// Keeps one task for each push subscription that this broker coordinates. Dropping its sender ends a task gracefully.
     async fn supervise(self, context: RequestContext) {
         let connector = Connector::new(self, context.clone());
-        let shared =
-            Arc::new(Shared { context, connector, requests: Semaphore::new(REQUESTS_PER_BROKER_MAX) });
+        let shared = Arc::new(Shared { context, connector, requests: Pool::new() });
+        shared.requests.report_usage(&shared.context);
         let mut running = BTreeMap::<String, watch::Sender<()>>::new();
         loop {
             let names = BTreeSet::from_iter(shared.context.local_queues_with(ENDPOINT).await);

@@ -16,7 +16,6 @@ use super::endpoint::{Endpoint, Failure};
 use super::envelope::Payload;
 use super::limits::{
     BACKOFF_MS_MIN, BYTES_PER_REQUEST, DEADLINE_MS_MAX, LEASE_MARGIN_MS, MESSAGE_BACKOFF_MS_MAX, PERMIT_WAIT,
-    REQUESTS_PER_BROKER_MAX,
 };
 use crate::message::from_record;
 
@@ -80,9 +79,10 @@ impl Delivery {
 
     /// `None` if nothing was sent, because the broker is at its limit or the subscription has changed.
     async fn send(&self, message: &Leased) -> Option<Result<(), Failure>> {
-        let weight = (1 + message.record.encoded_len() / BYTES_PER_REQUEST).min(REQUESTS_PER_BROKER_MAX);
+        let weight = 1 + message.record.encoded_len() / BYTES_PER_REQUEST;
         let admitted = async {
-            let permit = self.shared.requests.acquire_many(weight as u32).await.ok()?;
+            let permit =
+                self.shared.requests.acquire(self.owner.caller_name(), &self.queue.name, weight).await;
             (self.shared.context.queue(&self.queue.name).await.ok()? == self.queue).then_some(permit)
         };
         let _permit = timeout(PERMIT_WAIT, admitted).await.ok()??;

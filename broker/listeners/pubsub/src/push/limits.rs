@@ -11,6 +11,15 @@ pub(super) const REQUESTS_AT_START: usize = 4;
 /// Concurrent requests of a broker: each takes a file descriptor.
 pub(super) const REQUESTS_PER_BROKER_MAX: usize = 1024;
 
+/// Of those, the reserve for when the rest are taken.
+pub(super) const REQUESTS_RESERVED: usize = 256;
+
+/// What one user may take from the reserve; without logins, one project.
+pub(super) const RESERVED_PER_TENANT: usize = 64;
+
+/// The same for one subscription. With two, a message that the endpoint never answers does not block the others.
+pub(super) const RESERVED_PER_SUBSCRIPTION: usize = 2;
+
 /// A message counts as one more request for each this many bytes, which bounds the messages in flight to 256 MiB.
 pub(super) const BYTES_PER_REQUEST: usize = 256 * 1024;
 

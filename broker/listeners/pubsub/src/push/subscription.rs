@@ -79,8 +79,6 @@ impl Subscription {
         if let Some(pause) = self.pace.take_pause() {
             sleep(pause).await;
         }
-        // Nothing is leased while the broker is at its limit, but an idle subscription holds no permit.
-        drop(self.shared.requests.acquire().await);
     }
 
     /// Starts the deliveries of one lease. Returns whether this is still a push subscription.
@@ -93,6 +91,8 @@ impl Subscription {
         }
         let owner =
             self.shared.context.as_queue_owner(&self.name).await.map_err(|failed| failed.error().message)?;
+        // Nothing is leased while the broker is at its limit, but an idle subscription holds no permit.
+        drop(self.shared.requests.acquire(owner.caller_name(), &self.name, 1).await);
         let request = v1::ReceiveRequest {
             queue: self.name.clone(),
             receiver: self.receiver.clone(),
