@@ -109,6 +109,11 @@ async fn each_call_needs_its_permissions_and_is_audited() {
     secured.needs(&configure, async || alice.subscribe(subscription()).await).await;
     secured.allow(Group, v1::Operation::Describe).await;
     secured.needs(&configure, async || alice.update(subscription(), &["labels"]).await).await;
+    let longer = Subscription { message_retention_duration: seconds(8 * 86_400), ..subscription() };
+    let extend = [(Group, AlterConfigs), (Topic, Read), (Topic, AlterConfigs)];
+    secured
+        .needs(&extend, async || alice.update(longer.clone(), &["message_retention_duration"]).await)
+        .await;
     secured.needs(&configure, async || alice.snapshot().await).await;
     let topic = pb::Topic { name: TOPIC.into(), labels: map(&[("a", "b")]), ..Default::default() };
     let update = pb::UpdateTopicRequest { topic: Some(topic.clone()), update_mask: mask(&["labels"]) };

@@ -119,3 +119,63 @@ async fn lists_have_pages_and_separate_projects_and_kinds() {
     subscriber.delete_snapshot(pb::DeleteSnapshotRequest { snapshot: SNAPSHOT.into() }).await.unwrap();
     assert_fails(subscriber.get_snapshot(get).await, Code::NotFound, "shop.before");
 }
+
+#[tokio::test]
+async fn fields_without_an_effect_are_stored_and_returned() {
+    let stage = Stage::new().await;
+    let (client, tags) = (Client::to(&stage.broker), map(&[("123/environment", "test")]));
+    let topic = |region: &str, enforce_in_transit| {
+        let policy =
+            pb::MessageStoragePolicy { allowed_persistence_regions: vec![region.into()], enforce_in_transit };
+        pb::Topic {
+            name: TOPIC.into(),
+            message_storage_policy: Some(policy),
+            tags: tags.clone(),
+            ..Default::default()
+        }
+    };
+    client.publisher().create_topic(topic("europe-west1", true)).await.unwrap();
+    assert_eq!(client.get_topic().await.unwrap(), topic("europe-west1", true));
+    let update_mask = mask(&["message_storage_policy.allowed_persistence_regions"]);
+    let request = pb::UpdateTopicRequest { topic: Some(topic("us-east1", false)), update_mask };
+    client.publisher().update_topic(request).await.unwrap();
+    assert_eq!(client.get_topic().await.unwrap(), topic("us-east1", true));
+
+    let expiring = |ttl| Subscription {
+        expiration_policy: Some(pb::ExpirationPolicy { ttl }),
+        tags: tags.clone(),
+        filter: "attributes:kind".into(),
+        ..subscription()
+    };
+    let created = client.subscribe(expiring(seconds(DAY))).await.unwrap();
+    assert_eq!((created.expiration_policy.unwrap().ttl, &created.tags), (seconds(DAY), &tags));
+    for ttl in [seconds(400 * DAY), None] {
+        client.update(expiring(ttl), &["expiration_policy.ttl", "filter"]).await.unwrap();
+        assert_eq!(client.get_subscription().await.unwrap().expiration_policy.unwrap().ttl, ttl);
+    }
+}
+
+#[tokio::test]
+async fn a_topic_retains_messages_for_its_longest_subscription() {
+    let (_stage, client) = start(subscription()).await;
+    // A subscription without a retention of its own shows the topic's setting.
+    let retention = async || client.get_subscription().await.unwrap().message_retention_duration;
+    let retaining = |suffix: &str, days: i64| Subscription {
+        name: format!("{SUBSCRIPTION}{suffix}"),
+        message_retention_duration: seconds(days * DAY),
+        ..subscription()
+    };
+    assert_fails(client.subscribe(retaining("", 30)).await, Code::AlreadyExists, "shop.billing");
+    assert_eq!(retention().await, seconds(7 * DAY));
+    // Terraform creates subscriptions concurrently.
+    let mut creating = tokio::task::JoinSet::new();
+    for days in (8..=20).rev() {
+        let (client, wanted) = (client.clone(), retaining(&days.to_string(), days));
+        creating.spawn(async move { client.subscribe(wanted).await.unwrap() });
+    }
+    creating.join_all().await;
+    assert_eq!(retention().await, seconds(20 * DAY));
+    client.update(retaining("8", 31), &["message_retention_duration"]).await.unwrap();
+    assert_eq!(retention().await, seconds(31 * DAY));
+    assert_eq!(client.get_topic().await.unwrap().message_retention_duration, None);
+}

@@ -17,7 +17,7 @@ const TOPICS: Cases<pb::Topic> = &[
     ("kms_key_name", |it| it.kms_key_name = "key".into()),
     ("schema_settings", |it| it.schema_settings.get_or_insert_default().schema = "s".into()),
     ("message_storage_policy", |it| {
-        it.message_storage_policy.get_or_insert_default().enforce_in_transit = true
+        it.message_storage_policy.get_or_insert_default().allowed_persistence_regions = vec!["x".repeat(9000)]
     }),
     ("message_transforms", |it| it.message_transforms.push(Default::default())),
 ];
@@ -29,8 +29,8 @@ const SUBSCRIPTIONS: Cases<Subscription> = &[
     ("max_delivery_attempts", |it| it.dead_letter_policy = dead_letters(TOPIC, 4)),
     ("dead", |it| it.dead_letter_policy = dead_letters(TOPIC, 5)),
     ("minimum_backoff", |it| it.retry_policy = backoff(9, 8)),
-    ("raise its retention", |it| it.message_retention_duration = seconds(8 * 86_400)),
-    ("expiration_policy.ttl", |it| it.expiration_policy.get_or_insert_default().ttl = seconds(86_400)),
+    ("message_retention_duration", |it| it.message_retention_duration = seconds(32 * 86_400)),
+    ("expiration_policy.ttl", |it| it.expiration_policy.get_or_insert_default().ttl = seconds(-1)),
     ("bigquery_config", |it| it.bigquery_config.get_or_insert_default().table = "t".into()),
     ("cloud_storage_config", |it| it.cloud_storage_config.get_or_insert_default().bucket = "b".into()),
     ("detached", |it| it.detached = true),
@@ -81,7 +81,8 @@ async fn invalid_and_unsupported_fields_are_rejected_by_name() {
     assert_fails(client.stream(Default::default()).await, NotFound, "shop.billing");
     client.subscribe(subscription()).await.unwrap();
     for paths in [&[][..], &["filter"], &["topic"], &["enable_message_ordering"], &["labels", "colour"]] {
-        assert_fails(client.update(subscription(), paths).await, InvalidArgument, "update_mask");
+        let wanted = Subscription { filter: "attributes:a".into(), ..subscription() };
+        assert_fails(client.update(wanted, paths).await, InvalidArgument, "update_mask");
     }
     for (says, change) in MESSAGES {
         assert_fails(client.publish(changed(vec![message("x")], change)).await, InvalidArgument, says);

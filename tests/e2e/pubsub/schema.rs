@@ -22,7 +22,8 @@ macro_rules! probes {
 }
 
 const PUBLISHED: &[(&str, Probe)] = probes! {
-    Topic UpdateTopicRequest GetTopicRequest ListTopicsRequest ListTopicsResponse ListTopicSubscriptionsRequest
+    Topic MessageStoragePolicy
+    UpdateTopicRequest GetTopicRequest ListTopicsRequest ListTopicsResponse ListTopicSubscriptionsRequest
     ListTopicSubscriptionsResponse ListTopicSnapshotsRequest ListTopicSnapshotsResponse DeleteTopicRequest PubsubMessage
     PublishRequest PublishResponse Subscription PushConfig NoWrapper ExpirationPolicy DeadLetterPolicy RetryPolicy
     UpdateSubscriptionRequest ModifyPushConfigRequest GetSubscriptionRequest ListSubscriptionsRequest

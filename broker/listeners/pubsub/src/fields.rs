@@ -3,15 +3,20 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use caudal_broker_api::errors::shown;
+use caudal_broker_api::errors::{check_count, shown};
 use prost_types::{Duration, FieldMask, Timestamp};
 use tonic::Status;
 
-use crate::limits::{ACK_DEADLINE_SECONDS_MAX, LABEL_CHARS_MAX, LABELS_MAX, RETENTION_MS};
-use crate::status::invalid;
+use crate::limits::{
+    ACK_DEADLINE_SECONDS_MAX, LABEL_CHARS_MAX, LABELS_MAX, RETENTION_MS, STORED_FIELD_BYTES_MAX,
+};
+use crate::status::{failed, invalid};
 
 /// The annotation with the labels, as a JSON object.
 pub(crate) const LABELS: &str = "pubsub.labels";
+
+/// The same for the tags.
+pub(crate) const TAGS: &str = "pubsub.tags";
 
 /// The annotation with `message_retention_duration`, in ms.
 pub(crate) const RETENTION: &str = "pubsub.retention.ms";
@@ -31,7 +36,19 @@ pub(crate) fn encode_labels(labels: &BTreeMap<String, String>) -> Result<String,
     Ok(if labels.is_empty() { String::new() } else { serde_json::json!(labels).to_string() })
 }
 
-pub(crate) fn decode_labels(annotation: Option<&String>) -> BTreeMap<String, String> {
+/// The value of [`TAGS`]; empty if there are none.
+pub(crate) fn encode_tags(tags: &BTreeMap<String, String>) -> Result<String, Status> {
+    if tags.is_empty() { Ok(String::new()) } else { encode_stored("tags", &serde_json::json!(tags)) }
+}
+
+/// The annotation for a field that is only stored and returned.
+pub(crate) fn encode_stored(field: &str, value: &serde_json::Value) -> Result<String, Status> {
+    let json = value.to_string();
+    check_count(&format!("bytes of {field}"), json.len(), STORED_FIELD_BYTES_MAX).map_err(failed)?;
+    Ok(json)
+}
+
+pub(crate) fn decode_map(annotation: Option<&String>) -> BTreeMap<String, String> {
     annotation.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
 }
 
@@ -39,7 +56,7 @@ pub(crate) fn retention_ms(retention: Option<Duration>) -> Result<Option<i64>, S
     retention.map(|retention| duration_ms("message_retention_duration", retention, RETENTION_MS)).transpose()
 }
 
-pub(crate) fn decode_retention(annotation: Option<&String>) -> Option<Duration> {
+pub(crate) fn decode_duration(annotation: Option<&String>) -> Option<Duration> {
     annotation.and_then(|ms| ms.parse().ok()).map(duration)
 }
 

@@ -15,6 +15,12 @@ pub const BACKOFF_MS: RangeInclusive<i64> = 0..=600_000;
 pub const RETENTION_MS: RangeInclusive<i64> = 600_000..=31 * 24 * 3_600_000;
 pub const ACK_DEADLINE_SECONDS_MAX: u32 = 600;
 
+/// `expiration_policy.ttl`: all that a `Duration` can hold. Pub/Sub's minimum is not enforced, because the field has no effect.
+pub const EXPIRATION_MS: RangeInclusive<i64> = 0..=315_576_000_000_000;
+
+/// The tags or the storage policy of a resource, as JSON. With the labels, they fit into its annotations.
+pub const STORED_FIELD_BYTES_MAX: usize = 8 * 1024;
+
 /// Any request except Publish: twice Pub/Sub's limit for acknowledgements.
 pub const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 

@@ -7,9 +7,9 @@ use caudal_proto::v1;
 use caudal_proto::v1::queue_position::To;
 use tonic::Status;
 
-use crate::fields::{self, LABELS};
+use crate::fields::{self, LABELS, TAGS};
 use crate::names::{self, Kind};
-use crate::status::{failed, invalid, reject_unsupported};
+use crate::status::{failed, invalid};
 use crate::wire::seek_request::Target;
 use crate::{topics, wire};
 
@@ -22,8 +22,10 @@ pub(crate) async fn create(
         request.name = format!("projects/{}/snapshots/snapshot-{}", source.project, uuid::Uuid::new_v4());
     }
     let name = Kind::Snapshot.parse("name", &request.name)?;
-    reject_unsupported(&[("tags", !request.tags.is_empty())])?;
-    let mut annotations = HashMap::from([(LABELS.to_owned(), fields::encode_labels(&request.labels)?)]);
+    let mut annotations = HashMap::from([
+        (LABELS.to_owned(), fields::encode_labels(&request.labels)?),
+        (TAGS.to_owned(), fields::encode_tags(&request.tags)?),
+    ]);
     annotations.retain(|_, value| !value.is_empty());
     let topics = live_topics(context, &source.local).await?;
     let start = Some(v1::QueuePosition { to: Some(To::Queue(source.local)) });
@@ -117,6 +119,6 @@ pub(crate) fn describe(context: &RequestContext, project: &str, queue: &v1::Queu
         name: Kind::Snapshot.path_in(project, &queue.name).unwrap_or_default(),
         topic: names::topic_path(project, queue),
         expire_time: retention_ms.map(|ms| fields::timestamp(queue.created_ms.saturating_add(ms))),
-        labels: fields::decode_labels(queue.annotations.get(LABELS)),
+        labels: fields::decode_map(queue.annotations.get(LABELS)),
     }
 }

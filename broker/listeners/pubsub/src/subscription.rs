@@ -5,14 +5,15 @@ use caudal_broker_api::queues::{keys, setting};
 use caudal_proto::v1;
 use tonic::Status;
 
-use crate::fields::{self, LABELS, RETENTION};
-use crate::limits::{BACKOFF_MS, DELIVERY_ATTEMPTS};
+use crate::fields::{self, LABELS, RETENTION, TAGS};
+use crate::limits::{BACKOFF_MS, DELIVERY_ATTEMPTS, EXPIRATION_MS};
 use crate::names::{self, Kind};
 use crate::push::{ENDPOINT, NO_WRAPPER, Push};
 use crate::status::{invalid, reject_unsupported};
 use crate::{topics, wire};
 
 const EXACTLY_ONCE: &str = "pubsub.exactly.once";
+const EXPIRATION: &str = "pubsub.expiration.ms";
 const RETAIN_ACKED: &str = "pubsub.retain.acked";
 
 // Pub/Sub's defaults.
@@ -74,14 +75,15 @@ pub(crate) fn apply(
         "push_config" => apply_push_config(wanted.push_config.clone().unwrap_or_default(), push, change)?,
         "expiration_policy" => {
             let ttl = wanted.expiration_policy.and_then(|policy| policy.ttl).unwrap_or_default();
-            reject_unsupported(&[("expiration_policy.ttl", ttl != fields::duration(0))])?;
+            let ms = fields::duration_ms("expiration_policy.ttl", ttl, EXPIRATION_MS)?;
+            annotate(change, EXPIRATION, (ms > 0).then_some(ms));
         }
         "bigquery_config" => unsupported(!wanted.bigquery_config.is_empty())?,
         "bigtable_config" => unsupported(!wanted.bigtable_config.is_empty())?,
         "cloud_storage_config" => unsupported(!wanted.cloud_storage_config.is_empty())?,
         "detached" => unsupported(wanted.detached)?,
         "message_transforms" => unsupported(!wanted.message_transforms.is_empty())?,
-        "tags" => unsupported(!wanted.tags.is_empty())?,
+        "tags" => annotate(change, TAGS, Some(fields::encode_tags(&wanted.tags)?)),
         _ => return Err(fields::not_updatable(field)),
     }
     Ok(())
@@ -185,11 +187,14 @@ pub(crate) fn describe(context: &RequestContext, project: &str, queue: &v1::Queu
         }),
         ack_deadline_seconds: number(keys::LEASE_MS) / 1000,
         retain_acked_messages: annotations.contains_key(RETAIN_ACKED),
-        message_retention_duration: fields::decode_retention(annotations.get(RETENTION))
+        message_retention_duration: fields::decode_duration(annotations.get(RETENTION))
             .or_else(|| topic.as_ref()?.config.retention_ms.map(fields::duration)),
-        labels: fields::decode_labels(annotations.get(LABELS)),
+        labels: fields::decode_map(annotations.get(LABELS)),
         enable_message_ordering: properties.message_ordering_enabled,
-        expiration_policy: Some(wire::ExpirationPolicy { ttl: None }),
+        expiration_policy: Some(wire::ExpirationPolicy {
+            ttl: fields::decode_duration(annotations.get(EXPIRATION)),
+        }),
+        tags: fields::decode_map(annotations.get(TAGS)),
         filter: setting(queue, keys::FILTER).to_owned(),
         dead_letter_policy: dead_letter_topic.map(|dead_letter_topic| wire::DeadLetterPolicy {
             dead_letter_topic,
@@ -201,7 +206,7 @@ pub(crate) fn describe(context: &RequestContext, project: &str, queue: &v1::Queu
         }),
         enable_exactly_once_delivery: properties.exactly_once_delivery_enabled,
         topic_message_retention_duration: topic
-            .and_then(|topic| fields::decode_retention(topic.annotations.get(RETENTION))),
+            .and_then(|topic| fields::decode_duration(topic.annotations.get(RETENTION))),
         state: wire::State::Active.into(),
         ..Default::default()
     }

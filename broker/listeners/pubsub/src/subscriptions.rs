@@ -1,14 +1,17 @@
 //! Creates, reads, updates and deletes subscriptions.
 
+use std::collections::HashMap;
+
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::queues::keys;
+use caudal_broker_api::topics::Topic;
 use caudal_proto::v1;
 use tonic::Status;
 
 use crate::fields::{self, RETENTION};
 use crate::names::{self, Kind};
 use crate::push::Push;
-use crate::status::{failed, invalid};
+use crate::status::failed;
 use crate::subscription::{self, UPDATABLE, describe};
 use crate::{topics, wire};
 
@@ -32,7 +35,7 @@ pub(crate) async fn create(
     if !wanted.filter.is_empty() {
         subscription::set(&mut change, keys::FILTER, &wanted.filter);
     }
-    check_retention(context, &topic.local, &change).await?;
+    let found = topics::find(context, &topic.local).await?;
     change.annotations.retain(|_, value| !value.is_empty());
     let request = v1::CreateQueueRequest {
         queue: name.local,
@@ -41,6 +44,14 @@ pub(crate) async fn create(
         annotations: change.annotations,
         ..Default::default()
     };
+    if let Some(ms) = longer_retention_ms(&found, &request.annotations) {
+        // A request that is rejected must not change the topic.
+        context
+            .create_queue(v1::CreateQueueRequest { validate_only: true, ..request.clone() })
+            .await
+            .map_err(failed)?;
+        topics::raise_retention(context, &found, ms).await?;
+    }
     Ok(describe(context, name.project, &context.create_queue(request).await.map_err(failed)?))
 }
 
@@ -65,7 +76,14 @@ pub(crate) async fn update(
     let mut change = v1::AlterQueueRequest { queue: name.local, ..Default::default() };
     fields.iter().try_for_each(|field| subscription::apply(field, &wanted, push, &mut change))?;
     if let Some(topic) = names::topic_of(&queue) {
-        check_retention(context, topic, &change).await?;
+        let topic = topics::find(context, topic).await?;
+        if let Some(ms) = longer_retention_ms(&topic, &change.annotations) {
+            context
+                .alter_queue(v1::AlterQueueRequest { validate_only: true, ..change.clone() })
+                .await
+                .map_err(failed)?;
+            topics::raise_retention(context, &topic, ms).await?;
+        }
     }
     Ok(describe(context, name.project, &context.alter_queue(change).await.map_err(failed)?))
 }
@@ -82,6 +100,8 @@ fn complete<'a>(
         wanted.enable_exactly_once_delivery = current.enable_exactly_once_delivery;
     }
     let mut fields: Vec<&str> = mask.iter().map(String::as_str).collect();
+    // Celery names the filter in each update, although it cannot change.
+    fields.retain(|field| *field != "filter" || wanted.filter != current.filter);
     macro_rules! merge {
         ($field:ident: $($part:ident),*) => {
             let (new, mut merged) = (wanted.$field.take(), current.$field.unwrap_or_default());
@@ -96,8 +116,9 @@ fn complete<'a>(
         };
     }
     merge!(dead_letter_policy: dead_letter_topic, max_delivery_attempts);
+    merge!(expiration_policy: ttl);
     merge!(retry_policy: minimum_backoff, maximum_backoff);
-    merge!(push_config: push_endpoint, no_wrapper);
+    merge!(push_config: push_endpoint, attributes, oidc_token, no_wrapper);
     fields.dedup();
     fields
 }
@@ -125,23 +146,7 @@ pub(crate) async fn delete(
         .map_err(failed)
 }
 
-/// A subscription cannot promise to keep messages for longer than its topic does.
-async fn check_retention(
-    context: &RequestContext,
-    topic: &str,
-    change: &v1::AlterQueueRequest,
-) -> Result<(), Status> {
-    let Some(ms) = change.annotations.get(RETENTION).and_then(|ms| ms.parse::<i64>().ok()) else {
-        return Ok(());
-    };
-    match topics::find(context, topic).await?.config.retention_ms.filter(|kept| *kept < ms) {
-        Some(kept) => {
-            let why = format!(
-                "topic {topic} keeps messages for only {} seconds: raise its retention first",
-                kept / 1000
-            );
-            Err(invalid("message_retention_duration", why))
-        }
-        None => Ok(()),
-    }
+/// The retention that a subscription requests, if its topic's is shorter.
+fn longer_retention_ms(topic: &Topic, annotations: &HashMap<String, String>) -> Option<i64> {
+    annotations.get(RETENTION)?.parse().ok().filter(|ms| topics::retains_less(topic, *ms))
 }

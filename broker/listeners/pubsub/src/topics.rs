@@ -4,25 +4,36 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::{Needs, Operation};
 use caudal_broker_api::topics::{Topic, topic_id_bytes, topic_ref};
 use caudal_proto::v1;
 use tonic::Status;
 
-use crate::fields::{self, LABELS, RETENTION};
+use crate::fields::{self, LABELS, RETENTION, TAGS};
 use crate::limits::TOPIC_BATCH_BYTES;
 use crate::names::{self, Kind};
 use crate::status::{check, failed, reject_unsupported};
 use crate::wire;
 
-/// A topic's `message_retention_duration` raises this setting and never lowers it: in Pub/Sub, a short one does not remove the
+/// A `message_retention_duration` raises this setting and never lowers it: in Pub/Sub, a short one does not remove the
 /// messages that subscriptions still need.
 const RETENTION_SETTING: &str = "retention.ms";
+
+/// The annotation with `message_storage_policy`: a JSON array of its two fields.
+const STORAGE_POLICY: &str = "pubsub.storage.policy";
 
 pub(crate) async fn create(context: &RequestContext, topic: wire::Topic) -> Result<wire::Topic, Status> {
     let name = Kind::Topic.parse("name", &topic.name)?.local;
     reject_unsupported(&unsupported(&topic))?;
     let retention_ms = fields::retention_ms(topic.message_retention_duration)?;
-    let mut annotations = HashMap::from([(LABELS.to_owned(), fields::encode_labels(&topic.labels)?)]);
+    let mut annotations = HashMap::from([
+        (LABELS.to_owned(), fields::encode_labels(&topic.labels)?),
+        (TAGS.to_owned(), fields::encode_tags(&topic.tags)?),
+        (
+            STORAGE_POLICY.to_owned(),
+            encode_storage_policy(&topic.message_storage_policy.unwrap_or_default())?,
+        ),
+    ]);
     annotations.extend(retention_ms.map(|ms| (RETENTION.to_owned(), ms.to_string())));
     annotations.retain(|_, value| !value.is_empty());
     let topics = vec![new_topic(context, name, retention_ms)?];
@@ -67,32 +78,79 @@ pub(crate) async fn update(
 ) -> Result<wire::Topic, Status> {
     let wanted = request.topic.unwrap_or_default();
     let name = Kind::Topic.parse("topic.name", &wanted.name)?.local;
+    let (mask, topic) = (fields::mask(request.update_mask)?, find(context, &name).await?);
     let (mut set, mut retention_ms) = (HashMap::new(), None);
-    for path in fields::mask(request.update_mask)? {
-        if path == "labels" {
-            set.insert(LABELS.to_owned(), fields::encode_labels(&wanted.labels)?);
-        } else if path == "message_retention_duration" {
-            retention_ms = fields::retention_ms(wanted.message_retention_duration)?;
-            set.insert(RETENTION.to_owned(), retention_ms.map(|ms| ms.to_string()).unwrap_or_default());
-        } else {
-            let field = unsupported(&wanted).into_iter().find(|(field, _)| *field == path);
-            reject_unsupported(&[field.ok_or_else(|| fields::not_updatable(&path))?])?;
-        }
+    let mut policy = storage_policy(&topic.annotations).unwrap_or_default();
+    for path in mask {
+        let (annotation, value) = match path.as_str() {
+            "labels" => (LABELS, fields::encode_labels(&wanted.labels)?),
+            "tags" => (TAGS, fields::encode_tags(&wanted.tags)?),
+            "message_retention_duration" => {
+                retention_ms = fields::retention_ms(wanted.message_retention_duration)?;
+                (RETENTION, retention_ms.map(|ms| ms.to_string()).unwrap_or_default())
+            }
+            path if path.starts_with("message_storage_policy") => {
+                let new = wanted.message_storage_policy.clone().unwrap_or_default();
+                match path.trim_start_matches("message_storage_policy") {
+                    "" => policy = new,
+                    ".allowed_persistence_regions" => {
+                        policy.allowed_persistence_regions = new.allowed_persistence_regions
+                    }
+                    ".enforce_in_transit" => policy.enforce_in_transit = new.enforce_in_transit,
+                    _ => return Err(fields::not_updatable(path)),
+                }
+                (STORAGE_POLICY, encode_storage_policy(&policy)?)
+            }
+            path => {
+                let field = unsupported(&wanted).into_iter().find(|(field, _)| *field == path);
+                reject_unsupported(&[field.ok_or_else(|| fields::not_updatable(path))?])?;
+                continue;
+            }
+        };
+        set.insert(annotation.to_owned(), value);
     }
-    let topic = find(context, &name).await?;
     if set.is_empty() {
         return Ok(describe(wanted.name, &topic.annotations));
     }
-    if let Some(ms) = retention_ms.filter(|ms| topic.config.retention_ms.is_some_and(|now| now < *ms)) {
-        let set = [(RETENTION_SETTING.to_owned(), ms.to_string())].into();
-        let topics = vec![v1::TopicAlteration { name: name.clone(), set, unset: Vec::new() }];
-        let response = context.alter_topics(v1::AlterTopicsRequest { topics, validate_only: false }).await;
-        check(response.map_err(failed)?.results.pop().and_then(|result| result.error))?;
+    if let Some(ms) = retention_ms.filter(|ms| retains_less(&topic, *ms)) {
+        raise_retention(context, &topic, ms).await?;
     }
     let request =
         v1::AnnotateTopicRequest { name, topic_id: topic_id_bytes(topic.id), set, ..Default::default() };
     let annotations = context.annotate_topic(request).await.map_err(failed)?.annotations;
     Ok(describe(wanted.name, &annotations.into_iter().collect()))
+}
+
+pub(crate) fn retains_less(topic: &Topic, ms: i64) -> bool {
+    topic.config.retention_ms.is_some_and(|retained| retained < ms)
+}
+
+/// Needs the permission to configure the topic: a reader must not decide how long another team's data exists.
+pub(crate) async fn raise_retention(
+    context: &RequestContext,
+    topic: &Topic,
+    mut ms: i64,
+) -> Result<(), Status> {
+    let context = context.needing(Needs::Topic(Operation::AlterConfigs));
+    loop {
+        let set = [(RETENTION_SETTING.to_owned(), ms.to_string())].into();
+        let topics = vec![v1::TopicAlteration { name: topic.name.to_string(), set, unset: Vec::new() }];
+        let response = context.alter_topics(v1::AlterTopicsRequest { topics, validate_only: false }).await;
+        let result = response.map_err(failed)?.results.pop().unwrap_or_default();
+        check(result.error.map(|error| {
+            let why = format!(
+                "message_retention_duration needs a longer {RETENTION_SETTING} on topic {}",
+                topic.name
+            );
+            v1::PartitionError { message: format!("{why}: {}", error.message), ..error }
+        }))?;
+        // A concurrent request may have raised it further. As an unsigned number, -1 is the longest.
+        let change = result.changes.iter().find(|change| change.key == RETENTION_SETTING);
+        match change.and_then(|change| change.before.parse::<i64>().ok()) {
+            Some(before) if before.cast_unsigned() > ms.cast_unsigned() => ms = before,
+            _ => return Ok(()),
+        }
+    }
 }
 
 pub(crate) async fn delete(
@@ -122,19 +180,33 @@ pub(crate) fn of_queue(context: &RequestContext, queue: &v1::Queue) -> Option<Ar
 pub(crate) fn describe(name: String, annotations: &BTreeMap<String, String>) -> wire::Topic {
     wire::Topic {
         name,
-        labels: fields::decode_labels(annotations.get(LABELS)),
-        message_retention_duration: fields::decode_retention(annotations.get(RETENTION)),
+        labels: fields::decode_map(annotations.get(LABELS)),
+        tags: fields::decode_map(annotations.get(TAGS)),
+        message_storage_policy: storage_policy(annotations),
+        message_retention_duration: fields::decode_duration(annotations.get(RETENTION)),
         ..Default::default()
     }
 }
 
-fn unsupported(topic: &wire::Topic) -> [(&'static str, bool); 6] {
+fn encode_storage_policy(policy: &wire::MessageStoragePolicy) -> Result<String, Status> {
+    if *policy == wire::MessageStoragePolicy::default() {
+        return Ok(String::new());
+    }
+    let value = serde_json::json!([policy.allowed_persistence_regions, policy.enforce_in_transit]);
+    fields::encode_stored("message_storage_policy", &value)
+}
+
+fn storage_policy(annotations: &BTreeMap<String, String>) -> Option<wire::MessageStoragePolicy> {
+    let (allowed_persistence_regions, enforce_in_transit) =
+        serde_json::from_str(annotations.get(STORAGE_POLICY)?).ok()?;
+    Some(wire::MessageStoragePolicy { allowed_persistence_regions, enforce_in_transit })
+}
+
+fn unsupported(topic: &wire::Topic) -> [(&'static str, bool); 4] {
     [
-        ("message_storage_policy", !topic.message_storage_policy.is_empty()),
         ("kms_key_name", !topic.kms_key_name.is_empty()),
         ("schema_settings", !topic.schema_settings.is_empty()),
         ("ingestion_data_source_settings", !topic.ingestion_data_source_settings.is_empty()),
         ("message_transforms", !topic.message_transforms.is_empty()),
-        ("tags", !topic.tags.is_empty()),
     ]
 }
