@@ -197,3 +197,35 @@ async fn a_snapshot_keeps_the_acknowledgements_after_a_blocked_ordering_key() {
     assert_eq!(texts(&received), waiting);
     client.assert_nothing_ready().await;
 }
+
+#[tokio::test]
+async fn a_seek_replays_messages_older_than_the_subscription_only_with_topic_retention() {
+    let (stage, older) = start(subscription()).await;
+    older.send(&["before"]).await;
+    older.snapshot().await.unwrap();
+    let client = Client { subscription: "projects/shop/subscriptions/newer", ..older };
+    client.subscribe(Subscription { name: client.subscription.into(), ..subscription() }).await.unwrap();
+    // Another producer's record belongs to the subscription, whatever its timestamp.
+    let mut batch = caudal_proto::batch::Builder::new();
+    batch.push(1, None, Some(b"after"), []).unwrap();
+    let batch = batch.finish(caudal_proto::batch::Codec::None, None).unwrap();
+    stage.api.send_batch("shop.orders", 0, batch).await.unwrap();
+    let replays = async |expected: &[&str]| {
+        client.seek(Target::Time(Default::default())).await.unwrap();
+        let received = client.take(expected.len()).await;
+        assert_eq!(texts(&received), expected);
+        client.ack(&received).await.unwrap();
+    };
+    replays(&["after"]).await;
+    client.seek(Target::Snapshot(SNAPSHOT.into())).await.unwrap();
+    replays(&["before", "after"]).await;
+    replays(&["after"]).await;
+    let topic = Some(pb::Topic {
+        name: TOPIC.into(),
+        message_retention_duration: seconds(86_400),
+        ..Default::default()
+    });
+    let request = pb::UpdateTopicRequest { topic, update_mask: mask(&["message_retention_duration"]) };
+    client.publisher().update_topic(request).await.unwrap();
+    replays(&["before", "after"]).await;
+}

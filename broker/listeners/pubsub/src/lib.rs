@@ -21,6 +21,7 @@ mod names;
 mod publish;
 mod pull;
 mod push;
+mod replay;
 mod snapshots;
 mod status;
 mod streaming_pull;

@@ -21,6 +21,9 @@ pub const EXPIRATION_MS: RangeInclusive<i64> = 0..=315_576_000_000_000;
 /// The tags or the storage policy of a resource, as JSON. With the labels, they fit into its annotations.
 pub const STORED_FIELD_BYTES_MAX: usize = 8 * 1024;
 
+/// Partitions whose start a subscription remembers: their offsets must fit into its annotations.
+pub const START_PARTITIONS_MAX: i32 = 1_000;
+
 /// Any request except Publish: twice Pub/Sub's limit for acknowledgements.
 pub const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 

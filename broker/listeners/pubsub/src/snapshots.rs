@@ -11,7 +11,7 @@ use crate::fields::{self, LABELS, TAGS};
 use crate::names::{self, Kind};
 use crate::status::{failed, invalid};
 use crate::wire::seek_request::Target;
-use crate::{topics, wire};
+use crate::{replay, topics, wire};
 
 pub(crate) async fn create(
     context: &RequestContext,
@@ -80,7 +80,7 @@ pub(crate) async fn seek(
                 .seconds
                 .saturating_mul(1000)
                 .saturating_add((i64::from(time.nanos) + 999_999) / 1_000_000);
-            To::TimestampMs(ms.max(0))
+            replay::position(context, &queue, ms.max(0)).await?
         }
         Target::Snapshot(path) => {
             let snapshot = Kind::Snapshot.parse("snapshot", &path)?.local;

@@ -13,7 +13,7 @@ use crate::names::{self, Kind};
 use crate::push::Push;
 use crate::status::failed;
 use crate::subscription::{self, UPDATABLE, describe};
-use crate::{topics, wire};
+use crate::{replay, topics, wire};
 
 pub(crate) async fn create(
     context: &RequestContext,
@@ -36,6 +36,7 @@ pub(crate) async fn create(
         subscription::set(&mut change, keys::FILTER, &wanted.filter);
     }
     let found = topics::find(context, &topic.local).await?;
+    change.annotations.insert(replay::START.to_owned(), replay::start(context, &found).await?);
     change.annotations.retain(|_, value| !value.is_empty());
     let request = v1::CreateQueueRequest {
         queue: name.local,
