@@ -18,7 +18,9 @@ pub use caudal_broker_runtime::meters::kafka::ConnectedClient;
 pub use caudal_broker_runtime::meters::requests::{Method, OK, OTHER};
 use caudal_broker_runtime::tls::Mode;
 pub use caudal_broker_runtime::tls::{Acceptor, Port};
+use tonic::Status;
 use tonic::body::Body;
+use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Request, Response};
 
 use crate::RequestContext;
@@ -57,9 +59,22 @@ pub trait GrpcExtension: Send + Sync {
     /// Serves a request. `context` is bound to its caller.
     fn call(&self, context: RequestContext, request: Request<Body>) -> Task<Response<Body>>;
 
+    /// `None` if the request is not for a method of its REST API.
+    fn rest_call(&self, head: &Parts) -> Option<RestCall>;
+
     /// See [`Listener::background_tasks`].
     fn background_task(&self, broker: RequestContext) -> Task<()>;
 }
+
+/// A REST request to a [`GrpcExtension`].
+pub struct RestCall {
+    /// The gRPC method whose permissions, limits and counters apply.
+    pub path: String,
+    pub serve: RestHandler,
+}
+
+/// Takes the caller's handle and the request's JSON, and returns the response's JSON.
+pub type RestHandler = Box<dyn FnOnce(RequestContext, Vec<u8>) -> Task<Result<Vec<u8>, Status>> + Send>;
 
 /// How a method of a [`GrpcExtension`] is guarded.
 #[derive(Debug, Clone, Copy)]

@@ -51,7 +51,9 @@ struct Strangers {
 impl Strangers {
     /// The explanation for a client with this first byte, unless it was logged before.
     fn unheard(&self, first: u8) -> Option<&'static str> {
-        let at = STRANGERS.iter().position(|(known, _)| *known == first && first != self.greeting.first)?;
+        // The listeners for HTTP/2 also serve HTTP/1.
+        let is_own = first == self.greeting.first || (first, self.greeting.first) == (b'G', b'P');
+        let at = STRANGERS.iter().position(|(known, _)| *known == first && !is_own)?;
         let bit = 1 << at;
         (self.told.fetch_or(bit, Ordering::Relaxed) & bit == 0).then_some(STRANGERS[at].1)
     }
@@ -302,7 +304,7 @@ mod tests {
     fn each_protocol_at_the_wrong_port_is_told_once() {
         let greeting = Greeting { key: "grpc.listen", first: b'P', bytes: 33 };
         let strangers = Strangers { greeting, told: AtomicU8::new(0) };
-        assert_eq!(strangers.unheard(b'P'), None, "its own clients");
+        assert_eq!([strangers.unheard(b'P'), strangers.unheard(b'G')], [None; 2], "its own clients");
         assert!(strangers.unheard(0).is_some_and(|speaks| speaks.contains("kafka.listen")));
         assert!(strangers.unheard(0x16).is_some_and(|speaks| speaks.contains("TLS")));
         assert_eq!((strangers.unheard(0), strangers.unheard(b'x')), (None, None));

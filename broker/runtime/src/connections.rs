@@ -100,6 +100,11 @@ impl Connection {
         self.io.proof()
     }
 
+    /// Whether its TLS handshake has agreed on HTTP/2.
+    pub fn has_negotiated_http2(&self) -> bool {
+        self.io.is_grpc()
+    }
+
     /// Closes the connection from another task.
     pub fn closer(&self) -> Arc<Closer> {
         Arc::clone(&self.closer)

@@ -101,6 +101,10 @@ impl ClientConnection {
         ClientConnection { anonymous, proof, closer, outstanding, origin, proven: Mutex::default() }
     }
 
+    pub fn is_encrypted(&self) -> bool {
+        self.proof != Proof::Plaintext
+    }
+
     /// Whether its certificate shows that it has the cluster key.
     pub(crate) fn is_operator(&self) -> bool {
         self.proof == Proof::Operator

@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::listener::{Accepted, Connection};
@@ -12,9 +12,17 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::transport::server::Connected;
 
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
 pub(crate) struct GrpcConnection {
     io: Connection,
     client: Arc<ClientConnection>,
+    has_begun: bool,
+    /// tonic tells the HTTP versions apart by the preface, but after a TLS handshake the SDK and other brokers wait for the
+    /// server's settings. So if the handshake has selected HTTP/2, tonic gets the preface at once.
+    early_preface: &'static [u8],
+    /// What has yet to arrive of the client's own preface, which is then checked and dropped.
+    late_preface: &'static [u8],
 }
 
 /// The accepted connections, each with the client that `register` creates for it.
@@ -22,7 +30,16 @@ pub(crate) fn incoming(
     connections: Accepted,
     register: impl Fn(&Connection) -> ClientConnection,
 ) -> impl Stream<Item = io::Result<GrpcConnection>> {
-    let wrap = move |io| GrpcConnection { client: Arc::new(register(&io)), io };
+    let wrap = move |io: Connection| {
+        let preface = if io.has_negotiated_http2() { PREFACE } else { &[] };
+        GrpcConnection {
+            client: Arc::new(register(&io)),
+            io,
+            has_begun: !preface.is_empty(),
+            early_preface: preface,
+            late_preface: preface,
+        }
+    };
     ReceiverStream::new(connections).map(move |accepted| accepted.map(&wrap))
 }
 
@@ -36,7 +53,26 @@ impl Connected for GrpcConnection {
 
 impl AsyncRead for GrpcConnection {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().io).poll_read(cx, buf)
+        let (this, before) = (self.get_mut(), buf.filled().len());
+        if !this.early_preface.is_empty() {
+            let (some, rest) = this.early_preface.split_at(this.early_preface.len().min(buf.remaining()));
+            buf.put_slice(some);
+            this.early_preface = rest;
+            return Poll::Ready(Ok(()));
+        }
+        while !this.late_preface.is_empty() {
+            let mut bytes = [0; PREFACE.len()];
+            let mut read = ReadBuf::new(&mut bytes[..this.late_preface.len()]);
+            ready!(Pin::new(&mut this.io).poll_read(cx, &mut read))?;
+            let rest = this.late_preface.strip_prefix(read.filled()).filter(|_| !read.filled().is_empty());
+            this.late_preface = rest.ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
+        }
+        ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
+        // A Kafka client would take an HTTP/1 error for the length of a response, and allocate a gigabyte.
+        if !std::mem::replace(&mut this.has_begun, true) && buf.filled().get(before) == Some(&0) {
+            return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -22,7 +22,7 @@ use super::in_steps::InSteps;
 use super::incoming::Measured;
 use super::status::{status, understood};
 use super::weight::Weight;
-use super::{counted, own_body};
+use super::{counted, own_body, rest};
 use crate::limits::LONG_FROM_BYTES;
 use crate::{STANDARD_SERVICES, table};
 
@@ -33,6 +33,8 @@ pub(crate) struct Guarded<S> {
     /// Has no caller. Shared, because the guard is cloned for each request.
     pub(crate) context: Arc<RequestContext>,
     pub(crate) extensions: Arc<Extensions>,
+    /// The names under which REST requests are served without TLS.
+    pub(crate) hosts: Arc<[String]>,
 }
 
 impl<S> Service<Request<Body>> for Guarded<S>
@@ -49,6 +51,10 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        if rest::is_not_grpc(&request) {
+            let Guarded { context, extensions, hosts, .. } = self.clone();
+            return Box::pin(async move { Ok(rest::respond(&context, &extensions, &hosts, request).await) });
+        }
         let route = self.extensions.route(request.uri().path());
         if route.is_none() && !is_served(request.uri().path()) {
             // The router responds that there is no such service, and does not read the request.
@@ -221,6 +227,8 @@ impl HttpBody for Watched {
 mod tests {
     use std::thread::{self, ThreadId};
 
+    use tonic::codegen::http::Version;
+
     use super::*;
     use crate::limits::LONG_FROM_FIELDS;
 
@@ -271,6 +279,7 @@ mod tests {
             service: Told(told),
             context: Arc::new(caudal_broker_api::server::detached().unwrap()),
             extensions: Arc::new(Extensions::new(Vec::new())),
+            hosts: Arc::default(),
         };
         for (path, fields, here) in [
             ("/caudal.v1.ProduceService/Produce", LONG_FROM_FIELDS - 1, true),
@@ -282,7 +291,11 @@ mod tests {
             let length = u32::try_from(message.len()).unwrap().to_be_bytes();
             let whole = Whole(Some([&[0], &length[..], &message].concat().into()));
             let client = Arc::new(ClientConnection::detached());
-            let request = Request::post(path).extension(client).body(Body::new(whole)).unwrap();
+            let request = Request::post(path)
+                .version(Version::HTTP_2)
+                .extension(client)
+                .body(Body::new(whole))
+                .unwrap();
             guarded.call(request).await.unwrap();
             let is_here = *heard.borrow() == Some(thread::current().id());
             assert_eq!(is_here, here, "{path}: {fields} fields");

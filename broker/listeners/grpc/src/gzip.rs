@@ -95,7 +95,7 @@ impl HttpBody for Inflated {
 }
 
 /// The uncompressed message, with its prefix.
-fn inflate(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Refusal> {
+pub(crate) fn inflate(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Refusal> {
     let mut message = vec![0; PREFIX_BYTES];
     let read = MultiGzDecoder::new(compressed).take(bytes_max as u64 + 1).read_to_end(&mut message);
     let length = read.map_err(|error| invalid("request", format!("it is not valid gzip: {error}")))?;

@@ -27,6 +27,7 @@ pub mod limits;
 mod own_body;
 mod produce;
 mod produce_stream;
+mod rest;
 mod row;
 mod shapes;
 mod status;
@@ -69,11 +70,13 @@ pub const PROTOCOL: Protocol = Protocol {
 pub struct GrpcListener {
     address: SocketAddr,
     extensions: Arc<Extensions>,
+    hosts: Arc<[String]>,
 }
 
 impl GrpcListener {
     pub fn new(config: &Config, extensions: Extensions) -> GrpcListener {
-        GrpcListener { address: config.grpc_listen, extensions: Arc::new(extensions) }
+        let hosts = [config.hosts(), config.http_hosts.clone()].concat().into();
+        GrpcListener { address: config.grpc_listen, extensions: Arc::new(extensions), hosts }
     }
 }
 
@@ -87,7 +90,8 @@ impl Listener for GrpcListener {
     }
 
     fn serve(&self, _: usize, context: RequestContext, connections: Accepted) -> Serving {
-        let serving = serve(Arc::new(context), Arc::clone(&self.extensions), connections);
+        let serving =
+            serve(Arc::new(context), Arc::clone(&self.extensions), Arc::clone(&self.hosts), connections);
         Box::pin(async move { serving.await.map_err(io::Error::other) })
     }
 
@@ -100,6 +104,7 @@ impl Listener for GrpcListener {
 async fn serve(
     context: Arc<RequestContext>,
     extensions: Arc<Extensions>,
+    hosts: Arc<[String]>,
     connections: Accepted,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     // Connections are accepted only once the broker is ready.
@@ -119,7 +124,7 @@ async fn serve(
         // Some tools know only the older reflection service.
         .add_service(described().build_v1alpha()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
     let service = table::Router(standard.prepare());
-    let guarded = guard::Guarded { service, context: Arc::clone(&context), extensions };
+    let guarded = guard::Guarded { service, context: Arc::clone(&context), extensions, hosts };
     let incoming = connection::incoming(connections, |connection| context.accept(PROTOCOL.name, connection));
     Ok(server().serve_with_incoming_shutdown(guarded, incoming, stopping).await?)
 }
@@ -134,6 +139,7 @@ async fn set_health(reporter: &HealthReporter, status: ServingStatus) {
 fn server() -> Server {
     let ping = Duration::from_millis(limits::HTTP2_PING_MS);
     Server::builder()
+        .accept_http1(true)
         .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
         .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
         .max_frame_size(limits::HTTP2_FRAME_BYTES_MAX)

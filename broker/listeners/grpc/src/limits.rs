@@ -75,3 +75,12 @@ pub const SESSION_ANSWERS_MAX: usize = 64;
 
 /// Commits of one consumer session that wait for an earlier commit.
 pub const SESSION_COMMITS_WAITING_MAX: usize = 64;
+
+/// How much larger than its gRPC message a REST request may be: base64 alone adds a third.
+pub const JSON_GROWTH: usize = 2;
+
+/// A REST response is handed to its connection in pieces of this size, so that a client that stops reading is noticed.
+pub const REST_PIECE_BYTES: usize = 64 * 1024;
+
+/// How long the rest of a rejected REST request is read. Closing the connection earlier would hide the error from the client.
+pub const DISCARD_MS: u64 = 2_000;

@@ -13,7 +13,7 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response};
 
-use crate::{PROTOCOL, connection, server};
+use crate::{PROTOCOL, connection, rest, server};
 
 /// Responds to every call with what the broker waits for. Returns only if it cannot do so.
 pub async fn serve(connections: Accepted, starting: Starting) -> io::Error {
@@ -40,6 +40,10 @@ impl Service<Request<Body>> for Waiting {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        if rest::is_not_grpc(&request) {
+            // The reason names hosts, and this may be a web page.
+            return ready(Ok(rest::failure(&Status::unavailable("the broker is starting"))));
+        }
         let why = self.0.reason(request.extensions().get::<Arc<ClientConnection>>().map(|client| &**client));
         ready(Ok(Status::unavailable(format!("the broker is starting: {why}")).into_http()))
     }

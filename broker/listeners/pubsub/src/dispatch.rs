@@ -24,10 +24,10 @@ use crate::status::invalid;
 use crate::streaming_pull::{self, Responses};
 use crate::{acknowledge, lists, publish, pull, snapshots, subscriptions, topics};
 
-const PACKAGE: &str = "/google.pubsub.v1.";
+pub(crate) const PACKAGE: &str = "/google.pubsub.v1.";
 
 /// Pub/Sub's clients call this service at the same endpoint.
-const IAM: &str = "/google.iam.v1.IAMPolicy/";
+pub(crate) const IAM: &str = "/google.iam.v1.IAMPolicy/";
 
 pub(crate) fn method(path: &str) -> Option<GrpcMethod> {
     let name = path.strip_prefix(PACKAGE).or_else(|| path.strip_prefix(IAM))?;
@@ -67,25 +67,43 @@ pub(crate) fn serve(
         let (context, push, uri, message) =
             (context.clone(), push.clone(), uri.clone(), request.into_inner());
         Box::pin(async move {
-            unary(&context, &push, uri.path(), patience, listed_max, message).await.map(Response::new)
+            let reply = unary(&context, &push, uri.path(), patience, listed_max, message).await?;
+            Ok(Response::new(reply.into_payload()))
         })
     };
     Box::pin(async move { grpc.unary(service_fn(handler), request).await })
 }
 
-async fn unary(
+/// The response of any method.
+pub(crate) trait Reply: Send {
+    fn into_payload(self: Box<Self>) -> Payload;
+
+    fn into_bytes(self: Box<Self>) -> Vec<u8>;
+}
+
+impl<M: Message + 'static> Reply for M {
+    fn into_payload(self: Box<Self>) -> Payload {
+        Payload::new(*self)
+    }
+
+    fn into_bytes(self: Box<Self>) -> Vec<u8> {
+        M::encode_to_vec(&self)
+    }
+}
+
+pub(crate) async fn unary(
     context: &RequestContext,
     push: &Push,
     path: &str,
     patience: Duration,
     listed_max: usize,
     message: Bytes,
-) -> Result<Payload, Status> {
+) -> Result<Box<dyn Reply>, Status> {
     // A request counts against its client's memory until it is served: it may have arrived in far fewer bytes.
     context.slot().map_or(Ok(()), |slot| slot.holds(message.len())).map_err(crate::status::failed)?;
     macro_rules! call {
         ($handler:path $(, $argument:expr)?) => {
-            Payload::new(Box::pin($handler(context, decode(message)? $(, $argument)?)).await?)
+            Box::new(Box::pin($handler(context, decode(message)? $(, $argument)?)).await?) as Box<dyn Reply>
         };
     }
     Ok(match path.strip_prefix(PACKAGE).unwrap_or_default() {
@@ -112,11 +130,13 @@ async fn unary(
         "Subscriber/DeleteSnapshot" => call!(snapshots::delete),
         "Subscriber/ListSnapshots" => call!(lists::snapshots),
         "Subscriber/Seek" => call!(snapshots::seek),
-        _ => {
-            let advice = if path.starts_with(IAM) { ": use ACLs instead" } else { "" };
-            return Err(Status::unimplemented(format!("Caudal does not support {}{advice}", shown(path))));
-        }
+        _ => return Err(unsupported(path)),
     })
+}
+
+pub(crate) fn unsupported(path: &str) -> Status {
+    let advice = if path.starts_with(IAM) { ": use ACLs instead" } else { "" };
+    Status::unimplemented(format!("Caudal does not support {}{advice}", shown(path)))
 }
 
 pub(crate) fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {

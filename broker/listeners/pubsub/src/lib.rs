@@ -1,4 +1,4 @@
-//! The Pub/Sub listener: the Publisher and Subscriber services of `google.pubsub.v1`, on the gRPC port.
+//! The Pub/Sub listener: the Publisher and Subscriber services of `google.pubsub.v1` and their REST API, on the gRPC port.
 //!
 //! It has no state. A topic is a topic, a subscription is a queue, and a snapshot is a queue without receivers. Fields that only
 //! Pub/Sub has are annotations. `docs/guides/pubsub.md` describes the mapping.
@@ -22,6 +22,7 @@ mod publish;
 mod pull;
 mod push;
 mod replay;
+mod rest;
 mod snapshots;
 mod status;
 mod streaming_pull;
@@ -35,8 +36,9 @@ mod wire {
 }
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::listener::{Config, GrpcExtension, GrpcMethod, Task};
+use caudal_broker_api::listener::{Config, GrpcExtension, GrpcMethod, RestCall, Task};
 use tonic::body::Body;
+use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Request, Response};
 
 use self::push::Push;
@@ -69,6 +71,10 @@ impl GrpcExtension for PubSub {
 
     fn call(&self, context: RequestContext, request: Request<Body>) -> Task<Response<Body>> {
         dispatch::serve(context, self.push.clone(), request)
+    }
+
+    fn rest_call(&self, head: &Parts) -> Option<RestCall> {
+        rest::call(self.push.clone(), head)
     }
 
     fn background_task(&self, broker: RequestContext) -> Task<()> {

@@ -56,3 +56,11 @@ pub const DEADLINE_MARGIN_MS: u64 = 1_000;
 
 /// Resources in one page of a list. With the most labels, they stay below 4 MiB.
 pub const PAGE_SIZE_MAX: usize = 400;
+
+/// Values in the JSON of a request, and the objects and arrays among them. They bound its memory, and exceed those of the largest
+/// publish request.
+pub const JSON_VALUES_MAX: usize = PUBLISH_MESSAGES_MAX * (ATTRIBUTES_MAX + 10);
+pub const JSON_CONTAINERS_MAX: usize = 4 * PUBLISH_MESSAGES_MAX;
+
+/// Larger messages are converted from and to JSON by the reader pool, because they would delay a shard.
+pub const JSON_INLINE_BYTES_MAX: usize = 16 * 1024;

@@ -26,7 +26,6 @@ pub(super) struct Generation {
     pub(super) trust: Arc<Trust>,
     /// For connections to other brokers.
     pub(super) outgoing: ClientConfig,
-    grpc: Arc<ServerConfig>,
     without_alpn: Arc<ServerConfig>,
     any_http: Arc<ServerConfig>,
     peer: Arc<ServerConfig>,
@@ -45,10 +44,9 @@ impl Generation {
         let own = contents.own.as_ref().map(|own| Arc::clone(&own.certified));
         let to_clients = Shown { made: Certificates::new(key, |one| one.issue_listener(hosts, now))?, own };
         let to_brokers = Shown { made: Certificates::new(key, |one| one.issue(role))?, own: None };
-        let grpc = listener(Arc::clone(&trust), to_clients);
-        let mut without_alpn = grpc.clone();
+        let mut any_http = listener(Arc::clone(&trust), to_clients);
+        let mut without_alpn = any_http.clone();
         without_alpn.alpn_protocols.clear();
-        let mut any_http = grpc.clone();
         any_http.alpn_protocols.push(b"http/1.1".to_vec());
         Ok(Generation {
             made: now,
@@ -56,7 +54,6 @@ impl Generation {
             authorities: key.hashes(),
             trust,
             outgoing: key_holder(key, role)?,
-            grpc: Arc::new(grpc),
             without_alpn: Arc::new(without_alpn),
             any_http: Arc::new(any_http),
             peer: Arc::new(listener(Arc::new(Trust::in_brokers(key)), to_brokers)),
@@ -65,9 +62,8 @@ impl Generation {
 
     pub(super) fn listener(&self, port: Port) -> Arc<ServerConfig> {
         Arc::clone(match port {
-            Port::Grpc => &self.grpc,
             Port::Kafka | Port::Http => &self.without_alpn,
-            Port::Kinesis => &self.any_http,
+            Port::Grpc | Port::Kinesis => &self.any_http,
             Port::Peer => &self.peer,
         })
     }

@@ -1,0 +1,144 @@
+//! Serves the REST APIs of extensions, with the logins, limits and counters of their gRPC methods.
+//!
+//! # Invariants
+//! * No request that a web page can send reaches a gRPC method: tonic checks neither the HTTP version nor the content type.
+//! * A web page can change nothing, and can read no response.
+
+mod body;
+mod browsers;
+
+use std::sync::Arc;
+
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::access::ClientConnection;
+use caudal_broker_api::errors::{check_count, shown};
+use caudal_broker_api::listener::{GrpcMethod, RestCall};
+use serde_json::json;
+use tonic::body::Body;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version};
+use tonic::{Code, Status};
+use tonic_types::StatusExt;
+
+use crate::extensions::Extensions;
+use crate::limits::{HTTP2_HEADERS_BYTES_MAX, JSON_GROWTH};
+use crate::status::status;
+use crate::{METHODS, counted};
+
+/// A web page can set gRPC's content type only after a preflight request, and none succeeds.
+pub(crate) fn is_not_grpc(request: &Request<Body>) -> bool {
+    let headers = request.headers();
+    request.version() != Version::HTTP_2
+        || request.uri().path().starts_with("/v1/")
+        || (!header(headers, "content-type").starts_with("application/grpc") && browsers::is_browser(headers))
+}
+
+pub(crate) async fn respond(
+    context: &RequestContext,
+    extensions: &Extensions,
+    hosts: &[String],
+    request: Request<Body>,
+) -> Response<Body> {
+    let ((head, mut body), since) = (request.into_parts(), context.clock().micros());
+    let call = extensions.iter().find_map(|extension| extension.rest_call(&head));
+    let (counter, result) = match call.and_then(|call| Some((extensions.route(&call.path)?, call))) {
+        Some((route, call)) => {
+            (route.counter, serve(context, hosts, route.method, call, &head, &mut body).await)
+        }
+        None => {
+            let request = shown(&format!("{} {}", head.method, head.uri.path()));
+            let advice = "this port serves gRPC and Pub/Sub's REST API; the console and the metrics are at http.listen";
+            (METHODS.len() - 1, Err(Status::not_found(format!("{request} is not a method: {advice}"))))
+        }
+    };
+    let micros = Some(context.clock().micros() - since);
+    context.meter().requests.count(counter, counted::outcome(result.as_ref().err()), micros);
+    if result.is_err() && head.version != Version::HTTP_2 {
+        body::discard(body).await;
+    }
+    result.map_or_else(|status| failure(&status), response)
+}
+
+async fn serve(
+    context: &RequestContext,
+    hosts: &[String],
+    method: GrpcMethod,
+    call: RestCall,
+    head: &Parts,
+    body: &mut Body,
+) -> Result<Body, Status> {
+    let rejected = |refusal| status(&refusal);
+    let client = head.extensions.get::<Arc<ClientConnection>>();
+    let client = client.ok_or_else(|| Status::internal("the request has no connection"))?;
+    let header_bytes = head.headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
+    check_count("bytes of headers", header_bytes, HTTP2_HEADERS_BYTES_MAX as usize).map_err(rejected)?;
+    browsers::reject(head, client.is_encrypted(), hosts)?;
+    let context = context.begin_request(client, method.needs, &head.headers).await.map_err(rejected)?;
+    let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
+    let (sending, bytes_max) =
+        (context.watch_progress(client, &slot, false), JSON_GROWTH * method.request_bytes_max);
+    let encoding = header(&head.headers, "content-encoding");
+    let json = body::read(body, bytes_max, &slot, sending).await.map_err(rejected)?;
+    let json = body::decompress(&context, encoding, json, bytes_max).await.map_err(rejected)?;
+    slot.holds(json.len()).map_err(rejected)?;
+    if head.method == Method::GET || method.returns_records {
+        slot.builds(0).await;
+    }
+    let json = (call.serve)(context.clone(), json).await?;
+    slot.holds(0).map_err(rejected)?;
+    let reading = context.watch_progress(client, &slot, false);
+    Ok(Body::new(body::Pieces::new(json.into(), slot, reading)))
+}
+
+/// Empty if it is missing or not ASCII.
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+fn response(json: Body) -> Response<Body> {
+    let mut response = Response::new(json);
+    for (name, value) in [
+        ("content-type", "application/json; charset=UTF-8"),
+        ("cache-control", "no-store"),
+        ("x-content-type-options", "nosniff"),
+        ("cross-origin-resource-policy", "same-origin"),
+    ] {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// An error in the format of Google's APIs.
+pub(crate) fn failure(status: &Status) -> Response<Body> {
+    let (code, name) = match status.code() {
+        Code::InvalidArgument | Code::OutOfRange => (StatusCode::BAD_REQUEST, "INVALID_ARGUMENT"),
+        Code::FailedPrecondition => (StatusCode::BAD_REQUEST, "FAILED_PRECONDITION"),
+        Code::Unauthenticated => (StatusCode::UNAUTHORIZED, "UNAUTHENTICATED"),
+        Code::PermissionDenied => (StatusCode::FORBIDDEN, "PERMISSION_DENIED"),
+        Code::NotFound => (StatusCode::NOT_FOUND, "NOT_FOUND"),
+        Code::AlreadyExists => (StatusCode::CONFLICT, "ALREADY_EXISTS"),
+        Code::ResourceExhausted => (StatusCode::TOO_MANY_REQUESTS, "RESOURCE_EXHAUSTED"),
+        Code::Unimplemented => (StatusCode::NOT_IMPLEMENTED, "UNIMPLEMENTED"),
+        Code::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
+        Code::DeadlineExceeded => (StatusCode::GATEWAY_TIMEOUT, "DEADLINE_EXCEEDED"),
+        _ => (StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL"),
+    };
+    let mut error = json!({"code": code.as_u16(), "message": status.message(), "status": name});
+    if let Some(info) = status.get_details_error_info() {
+        error["details"] = json!([{
+            "@type": "type.googleapis.com/google.rpc.ErrorInfo",
+            "reason": info.reason,
+            "domain": info.domain,
+            "metadata": info.metadata,
+        }]);
+    }
+    let mut response = response(Body::new(format!("{}\n", json!({"error": error}))));
+    *response.status_mut() = code;
+    if code == StatusCode::UNAUTHORIZED {
+        // With Basic, a browser would ask for a password and remember it.
+        response
+            .headers_mut()
+            .insert("www-authenticate", HeaderValue::from_static("Bearer realm=\"caudal\""));
+    }
+    response
+}
