@@ -21,7 +21,7 @@ tests=("$here/test_ledger.py")
 sdks=()
 for client in "$@"; do
     case $client in
-    boto3) sdks+=(boto3); tests+=("$here/test_security.py") ;;
+    boto3) sdks+=(boto3); tests+=("$here/test_security.py" "$here/test_model.py") ;;
     cli) sdks+=(cli); packages+=(awscli==1.46.3) ;;
     java) sdks+=(java); compile kcl SdkDriver ;;
     node) sdks+=(node); npm install --silent --no-audit --no-fund --prefix "$scratch" @aws-sdk/client-kinesis@3.1186.0 ;;

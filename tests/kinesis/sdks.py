@@ -69,10 +69,10 @@ class Account:
 
 
 class Boto3:
-    def __init__(self, account):
+    def __init__(self, account, service="kinesis"):
         credentials = dict(aws_access_key_id=account.key, aws_secret_access_key=account.secret)
         config = Config(retries={"total_max_attempts": 1})
-        self.client = boto3.client("kinesis", endpoint_url=account.endpoint, verify=account.ca and str(account.ca), config=config, **credentials)
+        self.client = boto3.client(service, endpoint_url=account.endpoint, verify=account.ca and str(account.ca), config=config, **credentials)
 
     def __call__(self, operation, **request):
         try:
