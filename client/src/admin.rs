@@ -3,6 +3,7 @@
 //! Any broker accepts topic calls, and forwards them. Offsets are requested from the leader of each partition.
 
 mod annotations;
+mod balancer;
 mod cluster;
 mod credentials;
 mod export;
@@ -11,6 +12,8 @@ mod group_state;
 mod group_wire;
 mod groups;
 mod import;
+mod nodes;
+mod placement;
 mod queue_state;
 mod queue_wire;
 mod queues;
@@ -25,6 +28,7 @@ mod users;
 
 use caudal_proto::{methods, v1 as wire};
 
+pub use balancer::{BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait};
 pub use cluster::{
     ClusterState, NodeScrub, NodeState, PartitionState, PartitionUsage, Problem, ReplicaState,
 };
@@ -36,6 +40,8 @@ pub use group_state::{
     GroupPartition, GroupState, GroupSummary, SeekTo, SoughtPartition, TopicPartitions,
 };
 pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use nodes::{NodeDetails, Removal};
+pub use placement::{PartitionPlacement, PinScope};
 pub use queue_state::{
     Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueuePartition,
     QueuePosition, QueueTopic, QueueTotals,

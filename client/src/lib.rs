@@ -66,6 +66,10 @@ pub use admin::{
     ToleratedClient, TopicBuilder, TopicPartitions, TransactionDescription, TransactionList,
     TransactionState, User, UserBuilder, UserKey,
 };
+pub use admin::{
+    BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, NodeDetails,
+    PartitionPlacement, PinScope, Removal,
+};
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, FormatLevel, TopicExport};
 pub use admin::{

@@ -52,6 +52,12 @@ pub const LEVEL_WAIT_MS: u64 = 10_000;
 /// The pause between the attempts of such a request.
 pub const LEVEL_CHECK_MS: u64 = 25;
 
+/// How long `DescribeBalancer` waits for the controller to examine the latest change. It begins a pass every second.
+pub const BALANCER_WAIT_MS: u64 = 3_000;
+
+/// The pause between two checks for that.
+pub const BALANCER_CHECK_MS: u64 = 100;
+
 /// A response names at most one more invalid record for this many bytes of a batch, so that a small compressed batch cannot cause
 /// a large response.
 pub const BATCH_BYTES_PER_RECORD_ERROR: usize = 16;

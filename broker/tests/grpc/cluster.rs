@@ -130,7 +130,11 @@ async fn the_last_broker_stays_and_may_be_drained() {
     let mut cluster = cluster(&running).await;
     for validate_only in [true, false] {
         let mut remove = async |node_id| {
-            refused(cluster.remove_node(v1::RemoveNodeRequest { node_id, validate_only }).await)
+            refused(
+                cluster
+                    .remove_node(v1::RemoveNodeRequest { node_id, validate_only, allow_upgrade: false })
+                    .await,
+            )
         };
         assert_eq!(remove(1).await, (Code::FailedPrecondition, "CANNOT_REMOVE_NODE".to_owned()));
         assert_eq!(remove(2).await, (Code::NotFound, "UNKNOWN_NODE".to_owned()));

@@ -141,6 +141,7 @@ fn problems(cluster: &ClusterState, partitions: &[PartitionState]) -> Vec<Proble
         removing: node.removing,
         leaders: node.leaders,
         replicas: node.replicas,
+        ..Default::default()
     });
     let replica = |replica: &ReplicaState| v1::ReplicaState {
         node_id: replica.node_id,

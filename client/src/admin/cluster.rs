@@ -58,7 +58,7 @@ pub struct PartitionState {
     pub replicas: Vec<ReplicaState>,
     /// The first offset that readers may not see.
     pub high_watermark: i64,
-    /// The brokers to which its replicas are moving; empty if it does not move.
+    /// The brokers to which its replicas are moving; empty if it does not move, or only for automatic balancing.
     pub moving_to: Vec<i32>,
     /// Why it accepts no writes on the broker that responded; empty if it does.
     pub closed: String,
@@ -135,22 +135,11 @@ impl Admin {
     pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
         let call = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {});
         let answer = call.await?;
-        let nodes = answer.nodes.into_iter().map(|node| NodeState {
-            node_id: node.node_id,
-            address: node.address,
-            peer_address: node.peer_address,
-            rack: node.rack,
-            up: node.up,
-            draining: node.draining,
-            removing: node.removing,
-            leaders: node.leaders,
-            replicas: node.replicas,
-        });
         Ok(ClusterState {
             cluster_id: answer.cluster_id,
             control_leader: answer.control_leader,
             node_id: answer.node_id,
-            nodes: nodes.collect(),
+            nodes: answer.nodes.into_iter().map(node_state).collect(),
         })
     }
 
@@ -241,7 +230,7 @@ impl Admin {
     }
 
     /// Starts to move a partition's replicas to these brokers; the first is the preferred leader. With `validate_only`, only
-    /// checks whether that is possible.
+    /// checks whether that is possible. From format level 4 on, the move pins the partition: see [`Admin::pin_partitions`].
     ///
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost during the call.
@@ -258,13 +247,14 @@ impl Admin {
             partition,
             to,
             validate_only,
-            bytes_per_second: None,
+            ..Default::default()
         })
         .await
     }
 
     /// As [`Admin::move_partition`], but the new replicas are sent at most `bytes_per_second` (4,096 or more). The move cannot
-    /// finish while the partition is written faster than that. A broker before release 0.3.0 ignores the limit.
+    /// finish while the partition is written faster than that. A broker before release 0.3.0 ignores the limit. This move
+    /// does not pin the partition.
     ///
     /// # Errors
     /// As [`Admin::move_partition`]; `Unsupported` during an upgrade from such a release.
@@ -280,8 +270,8 @@ impl Admin {
             topic,
             partition,
             to,
-            validate_only: false,
             bytes_per_second,
+            ..Default::default()
         })
         .await
     }
@@ -324,12 +314,30 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `Invalid` if the other brokers cannot take over.
     pub async fn remove_node(&self, node: i32, validate_only: bool) -> Result<(), Error> {
-        let request = wire::RemoveNodeRequest { node_id: node, validate_only };
+        let request = wire::RemoveNodeRequest { node_id: node, validate_only, allow_upgrade: false };
         self.client().call(methods::REMOVE_NODE, request).await.map(drop)
     }
 }
 
-fn state(state: wire::PartitionState) -> PartitionState {
+pub(super) fn node_state(node: wire::NodeDescription) -> NodeState {
+    NodeState {
+        node_id: node.node_id,
+        address: node.address,
+        peer_address: node.peer_address,
+        rack: node.rack,
+        up: node.up,
+        draining: node.draining,
+        removing: node.removing,
+        leaders: node.leaders,
+        replicas: node.replicas,
+    }
+}
+
+pub(super) fn non_empty(text: String) -> Option<String> {
+    (!text.is_empty()).then_some(text)
+}
+
+pub(super) fn state(state: wire::PartitionState) -> PartitionState {
     let replicas = state.replicas.into_iter().map(|replica| ReplicaState {
         node_id: replica.node_id,
         replica_id: replica.replica_id,

@@ -188,9 +188,11 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let changes =
         "DrainNode RemoveNode UpgradeCluster CreateUser AlterUser DeleteUser CreateUserKey RevokeUserKey AlterRules"
             .split(' ');
+    let changes = changes.chain("ConfigureBalancer PinPartitions CancelRemoval HoldBalancer".split(' '));
     let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
+        call("DescribeBalancer", &[on_cluster(Describe)], ()),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),
     ];
     calls.extend(looks.map(|method| call(method, &[on_cluster(Describe)], ())));

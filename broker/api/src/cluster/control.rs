@@ -92,6 +92,7 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
         (Request::RemoveNode { node, validate_only: false }, Reply::Done(Ok(()))) => {
             vec![format!("removed node {node}")]
         }
+        (Request::Balancer(request), Reply::Done(Ok(()))) => super::balancer::audit_text(request),
         (Request::UseLevel(level), Reply::Done(Ok(()))) => vec![format!("activated format level {level}")],
         (Request::Access(change), Reply::Access(Ok(_))) => match &**change {
             AccessChange::CreateUser { name, change, .. } => {

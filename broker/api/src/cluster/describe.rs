@@ -7,10 +7,11 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_runtime::process::{self, DiskReading};
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{LEVEL, Member, PartitionPlacement, Topic};
+use caudal_broker_state::{LEVEL, Member, MoveReason, PartitionPlacement, Pin, Topic};
 use caudal_proto::peer::{PartitionStatus, Voters};
 use caudal_proto::v1;
 
+use super::balancer::{reason_name, required_replicas};
 use crate::RequestContext;
 use crate::topics::locate;
 
@@ -45,6 +46,7 @@ impl RequestContext {
             nodes: self.views.catalog().members().map(|member| node(self, member)).collect(),
             format_level: self.views.catalog().level_in_use(),
             supported_format_level: self.views.catalog().level().min(LEVEL),
+            node_format_level: LEVEL,
         }
     }
 
@@ -154,6 +156,9 @@ fn node(context: &RequestContext, member: &Member) -> v1::NodeDescription {
         removing: member.removing,
         leaders,
         replicas,
+        name: member.name.clone().unwrap_or_default(),
+        replaced_by: member.replaced_by.map(|node| node.0),
+        supported_format_level: if member.has_announced() { member.level } else { 0 },
     }
 }
 
@@ -172,10 +177,20 @@ fn partition(
     };
     let bytes = view.as_ref().and_then(|view| view.reader()).map_or(0, |reader| reader.bytes());
     let closed = view.and_then(|view| view.state().closed.clone());
-    let replicas = placement.all().map(|(node, replica)| {
+    let replicas = required_replicas(placement, told.as_ref()).into_iter().map(|(node, replica)| {
         let (voter, in_step) = voter_and_in_step(told.as_ref(), replica, leader.is_some());
         v1::ReplicaState { node_id: node.0, replica_id: replica.0, voter, in_step }
     });
+    let target: Vec<i32> = placement.moving.iter().flatten().map(|(node, _)| node.0).collect();
+    let move_reason = if target.is_empty() { "" } else { reason_name(placement.reason) };
+    // For the clients of earlier releases, any `moving_to` makes the cluster unhealthy.
+    let (moving_to, balancing_to) =
+        if placement.reason.is_balancing() { (Vec::new(), target) } else { (target, Vec::new()) };
+    let pin = match placement.pin {
+        Pin::Nothing => "",
+        Pin::Leader => "leader",
+        Pin::Replicas => "replicas",
+    };
     v1::PartitionState {
         topic: topic.name.to_string(),
         partition: id.partition,
@@ -183,10 +198,14 @@ fn partition(
         leader_epoch: locate::epoch(epoch),
         replicas: replicas.collect(),
         high_watermark,
-        moving_to: placement.moving.iter().flatten().map(|(node, _)| node.0).collect(),
+        moving_to,
         closed: closed.map_or(String::new(), |why| why.to_string()),
         bytes: Some(bytes),
-        move_bytes_per_second: placement.move_rate,
+        // `caudal cluster rebalance` adopts and cancels every move that has a rate.
+        move_bytes_per_second: placement.move_rate.filter(|_| placement.reason == MoveReason::Manual),
+        balancing_to,
+        move_reason: move_reason.to_owned(),
+        pin: pin.to_owned(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The brokers of the cluster, the leaders of partitions, and the operations that change them.
 
+pub(crate) mod balancer;
 pub(crate) mod control;
 mod describe;
 mod levels;
@@ -8,6 +9,7 @@ pub(crate) mod members;
 mod moves;
 mod problems;
 mod recover;
+mod removal;
 mod scrub;
 pub(crate) mod shards;
 
@@ -54,6 +56,10 @@ impl RequestContext {
 
     /// As [`RequestContext::kafka_address`], but also for a broker that went down within the last `ms`.
     pub fn recent_kafka_address(&self, node: NodeId, endpoint: usize, ms: u64) -> Option<String> {
+        // Its successor may have the same address.
+        if !self.is_up(node) && self.views.catalog().member(node).is_some_and(|it| it.replaced_by.is_some()) {
+            return None;
+        }
         let was_up = self.views.was_up_since(node, self.clock.now().mono_ms.saturating_sub(ms));
         self.known_kafka_address(node, endpoint).filter(|_| was_up || self.is_isolated())
     }

@@ -3,12 +3,14 @@
 
 use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::{MOVE_RATE_LEVEL, Reply, Request as ControlRequest};
+use caudal_broker_state::{
+    BALANCER_LEVEL, BalancerRequest, MOVE_RATE_LEVEL, Reply, Request as ControlRequest,
+};
 use caudal_proto::{methods, v1};
 
 use super::control;
 use crate::RequestContext;
-use crate::errors::{Failed, mismatched_reply};
+use crate::errors::{Failed, invalid, mismatched_reply};
 use crate::topics::locate;
 
 /// Sends a request to the control partition that has no other answer than done or refused.
@@ -29,14 +31,27 @@ impl RequestContext {
     /// The replicas cannot be on these brokers, another move is under way, or no broker decides at the moment.
     pub async fn move_partition(&self, request: v1::MovePartitionRequest) -> Result<(), Failed> {
         if request.bytes_per_second.is_some() {
+            if request.reassign {
+                return Err(invalid("bytes_per_second", "it cannot be combined with reassign").into());
+            }
             self.require_level(MOVE_RATE_LEVEL).await?;
         }
         if self.forward(PartitionId::CONTROL, methods::MOVE_PARTITION, &request).await?.is_some() {
             return Ok(());
         }
-        let v1::MovePartitionRequest { topic, partition, to, validate_only, bytes_per_second: rate } =
-            request;
+        let v1::MovePartitionRequest {
+            topic,
+            partition,
+            to,
+            validate_only,
+            bytes_per_second: rate,
+            reassign,
+        } = request;
         let to = to.into_iter().map(NodeId).collect();
+        if reassign && self.views.catalog().level() >= BALANCER_LEVEL {
+            self.change_balancer(BalancerRequest::Reassign { topic, partition, to }, validate_only).await?;
+            return Ok(());
+        }
         Ok(decide(self, ControlRequest::MovePartition { topic, partition, to, rate, validate_only }).await?)
     }
 
@@ -80,17 +95,5 @@ impl RequestContext {
             return Ok(());
         }
         Ok(decide(self, ControlRequest::Drain { node: NodeId(request.node_id), on: request.drain }).await?)
-    }
-
-    /// Begins to move all replicas away from a broker, and then removes it from the cluster.
-    ///
-    /// # Errors
-    /// The broker cannot be removed, or there is no controller at the moment.
-    pub async fn remove_node(&self, request: v1::RemoveNodeRequest) -> Result<(), Failed> {
-        if self.forward(PartitionId::CONTROL, methods::REMOVE_NODE, &request).await?.is_some() {
-            return Ok(());
-        }
-        let v1::RemoveNodeRequest { node_id, validate_only } = request;
-        Ok(decide(self, ControlRequest::RemoveNode { node: NodeId(node_id), validate_only }).await?)
     }
 }

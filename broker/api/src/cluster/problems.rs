@@ -6,6 +6,7 @@ use caudal_broker_runtime::problems::Problem;
 use caudal_broker_runtime::usage;
 use caudal_proto::{methods, v1};
 
+use super::balancer::waits;
 use crate::RequestContext;
 use crate::errors::{Failed, Refusal};
 use crate::limits::{PROBLEMS_TOLD_MAX, USAGE_WAIT_MS};
@@ -20,6 +21,10 @@ impl RequestContext {
         let stats = self.shards.all_stats(Duration::from_millis(USAGE_WAIT_MS)).await;
         usage::measure(&self.views, &stats);
         let mut response = here(self);
+        if self.views.leads_control() {
+            let status = stats.iter().find_map(|shard| shard.balancer.clone()).unwrap_or_default();
+            waits::report(self.node(), &self.views.catalog(), &status, &mut response);
+        }
         if !own {
             let others = elsewhere(self).await;
             response.problems.extend(others.problems);

@@ -2,10 +2,12 @@
 //! does not compile. The calls and their errors are those of [`Handle`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_node::balancer::Status;
 use caudal_broker_node::{Acks, ShardStats};
 use caudal_broker_runtime::handle::{Handle, Pending};
 use caudal_broker_runtime::tickets::Sent;
@@ -55,6 +57,11 @@ impl Shards {
 
     pub(crate) async fn all_stats(&self, wait: Duration) -> Vec<ShardStats> {
         self.0.all_stats(wait).await
+    }
+
+    /// `None` unless this broker is the controller, and has completed a pass.
+    pub(crate) async fn balancer_status(&self) -> Option<Arc<Status>> {
+        self.0.stats(ShardId(0)).await?.balancer
     }
 
     pub(crate) fn count(&self) -> u32 {

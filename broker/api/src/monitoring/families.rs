@@ -90,6 +90,14 @@ families! {
     PEER_DROPPED Counter "caudal_peer_dropped_messages_total" "Messages dropped because there was no connection or the queue was full; Raft resends them";
     BACKLOG_DROPPED Counter "caudal_peer_backlog_dropped_total" "Messages from other brokers dropped because a shard's queue was full";
 
+    BALANCER_MODE Gauge "caudal_balancer_mode" "1 for the current mode of the balancer: manual, repair or full";
+    BALANCER_PAUSED Gauge "caudal_balancer_paused" "1 if the balancer is paused";
+    BALANCER_MOVES Gauge "caudal_balancer_moves" "Partition moves in progress, by reason; 0 except on the controller";
+    BALANCER_QUEUED Gauge "caudal_balancer_queued_moves" "Moves that start when others have finished; 0 except on the controller";
+    BALANCER_REMAINING Gauge "caudal_balancer_remaining_bytes" "Bytes that running and queued moves have yet to copy; 0 except on the controller";
+    BALANCER_WAITS Gauge "caudal_balancer_waits" "Causes for which the balancer waits, by kind; reported by the controller";
+    BALANCER_BLOCKED Gauge "caudal_balancer_blocked" "1 on the controller if repair or balancing waits for an operator";
+
     MEMORY Gauge "caudal_memory_bytes" "Usage of each memory budget";
     MEMORY_LIMIT Gauge "caudal_memory_limit_bytes" "Size of each memory budget";
     QUEUE Gauge "caudal_queue_length" "Calls queued at the shards, and reads waiting for a thread";

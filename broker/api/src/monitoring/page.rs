@@ -18,6 +18,7 @@ use super::monitor::{Monitor, RunningBroker};
 use super::writer::Writer;
 use crate::limits::HTTP_WAIT_MS;
 
+mod balancer;
 mod budgets;
 mod cluster;
 mod compaction;
@@ -52,6 +53,7 @@ pub(super) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
     let (mut stats, mut disk) = (Vec::new(), None);
     if let Some(broker) = state.running() {
         stats = broker.handle.all_stats(wait).await;
+        balancer::omit_surplus_followers(broker, &mut stats);
         let root = broker.root.clone();
         let looked = tokio::task::spawn_blocking(move || process::disk(&root));
         disk = timeout(wait, looked).await.ok().and_then(|looked| looked.ok().flatten());
@@ -88,6 +90,7 @@ impl Collector for MetricsInput {
         if let Some(broker) = self.state.running() {
             partitions::traffic(broker, &mut writer)?;
             cluster::write(broker, &self.stats, &mut writer)?;
+            balancer::write(broker, &self.stats, &mut writer)?;
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
             compaction::write(broker, &mut writer)?;

@@ -90,7 +90,12 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(RECOVER_PARTITION, Cluster(Alter), async |api, it| api.recover_partition(it).await),
         unary(SKIP_LOST_OFFSETS, Cluster(Alter), async |api, it| api.skip_lost_offsets(it).await),
         unary(DRAIN_NODE, Cluster(Alter), async |api, it| api.drain_node(it).await.map(empty)),
-        unary(REMOVE_NODE, Cluster(Alter), async |api, it| api.remove_node(it).await.map(empty)),
+        unary(REMOVE_NODE, Cluster(Alter), async |api, it| api.remove_node(it).await),
+        unary(CANCEL_REMOVAL, Cluster(Alter), async |api, it| api.cancel_removal(it).await),
+        unary(DESCRIBE_BALANCER, Cluster(Describe), async |api, _| api.describe_balancer().await),
+        unary(CONFIGURE_BALANCER, Cluster(Alter), async |api, it| api.configure_balancer(it).await),
+        unary(PIN_PARTITIONS, Cluster(Alter), async |api, it| api.pin_partitions(it).await),
+        unary(HOLD_BALANCER, Cluster(Alter), async |api, _| api.hold_balancer().await.map(empty)),
         unary(UPGRADE_CLUSTER, Cluster(Alter), async |api, it| api.upgrade_cluster(it).await),
         // Users and ACLs.
         stream(AUTHENTICATE, Nothing, access::authenticate),

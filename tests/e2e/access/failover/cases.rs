@@ -108,6 +108,11 @@ fn on_the_cluster() -> Vec<Case> {
         case(UPGRADE_CLUSTER, Default::default()),
         case(DRAIN_NODE, with!(v1::DrainNodeRequest { node_id: 1 })),
         case(REMOVE_NODE, with!(v1::RemoveNodeRequest { node_id: 9 })).rejected(Reason::UnknownNode),
+        case(CANCEL_REMOVAL, with!(v1::CancelRemovalRequest { node_id: 9 })).rejected(Reason::UnknownNode),
+        case(DESCRIBE_BALANCER, Default::default()),
+        case(CONFIGURE_BALANCER, Default::default()),
+        case(PIN_PARTITIONS, Default::default()),
+        case(HOLD_BALANCER, Default::default()),
         case(RECOVER_PARTITION, recovery).rejected(Reason::UnknownTopic),
         case(SKIP_LOST_OFFSETS, with!(v1::SkipLostOffsetsRequest { topic: READ, accept_loss: true })),
     ]

@@ -1,0 +1,166 @@
+//! The name, the text and the remedy of each cause for which the balancer waits. Status, health and metrics share them.
+
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_node::balancer::limits::{DISK_FILL_PERCENT, DISK_HIGH_PERCENT};
+use caudal_broker_node::balancer::{Cause, Status, Wait};
+use caudal_broker_state::Catalog;
+use caudal_display::counted::counted;
+use caudal_display::duration::show_duration;
+use caudal_display::size::show_size;
+use caudal_proto::v1;
+
+/// The replication factor of `__groups` in a cluster with enough brokers.
+const GROUP_REPLICAS: usize = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Severity {
+    /// Only the status shows it.
+    Routine,
+    /// A warning of `cluster health` that needs no action.
+    Notice,
+    /// A warning that needs an operator. No cause that balancing alone can have is more severe.
+    Warning,
+    /// The cluster is unhealthy.
+    Problem,
+}
+
+/// The public name of a wait, and its severity.
+pub(crate) fn classify(wait: &Wait) -> (&'static str, Severity) {
+    match wait.cause {
+        Cause::MassOutage => ("mass-outage", Severity::Problem),
+        Cause::NoTarget(_) => ("no-target", Severity::Problem),
+        Cause::NoTargetForGroups => ("groups-under-replicated", Severity::Problem),
+        Cause::FormatLevel(_) => ("move-blocked", Severity::Problem),
+        Cause::ControlVoters(_) => ("control-voters", Severity::Problem),
+        Cause::Paused if wait.partitions > 0 => ("repair-paused", Severity::Problem),
+        Cause::NoLeader => ("no-quorum", Severity::Warning),
+        Cause::Stalled => ("move-stalled", Severity::Warning),
+        Cause::ManualMode(_) => ("repair-disabled", Severity::Warning),
+        Cause::DiskFull(_) => ("disk-unrelieved", Severity::Warning),
+        Cause::NoSpace(_) => ("no-space", Severity::Notice),
+        Cause::Paused => ("balancer-paused", Severity::Notice),
+        Cause::BrokerDown(_) => ("repair-pending", Severity::Notice),
+        Cause::Settling => ("settling", Severity::Routine),
+    }
+}
+
+pub(super) fn condition(cause: Cause) -> String {
+    match cause {
+        Cause::NoLeader => "replicas cannot move without a leader and a quorum".to_owned(),
+        Cause::MassOutage => "too many brokers are down for automatic repair and balancing".to_owned(),
+        Cause::NoTarget(node) => format!("no broker can take the replicas of node {node}"),
+        Cause::NoTargetForGroups => "__groups has fewer than three replicas".to_owned(),
+        Cause::FormatLevel(node) => {
+            format!("moves to node {node}, which is down, cannot be redirected below format level 4")
+        }
+        Cause::ControlVoters(node) => {
+            format!("node {node} cannot leave while it votes in the control partition")
+        }
+        Cause::Stalled => "copying has made no progress for a minute".to_owned(),
+        Cause::ManualMode(node) => {
+            format!("node {node} is down, and manual mode does not recreate its replicas")
+        }
+        Cause::Paused => "the balancer is paused".to_owned(),
+        Cause::BrokerDown(node) => format!("node {node} is down"),
+        Cause::DiskFull(node) => {
+            format!("the disk of node {node} is over {DISK_HIGH_PERCENT}% full, and no move can relieve it")
+        }
+        Cause::NoSpace(node) => {
+            format!("balancing would fill the disk of node {node} beyond {DISK_FILL_PERCENT}%")
+        }
+        Cause::Settling => "balancing waits for the cluster to be stable for a minute".to_owned(),
+    }
+}
+
+fn remedy(wait: &Wait) -> String {
+    let remaining = wait.remaining_ms.filter(|ms| *ms > 0);
+    let when = remaining.map_or("shortly".to_owned(), |ms| format!("in {}", show_duration(ms.cast_signed())));
+    match wait.cause {
+        Cause::NoLeader => {
+            "start their brokers, or see `caudal cluster recover` if their data is lost".to_owned()
+        }
+        Cause::MassOutage => {
+            "start or replace them, or run `caudal cluster remove` for those that will not return".to_owned()
+        }
+        Cause::NoTarget(_) => "add, start or undrain a broker, or free disk space".to_owned(),
+        Cause::NoTargetForGroups => {
+            "they are added once three brokers are up, undrained and not full, unless the balancer is paused"
+                .to_owned()
+        }
+        Cause::FormatLevel(node) => {
+            format!("start it, or upgrade the other brokers and run `caudal cluster remove {node}` again")
+        }
+        Cause::ControlVoters(_) => "if this persists, start the brokers that are down, or add one".to_owned(),
+        Cause::Stalled => {
+            "check the disks and the network of the brokers in `caudal cluster move-status`".to_owned()
+        }
+        Cause::ManualMode(node) => format!("if it will not return, run `caudal cluster remove {node}`"),
+        Cause::Paused => "run `caudal cluster balancer resume`".to_owned(),
+        Cause::BrokerDown(_) => format!("unless it returns, the repair of its replicas begins {when}"),
+        Cause::DiskFull(_) => {
+            "add a broker or disk space, reduce retention, or unpin its partitions".to_owned()
+        }
+        Cause::NoSpace(_) => "add disk space if it should take its full share".to_owned(),
+        Cause::Settling => format!("the next plan is due {when}"),
+    }
+}
+
+pub(super) fn describe(catalog: &Catalog, wait: &Wait) -> v1::BalancerWait {
+    let example =
+        wait.example.and_then(|id| Some(format!("{}:{}", catalog.topic_by_id(id.topic)?.name, id.partition)));
+    let scope = match (example, wait.partitions) {
+        (None, _) => String::new(),
+        (Some(name), ..=1) => format!(" ({name})"),
+        (Some(name), count) => format!(" ({count} partitions, such as {name})"),
+    };
+    let (kind, severity) = classify(wait);
+    v1::BalancerWait {
+        kind: kind.to_owned(),
+        text: format!("{}{scope}: {}", condition(wait.cause), remedy(wait)),
+        needs_operator: severity >= Severity::Warning,
+        partitions: wait.partitions,
+        remaining_ms: wait.remaining_ms,
+    }
+}
+
+/// Adds the controller's problems and warnings to a health report.
+pub(in crate::cluster) fn report(
+    node_id: i32,
+    catalog: &Catalog,
+    status: &Status,
+    report: &mut v1::ListProblemsResponse,
+) {
+    let problem = |kind, text| v1::Problem { node_id, kind, subject: "the balancer".to_owned(), text };
+    let groups = missing_group_replicas(catalog);
+    for wait in status.waits.iter().filter(|wait| wait.cause != Cause::NoTargetForGroups).chain(&groups) {
+        let v1::BalancerWait { kind, text, .. } = describe(catalog, wait);
+        match classify(wait).1 {
+            Severity::Routine => {}
+            Severity::Notice | Severity::Warning => report.warnings.push(problem(kind, text)),
+            Severity::Problem => report.problems.push(problem(kind, text)),
+        }
+    }
+    if status.remaining_bytes() > 0 {
+        let text = format!(
+            "{} running and {} queued, with {} left to copy: see `caudal cluster balancer status`",
+            counted(status.moves.len() as u64, "move"),
+            status.queued_moves,
+            show_size(status.remaining_bytes())
+        );
+        report.warnings.push(problem("balancer-moving".to_owned(), text));
+    }
+}
+
+/// Read from the catalog, so that the cluster is not healthy between the arrival of a third broker and the next pass.
+fn missing_group_replicas(catalog: &Catalog) -> Option<Wait> {
+    let has_brokers = catalog.members().filter(|it| !it.is_leaving()).count() >= GROUP_REPLICAS;
+    let groups = catalog.topic_by_id(TopicId::GROUPS).filter(|_| has_brokers)?;
+    let mut short = groups.placements().filter(|(_, it)| it.wanted().len() < GROUP_REPLICAS);
+    let example = Some(short.next()?.0);
+    Some(Wait {
+        cause: Cause::NoTargetForGroups,
+        partitions: short.count() as u64 + 1,
+        example,
+        remaining_ms: None,
+    })
+}

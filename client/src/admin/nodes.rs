@@ -1,0 +1,94 @@
+//! The identities and releases of brokers, and removals that are blocked or cancelled.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use caudal_proto::{methods, v1 as wire};
+
+use super::cluster::{NodeState, node_state, non_empty};
+use crate::admin::Admin;
+use crate::error::Error;
+
+/// A broker, with the details that are reported from release 0.4.0 on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeDetails {
+    /// Its addresses and state.
+    pub state: NodeState,
+    /// Whether it leads the control partition.
+    pub is_controller: bool,
+    /// Its `node.name`.
+    pub name: Option<String>,
+    /// The new broker that has its peer address or name, and takes over its replicas.
+    pub replaced_by: Option<i32>,
+    /// The newest format level that it supported when it last ran.
+    pub supported_format_level: Option<u32>,
+}
+
+/// The outcome of [`Admin::remove_node_with_upgrade`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use = "the removal has not begun if `retry_after` is set"]
+pub struct Removal {
+    /// The broker has already left the cluster, because another one replaced it.
+    pub retired: bool,
+    /// The brokers that block the removal. If there are any, it activates format level 4.
+    pub blocked_by: Vec<i32>,
+    /// The brokers that must then be upgraded before they can return.
+    pub excluded: Vec<i32>,
+    /// Set if nothing was changed, because these brokers have not yet been down for a minute.
+    pub retry_after: Option<Duration>,
+    /// Why the level cannot be activated, although the removal is blocked.
+    pub warning: Option<String>,
+}
+
+impl Admin {
+    /// The brokers, as one of them sees them.
+    ///
+    /// # Errors
+    /// The call failed.
+    pub async fn node_details(&self) -> Result<Vec<NodeDetails>, Error> {
+        let cluster = self.client().call(methods::DESCRIBE_CLUSTER, wire::DescribeClusterRequest {}).await?;
+        let nodes = cluster.nodes.into_iter().map(|node| NodeDetails {
+            is_controller: cluster.control_leader == Some(node.node_id),
+            name: non_empty(node.name.clone()),
+            replaced_by: node.replaced_by,
+            supported_format_level: Some(node.supported_format_level).filter(|level| *level > 0),
+            state: node_state(node),
+        });
+        Ok(nodes.collect())
+    }
+
+    /// The release of each broker that responds, by node id. Requires the permission to describe the cluster.
+    ///
+    /// # Errors
+    /// `Unsupported` if the broker's release has no statistics; or the call failed.
+    pub async fn node_releases(&self) -> Result<BTreeMap<i32, String>, Error> {
+        let request = wire::GetStatisticsRequest { brokers: true, ..Default::default() };
+        let brokers = self.client().call(methods::GET_STATISTICS, request).await?.brokers;
+        Ok(brokers.into_iter().map(|it| (it.node_id, it.version)).collect())
+    }
+
+    /// As [`Admin::remove_node`]. Below format level 4, brokers that are down can block a removal forever. In that case, this
+    /// activates level 4, which cannot be undone. Repeat the call while [`Removal::retry_after`] is set.
+    ///
+    /// # Errors
+    /// As for [`Admin::remove_node`].
+    pub async fn remove_node_with_upgrade(&self, node: i32, validate_only: bool) -> Result<Removal, Error> {
+        let request = wire::RemoveNodeRequest { node_id: node, validate_only, allow_upgrade: true };
+        let wire::RemoveNodeResponse { retired, blocked_by, excluded, wait_ms, warning } =
+            self.client().call(methods::REMOVE_NODE, request).await?;
+        let retry_after = (wait_ms > 0).then_some(Duration::from_millis(wait_ms));
+        Ok(Removal { retired, blocked_by, excluded, retry_after, warning: non_empty(warning) })
+    }
+
+    /// Keeps a broker that is being removed; finished moves are not undone. Returns whether that activates format level 4. With
+    /// `validate_only`, changes nothing.
+    ///
+    /// # Errors
+    /// `NotFound`; `Invalid` if the broker is not being removed; or as for [`Admin::upgrade_cluster`].
+    pub async fn cancel_removal(&self, node: i32, validate_only: bool) -> Result<bool, Error> {
+        let request = wire::CancelRemovalRequest { node_id: node, validate_only };
+        Ok(self.client().call(methods::CANCEL_REMOVAL, request).await?.activates_level)
+    }
+}
