@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::limits::{
-    GROWN_BYTES_MAX, ITEM_BYTES, OPEN_BYTES_SHARED, OPEN_RECORDS_MAX, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX,
-    READ_AHEAD_BYTES, READ_AHEAD_RECORDS,
+    GROWN_BYTES_MAX, OPEN_RECORDS_MAX, OPEN_RECORDS_RESERVED, PARKED_KEYS_MAX, READ_AHEAD_BYTES,
+    READ_AHEAD_DIVISOR, READ_AHEAD_RECORDS,
 };
 use crate::queue::{Queue, Usage};
 use crate::window::{Editor, NO_KEY, Record, State, Window};
@@ -25,8 +25,13 @@ impl Queues {
         let all = all.filter(|it| self.usage.fixed_bytes < GROWN_BYTES_MAX || queue.windows.contains_key(it));
         let (all, unread) = (all.collect::<Vec<_>>(), Window::default());
         let shares = 2 * all.len() as u64;
+        let ahead =
+            (queue.shared_space(self.usage.open_bytes) / READ_AHEAD_DIVISOR).max(OPEN_RECORDS_RESERVED);
+        let (ahead, is_scarce) =
+            (ahead.next_power_of_two().min(READ_AHEAD_RECORDS), ahead < READ_AHEAD_RECORDS);
         // Partitions without receivers must leave most of the queue to the others.
         let records = (u64::from(OPEN_RECORDS_MAX) / 2 / shares.max(1)).clamp(1, READ_AHEAD_RECORDS / 2);
+        let records = if is_scarce { records.min(ahead.div_ceil(shares.max(1))) } else { records };
         // Rounded, so that the demand does not change with every record that is finished.
         let records = records.min(1 << space.ilog2());
         for partition in all {
@@ -36,33 +41,18 @@ impl Queues {
                 open <= queue.definition.rules.key_records_max as usize / 2
             };
             let parked = window.parked.iter().filter(|(key, _)| has_space(key)).map(|(_, at)| *at).min();
-            let is_low = window.ready_records <= READ_AHEAD_RECORDS / shares
-                && window.ready_bytes <= READ_AHEAD_BYTES / shares;
-            let continues =
-                (is_low || window.leasable.is_empty()) && queue.ledger.counts.parked_keys < PARKED_KEYS_MAX;
+            let is_low =
+                window.ready_records <= ahead / shares && window.ready_bytes <= READ_AHEAD_BYTES / shares;
+            let continues = (is_low || !window.leasable.has_untried())
+                && queue.ledger.counts.parked_keys < PARKED_KEYS_MAX;
             let starts = parked.into_iter().chain(continues.then_some(window.next));
             demand.scans.extend(starts.map(|from| WantedScan { partition, from, records }));
         }
         Some(demand)
     }
-
-    pub(crate) fn space_of(&self, queue: &Queue) -> u64 {
-        queue.space(self.usage.open_bytes - queue.usage().open_bytes)
-    }
 }
 
 impl Queue {
-    /// How many more records may be open, if the other queues use this many bytes.
-    fn space(&self, others_bytes: u64) -> u64 {
-        let open = self.ledger.open_records();
-        let own = u64::from(self.definition.rules.open_records_max).saturating_sub(open);
-        self.shared_space(others_bytes).max(OPEN_RECORDS_RESERVED.saturating_sub(open)).min(own)
-    }
-
-    fn shared_space(&self, others_bytes: u64) -> u64 {
-        OPEN_BYTES_SHARED.saturating_sub(others_bytes + self.usage().open_bytes) / ITEM_BYTES
-    }
-
     pub(crate) fn admit(&mut self, admit: Admit, others: Usage) {
         if admit.mark != self.mark {
             return;
@@ -76,8 +66,8 @@ impl Queue {
             let next = self.windows.entry(scan.partition).or_default().next;
             if (0..=next).contains(&scan.from) && scan.from < scan.to {
                 let parkable = PARKED_KEYS_MAX.saturating_sub(self.ledger.counts.parked_keys);
-                let space =
-                    (self.space(others.open_bytes), parkable.min(self.shared_space(others.open_bytes)));
+                let used_bytes = others.open_bytes + self.usage().open_bytes;
+                let space = (self.space(used_bytes), parkable.min(self.shared_space(used_bytes)));
                 self.edit(scan.partition, |editor| editor.admit(&scan, space));
             }
         }
@@ -92,6 +82,7 @@ impl Editor<'_> {
             let removed = (scan.to - self.window.admitted_to()).max(0).unsigned_abs();
             self.ledger.totals.removed = self.ledger.totals.removed.saturating_add(removed);
             from = 0;
+            self.touch(scan.to);
         }
         let mut full_keys = BTreeSet::new();
         let to = self.admit_records(scan, space, &mut full_keys);
@@ -107,8 +98,9 @@ impl Editor<'_> {
         self.ledger.counts.parked_keys =
             self.ledger.counts.parked_keys - parked_before + window.parked.len() as u64;
         let admitted_to = window.admitted_to();
-        while let Some(span) = window.skipped.first_entry().filter(|span| *span.get() < admitted_to) {
-            span.remove();
+        while let Some(span) = self.window.skipped.first_entry().filter(|span| *span.get() < admitted_to) {
+            let last = span.remove();
+            self.touch(last + 1);
             self.ledger.skipped_spans -= 1;
         }
     }

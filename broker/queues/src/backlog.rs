@@ -5,7 +5,7 @@ use crate::{Parked, Progress, Scan};
 
 /// The records of one partition that are not admitted because their key is parked.
 ///
-/// Below an offset that a queue has scanned, this set only shrinks until the next seek or change of the definition. So a backlog
+/// Below an offset that a queue has scanned, this set only shrinks until the next seek, eviction or change of the definition. So a backlog
 /// can be continued with any later progress up to then, but never with an earlier one.
 #[derive(Debug, Clone, Default)]
 pub struct Backlog {

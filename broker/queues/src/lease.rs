@@ -1,11 +1,9 @@
-//! Chooses the records of a lease: the oldest first, and the partitions in turn.
+//! Chooses the records of a lease: the partitions take turns, and so do retries and untried records.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::ledger::OpenLease;
-use crate::limits::{
-    LEASE_BYTES_MAX, LEASE_RECORDS_MAX, OPEN_BYTES_MAX, READ_AHEAD_BYTES, RECEIVER_BYTES_MAX,
-};
+use crate::limits::{LEASE_BYTES_MAX, LEASE_RECORDS_MAX, READ_AHEAD_BYTES, RECEIVER_BYTES_MAX};
 use crate::queue::Queue;
 use crate::window::{Record, State, Window};
 use crate::{Lease, Leased, Partition, Queues, Span};
@@ -31,7 +29,8 @@ impl Queues {
     pub fn supply(&self, name: &str) -> Supply {
         let mut supply = Supply::default();
         let queue = self.queues.get(name).filter(|queue| queue.ledger.counts.ready > 0);
-        let windows = queue.filter(|_| self.usage.open_bytes < OPEN_BYTES_MAX).map(|queue| &queue.windows);
+        let windows =
+            queue.filter(|queue| queue.may_lease(self.usage.open_bytes)).map(|queue| &queue.windows);
         for (partition, window) in windows.into_iter().flatten().filter(|(_, it)| !it.leasable.is_empty()) {
             supply.records += window.ready_records;
             supply.leases += window.leasable.len() as u64;
@@ -79,8 +78,10 @@ impl Selection {
     }
 
     /// Returns whether the lease takes records of further partitions.
-    fn add_all(&mut self, partition: Partition, window: &Window) -> bool {
-        window.leasable.iter().all(|&first| {
+    fn add_all(&mut self, partition: Partition, window: &Window, is_fair: bool) -> bool {
+        // With a limit on attempts, the oldest retries cannot stay in front forever.
+        let retries_forever = self.attempts == 0;
+        let add = |&first: &i64| {
             let record = window.open[&first];
             // A record that is delivered again is the only one of its key.
             let key = window.keys.get(&record.key).filter(|_| record.deliveries == 0);
@@ -93,7 +94,14 @@ impl Selection {
                 .take_while(|(_, record)| record.state == State::Ready && record.deliveries == 0);
             self.add(partition, first, record)
                 && later.all(|(offset, record)| self.add(partition, offset, record))
-        })
+        };
+        if window.owes_untried && window.leasable.has_untried() {
+            window.leasable.untried_first().all(add)
+        } else if is_fair && retries_forever {
+            window.leasable.retries_first().all(add)
+        } else {
+            window.leasable.oldest_first().all(add)
+        }
     }
 }
 
@@ -113,7 +121,7 @@ impl Queue {
         let in_turn =
             self.windows.range((Excluded(self.turn), Unbounded)).chain(self.windows.range(..=self.turn));
         for (partition, window) in in_turn.filter(|(partition, _)| lease.includes(partition)) {
-            if !selection.add_all(*partition, window) {
+            if !selection.add_all(*partition, window, self.ledger.is_fair) {
                 break;
             }
         }
@@ -127,7 +135,10 @@ impl Queue {
         let state = State::Leased { lease: id, due_ms: self.ledger.deadline(lease.duration_ms.into()) };
         for records in chosen.chunk_by(|one, other| one.0 == other.0) {
             self.edit(records[0].0, |editor| {
-                records.iter().for_each(|(_, offset, _)| editor.set(*offset, state, 1))
+                records.iter().for_each(|(_, offset, _)| editor.set(*offset, state, 1));
+                editor.touch(records[records.len() - 1].1 + 1);
+                let retries = records.iter().filter(|(.., record)| record.deliveries > 1).count();
+                editor.window.owes_untried = editor.ledger.is_fair && 2 * retries > records.len();
             });
         }
         spans(chosen.into_iter())

@@ -10,6 +10,8 @@ use crate::{Counts, Partition, Span, Totals};
 pub(crate) struct Ledger {
     /// The clock of the queue's latest command.
     pub now_ms: u64,
+    /// A copy of [`Queues::is_fair`](crate::Queues::is_fair).
+    pub is_fair: bool,
     /// The leases that hold records.
     pub leases: BTreeMap<u64, OpenLease>,
     pub by_nonce: BTreeMap<u64, u64>,

@@ -2,14 +2,16 @@
 //!
 //! * `messages.rs`: requests and responses; `settings.rs`, `filter.rs`: what users configure;
 //! * `queue.rs`: one queue; `window.rs`: the open records of one partition; `ledger.rs`: leases and deadlines;
-//! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave;
+//! * `admit.rs`, `lease.rs`, `settle.rs`: how records enter, are handed out, and leave; `sharing.rs`: the space for them;
 //! * `status.rs`, `progress.rs`, `backlog.rs`, `selection.rs`: what is read from the state; `snapshot.rs`: the whole state as bytes.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod admit;
 mod backlog;
+mod backoff;
 mod filter;
+mod leasable;
 mod lease;
 mod ledger;
 pub mod limits;
@@ -19,6 +21,7 @@ mod queue;
 mod selection;
 pub mod settings;
 mod settle;
+mod sharing;
 mod snapshot;
 mod status;
 mod window;
@@ -31,7 +34,9 @@ use caudal_proto::name::GroupName;
 pub use self::backlog::Backlog;
 pub use self::filter::Filter;
 pub use self::lease::Supply;
-use self::limits::{FIXED_BYTES_MAX, LOST_SPANS_SHARED, OPEN_BYTES_MAX, QUEUES_MAX};
+use self::limits::{
+    ALTERED_BYTES_MAX, FIXED_BYTES_MAX, IDLE_MS, LOST_SPANS_SHARED, QUEUES_MAX, SMALL_GROWTH_BYTES,
+};
 pub use self::messages::*;
 use self::queue::{Queue, Usage};
 pub use self::snapshot::Snapshot;
@@ -44,6 +49,7 @@ pub struct Queues {
     last_id: u64,
     /// The sum over all queues.
     usage: Usage,
+    is_fair: bool,
 }
 
 impl Queues {
@@ -68,9 +74,17 @@ impl Queues {
     ///
     /// # Errors
     /// The queue does not exist, exists already, or would exceed a limit.
-    pub fn apply(&mut self, Command { clock_ms, request }: Command) -> Result<Response, GroupRefusal> {
+    pub fn apply(&mut self, command: Command) -> Result<Response, GroupRefusal> {
+        let Command { clock_ms, request, enables_fairness } = command;
+        let is_eviction_due = self.is_fair && clock_ms / IDLE_MS > self.clock_ms / IDLE_MS;
         self.clock_ms = self.clock_ms.max(clock_ms);
         self.last_id += 1;
+        if enables_fairness && !self.is_fair {
+            self.enable_fairness();
+        }
+        if is_eviction_due {
+            self.evict_idle(&request.queue);
+        }
         let Some((name, mut queue)) = self.queues.remove_entry(&request.queue) else {
             return self.create(request);
         };
@@ -98,7 +112,8 @@ impl Queues {
         }
     }
 
-    fn insert(&mut self, name: String, queue: Queue) {
+    fn insert(&mut self, name: String, mut queue: Queue) {
+        queue.ledger.is_fair = self.is_fair;
         self.usage.add(queue.usage());
         self.queues.insert(name, queue);
     }
@@ -154,7 +169,7 @@ impl Queues {
             Some(Action::Admit(admit)) => queue.admit(admit, self.usage),
             Some(Action::Exchange(Exchange { receiver, settlements, lease })) => {
                 let failures = queue.settle(&receiver, &settlements, (id, nonce));
-                let has_space = self.usage.open_bytes + queue.usage().open_bytes < OPEN_BYTES_MAX;
+                let has_space = queue.may_lease(self.usage.open_bytes + queue.usage().open_bytes);
                 let (lease, leased) = match (lease, queue.ledger.by_nonce.get(&nonce)) {
                     (Some(_), Some(&earlier)) => (earlier, queue.held_by(earlier)),
                     (Some(lease), None) if has_space => (id, queue.lease(&receiver, &lease, (id, nonce))),
@@ -176,9 +191,11 @@ impl Queues {
         positions: &[Position],
     ) -> Result<(), GroupRefusal> {
         let growth = queue.growth(new, positions);
-        if growth > 0 && self.usage.fixed_bytes + queue.usage().fixed_bytes + growth > FIXED_BYTES_MAX {
+        let uses_reserve = self.is_fair && queue.definition.revision != 0 && growth <= SMALL_GROWTH_BYTES;
+        let limit = if uses_reserve { ALTERED_BYTES_MAX } else { FIXED_BYTES_MAX };
+        if growth > 0 && self.usage.fixed_bytes + queue.usage().fixed_bytes + growth > limit {
             let what = "the size of the queue definitions of one coordinator partition, in bytes,";
-            return Err(GroupRefusal::Full { what, limit: FIXED_BYTES_MAX });
+            return Err(GroupRefusal::Full { what, limit });
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! The limits of queues, with their reasons. Replicas must agree on those that a command checks: changing one needs a format level.
 //!
-//! The budgets in bytes add up to 15.5 MiB of a snapshot, which fits into one frame together with groups and transactions.
+//! The budgets in bytes add up to 15.5 MiB of a snapshot (29 MiB from format level 4), which fits into one frame together with groups and transactions.
 
 use std::ops::RangeInclusive;
 
@@ -19,6 +19,12 @@ pub const FIXED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The same with the partitions that were added to topics later. Beyond it, no queue begins to read another partition.
 pub const GROWN_BYTES_MAX: u64 = FIXED_BYTES_MAX + 512 * 1024;
 
+/// From format level 4, an existing queue can still grow by [`SMALL_GROWTH_BYTES`] at a time up to this size.
+pub const ALTERED_BYTES_MAX: u64 = FIXED_BYTES_MAX + 256 * 1024;
+
+/// Enough for a few settings, or for the progress of a redrive.
+pub const SMALL_GROWTH_BYTES: u64 = 1024;
+
 /// Open records of one queue. Beyond it, the queue stops reading its topics.
 pub const OPEN_RECORDS_MAX: u32 = 100_000;
 
@@ -33,6 +39,19 @@ pub const OPEN_RECORDS_RESERVED: u64 = 100;
 
 /// No lease begins above this. Admission alone cannot reach it, so expiring leases always make space.
 pub const OPEN_BYTES_MAX: u64 = 9 * 1024 * 1024;
+
+/// Replaces [`OPEN_BYTES_SHARED`] from format level 4: a queue admits up to this many records while its coordinator partition
+/// uses fewer than this many bytes. So queues with many failing records leave space for the others.
+pub const OPEN_TIERS: [(u64, u64); 3] = [(u64::MAX, 10 << 20), (10_000, 14 << 20), (1_000, 18 << 20)];
+
+/// Replaces [`OPEN_BYTES_MAX`] likewise, by the size of a queue's own leases. A queue without a lease always gets one.
+pub const LEASE_TIERS: [(u64, u64); 3] = [(u64::MAX, 18 << 20), (64 << 10, 22 << 20), (0, u64::MAX)];
+
+/// Above this many bytes of open records, idle queues give up what they have read ahead.
+pub const EVICTION_BYTES: u64 = 4 * 1024 * 1024;
+
+/// A queue is idle after this many ms without a command. It is also the interval between evictions, which visit every queue.
+pub const IDLE_MS: u64 = 2_000;
 
 /// Open records of one key, so that a blocked key does not fill the queue.
 pub const KEY_RECORDS_MAX: u32 = 200;
@@ -84,3 +103,6 @@ pub const READ_AHEAD_RECORDS: u64 = 8_000;
 
 /// The same in bytes.
 pub const READ_AHEAD_BYTES: u64 = 8 * 1024 * 1024;
+
+/// A queue reads ahead into at most one in this many of the free places, so that little is lost if its receivers stop.
+pub const READ_AHEAD_DIVISOR: u64 = 16;

@@ -26,6 +26,8 @@ messages! {
         /// The queue clock. It only counts time during which the partition had a leader, and no wall clock affects it.
         clock_ms: u64 = 1 (uint64),
         request: Request = 2 (message, required),
+        /// From this command on, the coordinator partition follows the rules of format level 4 (ADR 34).
+        enables_fairness: bool = 3 (bool),
     }
 
     #[derive(Copy, PartialOrd, Ord)]
@@ -55,7 +57,7 @@ messages! {
         annotations: BTreeMap<String, String> = 4 (btree_map = "string, string"),
         share_group: bool = 5 (bool),
         created_ms: i64 = 6 (int64),
-        /// The caller who last configured the queue. Dead letters are written with its permissions.
+        /// The caller with whose permissions dead letters are written and records are pushed.
         owner: String = 7 (string),
         rules: Rules = 8 (message, required),
     }
@@ -233,7 +235,7 @@ messages! {
         holders: Vec<Holder> = 6 (message, repeated),
         /// Admission has paused at a limit.
         is_full: bool = 7 (bool),
-        /// The queue's seek mark, and the number of the latest command.
+        /// The number of the queue's latest seek or eviction, and that of the latest command.
         mark: u64 = 12 (uint64),
         version: u64 = 13 (uint64),
         /// The coordinator's broker adds the remaining fields, from its memory.

@@ -24,6 +24,8 @@ pub(crate) struct Queue {
     pub mark: u64,
     /// The nonce of the latest `Configure` or `Seek`.
     pub last_change: u64,
+    /// The number of the latest command that evicted records.
+    pub last_eviction: u64,
     /// The next lease begins after this partition.
     pub turn: Partition,
     pub windows: BTreeMap<Partition, Window>,
@@ -91,7 +93,7 @@ impl Queue {
         Some(result)
     }
 
-    fn edit_all(&mut self, mut edit: impl FnMut(&mut Editor<'_>)) {
+    pub(crate) fn edit_all(&mut self, mut edit: impl FnMut(&mut Editor<'_>)) {
         for partition in self.windows.keys().copied().collect::<Vec<_>>() {
             self.edit(partition, &mut edit);
         }

@@ -15,6 +15,7 @@ messages! {
         clock_ms: u64 = 1 (uint64),
         last_id: u64 = 2 (uint64),
         queues: Vec<StoredQueue> = 3 (message, repeated),
+        is_fair: bool = 4 (bool),
     }
 
     StoredQueue {
@@ -29,6 +30,7 @@ messages! {
         leases: Vec<StoredLease> = 9 (message, repeated),
         lost: Vec<StoredLoss> = 10 (message, repeated),
         windows: Vec<StoredWindow> = 11 (message, repeated),
+        last_eviction: u64 = 12 (uint64),
     }
 
     StoredLease {
@@ -53,6 +55,8 @@ messages! {
         records: Vec<u64> = 5 (uint64, repeated),
         /// The key of each; empty if none has one.
         keys: Vec<u64> = 6 (fixed64, repeated),
+        untouched_from: i64 = 7 (int64),
+        owes_untried: bool = 8 (bool),
     }
 }
 
@@ -60,12 +64,17 @@ impl Queues {
     /// `None` until a command was applied, so that older releases can read the partition's snapshot.
     pub fn snapshot(&self) -> Option<Snapshot> {
         let queues = self.queues.iter().map(|(name, queue)| write_queue(name, queue)).collect();
-        (self.last_id > 0).then_some(Snapshot { clock_ms: self.clock_ms, last_id: self.last_id, queues })
+        (self.last_id > 0).then_some(Snapshot {
+            clock_ms: self.clock_ms,
+            last_id: self.last_id,
+            queues,
+            is_fair: self.is_fair,
+        })
     }
 
     /// `None` if the snapshot contradicts itself.
-    pub fn restore(Snapshot { clock_ms, last_id, queues }: Snapshot) -> Option<Queues> {
-        let mut restored = Queues { clock_ms, last_id, ..Queues::default() };
+    pub fn restore(Snapshot { clock_ms, last_id, queues, is_fair }: Snapshot) -> Option<Queues> {
+        let mut restored = Queues { clock_ms, last_id, is_fair, ..Queues::default() };
         for stored in queues {
             restored.insert(stored.name.clone(), read_queue(stored)?);
         }
@@ -88,6 +97,7 @@ fn write_queue(name: &str, queue: &Queue) -> StoredQueue {
         definition: queue.definition.clone(),
         mark: queue.mark,
         last_change: queue.last_change,
+        last_eviction: queue.last_eviction,
         turn: queue.turn,
         now_ms: ledger.now_ms,
         forgotten: ledger.forgotten,
@@ -114,31 +124,45 @@ fn write_window(partition: Partition, window: &Window) -> StoredWindow {
     let keys =
         window.open.values().map(|record| record.key).take_while(|_| !window.keys.is_empty()).collect();
     let (parked, skipped) = (window.parked.clone(), window.skipped.clone());
-    StoredWindow { partition, next: window.next, parked, skipped, records, keys }
+    let Window { next, untouched_from, owes_untried, .. } = *window;
+    StoredWindow { partition, next, parked, skipped, records, keys, untouched_from, owes_untried }
 }
 
 fn read_queue(stored: StoredQueue) -> Option<Queue> {
-    let StoredQueue { definition, mark, last_change, turn, now_ms, forgotten, totals, .. } = stored;
+    let StoredQueue { definition, mark, last_change, last_eviction, turn, now_ms, forgotten, totals, .. } =
+        stored;
     let lost = stored.lost.iter().map(|it| ((it.lease, it.partition, it.span.first), it.span.last)).collect();
     let mut ledger = Ledger { now_ms, forgotten, totals, lost, ..Ledger::default() };
     for StoredLease { id, receiver, nonce, began_ms } in stored.leases {
         ledger.begin(id, OpenLease { receiver, nonce, began_ms, records: 0 });
     }
     let definition_bytes = definition.encoded_len() as u64;
-    let mut queue =
-        Queue { definition, definition_bytes, mark, last_change, turn, windows: BTreeMap::new(), ledger };
+    let mut queue = Queue {
+        definition,
+        definition_bytes,
+        mark,
+        last_change,
+        last_eviction,
+        turn,
+        windows: BTreeMap::new(),
+        ledger,
+    };
     stored.windows.into_iter().try_for_each(|window| read_window(&mut queue, window))?;
     Some(queue)
 }
 
 fn read_window(queue: &mut Queue, stored: StoredWindow) -> Option<()> {
-    let StoredWindow { partition, next, parked, skipped, records, keys } = stored;
+    let StoredWindow { partition, next, parked, skipped, records, keys, untouched_from, owes_untried } =
+        stored;
     let (records, []) = records.as_chunks::<6>() else { return None };
     queue.ledger.counts.parked_keys += parked.len() as u64;
     queue.ledger.skipped_spans += skipped.len() as u64;
     queue
         .windows
-        .insert(partition, Window { next, parked, skipped, ..Window::default() })
+        .insert(
+            partition,
+            Window { next, parked, skipped, untouched_from, owes_untried, ..Window::default() },
+        )
         .is_none()
         .then_some(())?;
     queue.edit(partition, |editor| {

@@ -64,7 +64,7 @@ impl Queues {
             is_full: self.space_of(queue) == 0
                 || queue.ledger.counts.parked_keys >= PARKED_KEYS_MAX
                 || self.usage.fixed_bytes >= GROWN_BYTES_MAX,
-            mark: queue.mark,
+            mark: queue.mark.max(queue.last_eviction),
             version: self.last_id,
             ..Status::default()
         }

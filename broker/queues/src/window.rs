@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::leasable::Leasable;
 use crate::ledger::Ledger;
 use crate::{Partition, Rules};
 
@@ -52,10 +53,14 @@ pub(crate) struct Window {
     pub parked: BTreeMap<u64, i64>,
     /// The first and last offsets of spans that a seek has declared finished.
     pub skipped: BTreeMap<i64, i64>,
+    /// No record from this offset on was ever leased, skipped or counted as removed. 0 below format level 4.
+    pub untouched_from: i64,
+    /// The latest lease took mostly retries, so the next one begins with untried records.
+    pub owes_untried: bool,
     /// The remaining fields follow from `open`.
     pub keys: BTreeMap<u64, Key>,
     /// Ready records that have no key, or are the first of a key without a leased record.
-    pub leasable: BTreeSet<i64>,
+    pub leasable: Leasable,
     /// Dead records that have no key, or are the first of theirs.
     pub dead: BTreeSet<i64>,
     pub ready_records: u64,
@@ -124,7 +129,7 @@ impl Editor<'_> {
             window.ready_bytes += u64::from(record.bytes);
         }
         match (record.state, window.keys.get_mut(&record.key)) {
-            (State::Ready, None) => drop(window.leasable.insert(offset)),
+            (State::Ready, None) => window.leasable.insert(offset, record.deliveries),
             (State::Dead { .. }, None) => drop(window.dead.insert(offset)),
             (State::Leased { .. }, Some(key)) => key.leased += 1,
             (State::Noted { .. }, Some(key)) => key.noted += 1,
@@ -138,7 +143,7 @@ impl Editor<'_> {
         let window = &mut *self.window;
         match (record.state, window.keys.get_mut(&record.key)) {
             (State::Ready, _) => {
-                window.leasable.remove(&offset);
+                window.leasable.remove(offset, record.deliveries);
                 window.ready_records -= 1;
                 window.ready_bytes -= u64::from(record.bytes);
             }
@@ -179,8 +184,7 @@ impl Editor<'_> {
             return self.give_up(offset, lease, false);
         }
         self.ledger.remember_lost(lease, self.partition, offset);
-        let doubled = u64::from(rules.backoff_min_ms) << record.deliveries.saturating_sub(1).min(31);
-        match delay_ms.map_or(doubled.min(rules.backoff_max_ms.into()), u64::from) {
+        match u64::from(delay_ms.unwrap_or(rules.backoff_ms(record.deliveries, self.ledger.is_fair))) {
             0 => self.set(offset, State::Ready, 0),
             delay_ms => self.set(offset, State::Delayed { due_ms: self.ledger.deadline(delay_ms) }, 0),
         }
@@ -206,7 +210,9 @@ impl Editor<'_> {
             let Some(known) = window.keys.get(&key) else { continue };
             match known.offsets.front().map(|first| (*first, window.open[first].state)) {
                 None => drop(window.keys.remove(&key)),
-                Some((first, State::Ready)) if known.leased == 0 => drop(window.leasable.insert(first)),
+                Some((first, State::Ready)) if known.leased == 0 => {
+                    window.leasable.insert(first, window.open[&first].deliveries)
+                }
                 Some((first, State::Dead { .. })) => drop(window.dead.insert(first)),
                 Some(_) => {}
             }

@@ -63,6 +63,9 @@ pub const LARGE_BATCHES_LEVEL: u32 = 4;
 /// From this level on, the age of open transactions and the limits for transactional ids are replicated.
 pub const TRANSACTION_LIMITS_LEVEL: u32 = 4;
 
+/// From this level on, untried records get a share of the deliveries, and idle queues give up space.
+pub const FAIR_QUEUES_LEVEL: u32 = 4;
+
 /// The newest level that this release supports, for commands, rounds and snapshots. Each is written with the lowest level that
 /// supports all of it. A higher level than this stops the partition.
 pub const LEVEL: u32 = 4;

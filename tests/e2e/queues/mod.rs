@@ -42,7 +42,9 @@ impl Setup {
     /// The queue has no backoff, and its leases do not expire during a test.
     async fn create(&self, queue: &str, topic: &str, settings: &[(&str, &str)]) -> Result<(), Status> {
         let all =
-            [("backoff.min.ms", "0"), ("share.record.lock.duration.ms", "3600000")].iter().chain(settings);
+            [("backoff.min.ms", "0"), ("backoff.max.ms", "0"), ("share.record.lock.duration.ms", "3600000")]
+                .iter()
+                .chain(settings);
         let settings = all.map(|(key, value)| (key.to_string(), value.to_string())).collect();
         let request = v1::CreateQueueRequest {
             queue: queue.into(),

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
+use caudal_broker_base::usage::Usage;
 use caudal_broker_queues::limits::CLOCK_STEP_MS;
 use caudal_broker_queues::{Action, Command, Demand, Exchange, Lease, Request, Response, Supply};
-use caudal_broker_state::{Catalog, GroupCommand, GroupReply, GroupRequest};
+use caudal_broker_state::{Catalog, FAIR_QUEUES_LEVEL, GroupCommand, GroupReply, GroupRequest};
 
 use super::Coordinator;
 use super::rounds::PendingRequest;
@@ -118,6 +119,10 @@ impl Coordinator {
                 // An earlier attempt that still waits would take the records, and nobody would receive them.
                 self.cancel(&name, nonce);
                 self.queues.waiting.entry(name.clone()).or_default().receivers.push_back(receiver);
+                // A command of another queue may have evicted the records, or freed space.
+                if supply.records == 0 {
+                    self.wake_feeder(&name, catalog, tick);
+                }
                 self.dispatch(&name, supply, catalog, tick);
             }
             Some(Action::Admit(ref admit)) => {
@@ -151,6 +156,23 @@ impl Coordinator {
         }
     }
 
+    pub(crate) fn queue_usage(&self) -> [Usage; 3] {
+        self.groups.queues().budgets()
+    }
+
+    fn queue_command(&self, mut request: Request, catalog: &Catalog, tick: u64) -> GroupCommand {
+        let (queues, has_level) = (self.groups.queues(), catalog.level_in_use() >= FAIR_QUEUES_LEVEL);
+        if !has_level {
+            queues.add_delays(&mut request);
+        }
+        let enables_fairness = has_level && !queues.is_fair();
+        GroupCommand::Queue(Box::new(Command {
+            clock_ms: self.queues.clock_ms(tick),
+            request,
+            enables_fairness,
+        }))
+    }
+
     fn propose_to_queue(
         &mut self,
         ticket: Ticket,
@@ -160,8 +182,7 @@ impl Coordinator {
         tick: u64,
     ) {
         self.queues.proposed.insert(ticket, (request.queue.clone(), receiver));
-        let command =
-            GroupCommand::Queue(Box::new(Command { clock_ms: self.queues.clock_ms(tick), request }));
+        let command = self.queue_command(request, catalog, tick);
         match self.need_level(command.level(), catalog) {
             Ok(()) => self.gather(PendingRequest::Change(command, Some(ticket)), ticket),
             Err(refusal) => self.answers.push((ticket, Err(refusal))),
@@ -261,7 +282,7 @@ impl Coordinator {
         let due = due.filter(|(queue, _)| !self.queues.advancing.contains_key(*queue));
         for request in due.map(|(queue, _)| Request::new(queue, Action::Advance(()))).collect::<Vec<_>>() {
             self.queues.advancing.insert(request.queue.clone(), tick + EXPIRY_RETRY_TICKS);
-            self.gather_own(GroupCommand::Queue(Box::new(Command { clock_ms, request })), catalog);
+            self.gather_own(self.queue_command(request, catalog, tick), catalog);
         }
     }
 }

@@ -169,6 +169,7 @@ impl Partition {
             .chain(stats.oldest_transaction_ms)
             .min();
         stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.group_usage()));
+        stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.queue_usage()));
         let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {

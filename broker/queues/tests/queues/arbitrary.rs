@@ -129,10 +129,12 @@ fn no_command_panics_and_every_state_survives_a_snapshot() {
         let mut generator =
             Generator { rng: TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]), leases: Vec::new() };
         let mut queues = Queues::default();
-        for _ in 0..300 {
+        for step in 0..300 {
             let request = generator.request(&queues);
             let clock_ms = queues.clock_ms() + if generator.below(6) == 0 { 60 } else { 0 };
-            let response = queues.apply(Command { clock_ms, request }).unwrap_or_default();
+            let response = queues
+                .apply(Command { clock_ms, request, enables_fairness: step >= 100 })
+                .unwrap_or_default();
             generator.leases.extend(response.leased.first().map(|_| response.lease));
             check_snapshot(&queues);
             let query = |action| queues.query(&Request::new("jobs", action)).unwrap_or_default();

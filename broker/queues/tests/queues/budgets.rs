@@ -12,7 +12,7 @@ const START: i64 = 1 << 40;
 
 /// Its ids and times take as many bytes as they do after a recovery, and after ten years.
 fn old_coordinator() -> Scene {
-    let mut scene = Scene::new(rules(), &[]);
+    let mut scene = Scene::at_level(3, rules(), &[]);
     scene.apply(Action::Delete(()));
     scene.queues.after_loss(2_000_000_000_000);
     Scene { clock_ms: 3650 * 86_400_000, ..scene }
@@ -155,4 +155,32 @@ fn reading_ahead_in_many_partitions_does_not_fill_the_queue() {
         assert!(scans.iter().all(|scan| scan.records > 0));
         assert!(scans.iter().map(|scan| scan.records).sum::<u64>() <= u64::from(OPEN_RECORDS_MAX / 4));
     }
+}
+
+#[test]
+fn large_queues_leave_space_to_smaller_ones_and_cause_a_warning_first() {
+    let mut scene = Scene { is_level_3: false, ..old_coordinator() };
+    let mut admit = |number| {
+        create(&mut scene, number, definition(rules())).unwrap();
+        scene.admit(scan(0..100_000, &[]));
+        (scene.queues.supply(&scene.name).records, scene.queues.budgets()[2].warning().is_some())
+    };
+    let expected = [(100_000, false), (100_000, false), (100_000, true), (27_680, true), (10_000, true)];
+    assert_eq!([0, 1, 2, 3, 4].map(&mut admit), expected);
+    assert_eq!(delivered(&scene.exchange(&[], Some(up_to(1)))), [(0, 1)]);
+}
+
+#[test]
+fn a_queue_can_be_altered_when_new_ones_are_rejected() {
+    let mut scene = Scene::new(rules(), &[]);
+    let annotated =
+        |bytes| Definition { annotations: [("a".into(), "x".repeat(bytes))].into(), ..definition(rules()) };
+    let mut numbers = 0..QUEUES_MAX;
+    for bytes in [ANNOTATION_BYTES_MAX, 1] {
+        numbers.find(|number| create(&mut scene, *number, annotated(bytes)).is_err()).unwrap();
+    }
+    assert!(scene.queues.budgets()[1].warning().is_some());
+    scene.name = "jobs".into();
+    assert!(scene.request(1, configure(annotated(5000))).is_err());
+    scene.apply(configure(annotated(900)));
 }

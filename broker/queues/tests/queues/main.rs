@@ -4,6 +4,7 @@ mod admission;
 mod arbitrary;
 mod backlog;
 mod budgets;
+mod fairness;
 mod leases;
 mod lifecycle;
 mod order;

@@ -15,13 +15,14 @@ pub(crate) struct Scene {
     pub(crate) name: String,
     pub(crate) receiver: String,
     pub(crate) clock_ms: u64,
+    pub(crate) is_level_3: bool,
     /// That of the latest request.
     pub(crate) nonce: u64,
 }
 
 /// The defaults, without a backoff.
 pub(crate) fn rules() -> Rules {
-    Rules { backoff_min_ms: 0, ..Definition::default().resolve().expect("valid defaults") }
+    Rules { backoff_min_ms: 0, backoff_max_ms: 0, ..Definition::default().resolve().expect("valid defaults") }
 }
 
 pub(crate) fn definition(rules: Rules) -> Definition {
@@ -68,7 +69,12 @@ pub(crate) fn check_snapshot(queues: &Queues) -> u64 {
 impl Scene {
     /// A queue that has admitted a record for each of the keys. 0 stands for no key.
     pub(crate) fn new(rules: Rules, keys: &[u64]) -> Scene {
-        let mut scene = Scene { name: "jobs".into(), receiver: "a".into(), ..Scene::default() };
+        Scene::at_level(4, rules, keys)
+    }
+
+    pub(crate) fn at_level(level: u32, rules: Rules, keys: &[u64]) -> Scene {
+        let mut scene =
+            Scene { name: "jobs".into(), receiver: "a".into(), is_level_3: level == 3, ..Scene::default() };
         scene.apply(configure(definition(rules)));
         scene.admit(scan(0..keys.len() as i64, keys));
         scene
@@ -77,7 +83,7 @@ impl Scene {
     pub(crate) fn request(&mut self, revision: u64, action: Action) -> Result<Response, GroupRefusal> {
         self.nonce += 1;
         let request = Request { revision, nonce: self.nonce, ..Request::new(&self.name, action) };
-        self.queues.apply(Command { clock_ms: self.clock_ms, request })
+        self.queues.apply(Command { clock_ms: self.clock_ms, request, enables_fairness: !self.is_level_3 })
     }
 
     pub(crate) fn apply(&mut self, action: Action) -> Response {

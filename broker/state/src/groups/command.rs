@@ -12,7 +12,8 @@ use super::request::{Assignment, Assignor, Commit, ConvertedMember, Joining, New
 use super::subscription::Resolution;
 use super::wire;
 use crate::level::{
-    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, BUDGETS_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL, QUEUES_LEVEL,
+    ACCESS_LEVEL, BOTH_PROTOCOLS_LEVEL, BUDGETS_LEVEL, FAIR_QUEUES_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
+    QUEUES_LEVEL,
 };
 use crate::transactions::TransactionCommand;
 
@@ -167,6 +168,7 @@ impl GroupCommand {
         match self {
             GroupCommand::Beat(update) if update.classic => BOTH_PROTOCOLS_LEVEL,
             GroupCommand::Transaction(command) => command.level(),
+            GroupCommand::Queue(command) if command.enables_fairness => FAIR_QUEUES_LEVEL,
             GroupCommand::Queue(_) => QUEUES_LEVEL,
             GroupCommand::Import { .. } => IMPORT_LEVEL,
             GroupCommand::RaiseCapacity(_) => BUDGETS_LEVEL,
