@@ -153,6 +153,7 @@ impl Listener for KafkaListener {
         let share_groups = Arc::clone(&self.share_groups);
         let sessions = FetchSession::default();
         sessions.report_usage(&context);
+        share_groups.report_usage(&context);
         let destinations = Arc::clone(&self.destinations);
         let moved = destinations.register(context.shard());
         Box::pin(serve(context, connections, moved, move |context| Kafka {

@@ -9,6 +9,7 @@ use crate::load::pause;
 
 fn partition_counts(response: &share_group_heartbeat::Response) -> Option<Vec<usize>> {
     assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
+    assert!((1..1 << 24).contains(&response.member_epoch), "librdkafka 2.16 misreads larger epochs");
     Some(response.assignment.as_ref()?.topic_partitions.iter().map(|topic| topic.partitions.len()).collect())
 }
 

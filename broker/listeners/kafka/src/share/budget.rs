@@ -4,9 +4,17 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use caudal_broker_api::RequestContext;
+use caudal_broker_api::budget::SharedBudget;
 use parking_lot::Mutex;
 
 use crate::limits::{SHARE_BYTES_MAX, SHARE_BYTES_PER_CLIENT_MAX};
+
+const BYTES: SharedBudget = SharedBudget {
+    name: "share_consumer_bytes",
+    unit: "bytes for the members and sessions of share groups",
+    advice: "at the limit, new ones are rejected; close unused share consumers",
+};
 
 #[derive(Clone, Default)]
 pub(super) struct Budget(Arc<Mutex<Used>>);
@@ -25,6 +33,11 @@ pub(super) struct Reservation {
 }
 
 impl Budget {
+    pub(super) fn report_usage(&self, context: &RequestContext) {
+        let used = Arc::clone(&self.0);
+        context.report_usage(move || vec![BYTES.usage(used.lock().total as u64, SHARE_BYTES_MAX as u64)]);
+    }
+
     /// An empty reservation.
     pub(super) fn reserve(&self, client: IpAddr) -> Reservation {
         Reservation { budget: self.clone(), client, bytes: 0 }

@@ -28,6 +28,10 @@ use crate::limits::{CLIENT_CHARS_MAX, SHARE_HEARTBEAT_MS, TOPICS_PER_REQUEST_MAX
 const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
 
+/// The first byte of an epoch must be zero, or librdkafka 2.16 takes it for a part of the member id before it. Release 0.3.0
+/// used 31 bits of the same hash, so its members are recognized too.
+const EPOCH_MASK: i32 = 0x00ff_ffff;
+
 pub(crate) async fn heartbeat(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
     let (response, error_code, error_message) = split(handle(kafka, header, &request).await);
     Response { error_code, error_message, ..response }
@@ -101,7 +105,7 @@ fn recover_subscription(
         queue.topics.iter().filter(|topic| !topic.deleted).map(|topic| topic.topic.clone()).collect();
     all.sort();
     let mut candidates = [&all[..]].into_iter().chain(all.chunks(1));
-    let found = candidates.find(|topics| epoch_of(topics, &existing(context, topics)) == epoch);
+    let found = candidates.find(|topics| epoch_of(topics, &existing(context, topics)) == epoch & EPOCH_MASK);
     found.map(<[_]>::to_vec).ok_or_else(|| {
         ShareError::new(ErrorCode::UNKNOWN_MEMBER_ID, "the coordinator does not know this member; join again")
     })
@@ -127,7 +131,7 @@ fn epoch_of(subscription: &[String], assigned: &[Arc<Topic>]) -> i32 {
     let counts: BTreeMap<_, _> = assigned.iter().map(|topic| (topic.id.0, topic.partitions.len())).collect();
     let mut hasher = DefaultHasher::new();
     (subscription, counts).hash(&mut hasher);
-    i32::try_from(hasher.finish() >> 33).unwrap_or(i32::MAX).max(1)
+    (i32::try_from(hasher.finish() >> 33).unwrap_or(i32::MAX) & EPOCH_MASK).max(1)
 }
 
 fn assignment(topics: &[Arc<Topic>]) -> Assignment {

@@ -15,6 +15,7 @@ mod members;
 pub(super) mod offsets;
 mod session;
 
+use caudal_broker_api::RequestContext;
 use caudal_kafka::ErrorCode;
 
 use self::budget::Budget;
@@ -28,6 +29,12 @@ use crate::Kafka;
 pub(crate) struct ShareGroups {
     members: Members,
     budget: Budget,
+}
+
+impl ShareGroups {
+    pub(crate) fn report_usage(&self, context: &RequestContext) {
+        self.budget.report_usage(context);
+    }
 }
 
 /// Checks the request's permission on a group, and that this broker coordinates it and therefore knows its members.
