@@ -138,3 +138,21 @@ async fn another_broker_continues_in_key_order_after_the_coordinator_is_killed()
         }
     }
 }
+
+#[tokio::test]
+async fn messages_that_always_fail_do_not_keep_out_later_ones() {
+    let mut webhook = Webhook::start(None).await;
+    let (_stage, client) = start(&webhook.setting()).await;
+    client.subscribe(subscription(&webhook.url("/"))).await.unwrap();
+    client.publish((0..105).map(|n| message("", if n < 5 { "bad" } else { "good" }))).await;
+    let delivering = async {
+        let mut good = 0;
+        while good < 100 {
+            let post = webhook.next().await;
+            let is_good = post.data() == "good";
+            good += usize::from(is_good);
+            post.respond(if is_good { 200 } else { 500 });
+        }
+    };
+    wait::done("the good messages", delivering).await;
+}

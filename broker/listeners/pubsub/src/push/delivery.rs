@@ -109,6 +109,10 @@ impl Delivery {
 }
 
 impl Leased {
+    pub(super) fn is_retry(&self) -> bool {
+        self.attempt > 1
+    }
+
     fn settlement(&self, outcome: Outcome, duration_ms: Option<u32>) -> v1::Settlement {
         let (token, offset) = (self.token.clone(), self.record.offset);
         v1::Settlement {

@@ -12,17 +12,20 @@ use tokio::time::sleep;
 use super::delivery::{Delivery, backoff_ms, lease_ms, sequences};
 use super::endpoint::{Endpoint, Failure};
 use super::limits::{
-    POLL_MS, REQUESTS_AT_START, REQUESTS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_BACKOFF_MS_MAX,
+    BACKOFF_MS_MIN, POLL_MS, REQUESTS_AT_START, REQUESTS_PER_SUBSCRIPTION_MAX, SUBSCRIPTION_BACKOFF_MS_MAX,
     SUBSCRIPTION_BYTES_MAX, WARNING_INTERVAL_MS,
 };
 use super::{ENDPOINT, Shared};
+
+/// The result of a delivery, and whether it was a retry.
+type Delivered = (Result<(), Failure>, bool);
 
 struct Subscription {
     shared: Arc<Shared>,
     name: String,
     receiver: String,
     endpoint: Arc<Endpoint>,
-    deliveries: JoinSet<Result<(), Failure>>,
+    deliveries: JoinSet<Delivered>,
     pace: Pace,
     next_warning_ms: u64,
 }
@@ -32,6 +35,7 @@ struct Pace {
     /// How many deliveries may run at a time.
     window: usize,
     has_failed: bool,
+    has_failed_retry: bool,
     /// Since the last success.
     pauses: u32,
 }
@@ -62,7 +66,7 @@ impl Subscription {
             match self.receive().await {
                 Ok(true) => {}
                 Ok(false) => return,
-                Err(why) => self.record(Ok(Err(why))),
+                Err(why) => self.record(Ok((Err(why), false))),
             }
         }
     }
@@ -117,14 +121,15 @@ impl Subscription {
         let (shared, endpoint) = (Arc::clone(&self.shared), Arc::clone(&self.endpoint));
         let delivery = Arc::new(Delivery { shared, endpoint, owner: owner.clone(), queue });
         for sequence in response.leased.into_iter().flat_map(|leased| sequences(&delivery.queue, leased)) {
-            self.deliveries.spawn(Arc::clone(&delivery).run(sequence));
+            let (delivery, is_retry) = (Arc::clone(&delivery), sequence[0].is_retry());
+            self.deliveries.spawn(async move { (delivery.run(sequence).await, is_retry) });
         }
         Ok(true)
     }
 
-    fn record(&mut self, result: Result<Result<(), Failure>, JoinError>) {
-        let result = result.unwrap_or_else(|error| Err(error.into()));
-        self.pace.record(result.is_ok());
+    fn record(&mut self, result: Result<Delivered, JoinError>) {
+        let (result, is_retry) = result.unwrap_or_else(|error| (Err(error.into()), false));
+        self.pace.record(result.is_ok(), is_retry);
         let now_ms = self.shared.context.clock().now().mono_ms;
         if let Err(why) = result
             && now_ms >= self.next_warning_ms
@@ -136,22 +141,29 @@ impl Subscription {
 }
 
 impl Pace {
-    const START: Pace = Pace { window: REQUESTS_AT_START, has_failed: false, pauses: 0 };
+    const START: Pace =
+        Pace { window: REQUESTS_AT_START, has_failed: false, has_failed_retry: false, pauses: 0 };
 
-    fn record(&mut self, is_success: bool) {
+    fn record(&mut self, is_success: bool, is_retry: bool) {
         if is_success {
             (self.window, self.pauses) = ((self.window + 1).min(REQUESTS_PER_SUBSCRIPTION_MAX), 0);
         } else {
             // With two, a message that the endpoint never answers does not block the others.
-            (self.window, self.has_failed) = ((self.window / 2).max(2), true);
+            self.window = (self.window / 2).max(2);
+            self.has_failed |= !is_retry;
+            self.has_failed_retry |= is_retry;
         }
     }
 
     fn take_pause(&mut self) -> Option<Duration> {
-        std::mem::take(&mut self.has_failed).then(|| {
+        // A message that fails again says little about the endpoint, and has its own backoff.
+        let short = std::mem::take(&mut self.has_failed_retry)
+            .then_some(Duration::from_millis(BACKOFF_MS_MIN.into()));
+        let growing = std::mem::take(&mut self.has_failed).then(|| {
             self.pauses = self.pauses.saturating_add(1);
             Duration::from_millis(backoff_ms(self.pauses, SUBSCRIPTION_BACKOFF_MS_MAX).into())
-        })
+        });
+        growing.or(short)
     }
 }
 
@@ -160,11 +172,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn messages_that_keep_failing_do_not_lengthen_the_pause() {
+        let mut pace = Pace::START;
+        for _ in 0..5 {
+            pace.record(false, true);
+            assert_eq!(pace.take_pause(), Some(Duration::from_millis(100)));
+        }
+    }
+
+    #[test]
     fn a_failing_endpoint_gets_fewer_requests_and_longer_pauses_until_it_recovers() {
         let mut pace = Pace::START;
         let mut after = |count: usize, is_success| {
             let step = |_| {
-                pace.record(is_success);
+                pace.record(is_success, false);
                 (pace.window, pace.take_pause().unwrap_or_default().as_millis())
             };
             (0..count).map(step).collect::<Vec<_>>()
