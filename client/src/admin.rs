@@ -43,8 +43,8 @@ pub use import::{IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use nodes::{NodeDetails, Removal};
 pub use placement::{PartitionPlacement, PinScope};
 pub use queue_state::{
-    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueuePartition,
-    QueuePosition, QueueTopic, QueueTotals,
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueList, QueueOffset, QueueOwner,
+    QueuePartition, QueuePosition, QueueTopic, QueueTotals,
 };
 pub use queues::{QueueAlteration, QueueBuilder};
 pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};

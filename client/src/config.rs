@@ -147,6 +147,8 @@ pub(crate) const QUEUE_PREFETCH_AGE_MAX: Duration = Duration::from_millis(500);
 pub(crate) const QUEUE_MAINTENANCE: Duration = Duration::from_millis(100);
 /// How often a receiver checks whether its broker is still the queue's coordinator.
 pub(crate) const QUEUE_COORDINATOR_CHECK: Duration = Duration::from_secs(5);
+/// How often a receiver without records looks for the cause.
+pub(crate) const QUEUE_STALL_CHECK: Duration = Duration::from_secs(15);
 /// A redrive stores its progress after this many bytes, so an interruption repeats about that much.
 pub(crate) const REDRIVE_BYTES: u32 = 1024 * 1024;
 

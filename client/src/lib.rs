@@ -74,7 +74,7 @@ pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImp
 pub use admin::{ExportedBatches, FormatLevel, TopicExport};
 pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
-    QueueList, QueueOffset, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
+    QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
 };
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::secret::Secret;

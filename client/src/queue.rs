@@ -9,6 +9,7 @@ mod link;
 mod message;
 mod outcomes;
 mod prefetch;
+mod stalls;
 mod state;
 mod task;
 #[cfg(test)]
@@ -84,7 +85,9 @@ impl QueueReceiverBuilder {
                 format!("the receiver's name is too long: use at most {QUEUE_RECEIVER_NAME_BYTES} bytes");
             return Err(Error::new(ErrorKind::Invalid, message));
         }
-        let queue = self.client.admin().describe_queue(&self.queue).await?.queue;
+        let description = self.client.admin().describe_queue(&self.queue).await?;
+        let (queue, mut stalls) = (description.queue, stalls::Stalls::default());
+        stalls.observe(&self.queue, description.findings);
         let request = wire::ReceiveRequest {
             queue: self.queue,
             receiver: format!("{}-{:016x}", self.name, clock::random()),
@@ -93,7 +96,7 @@ impl QueueReceiverBuilder {
             ..Default::default()
         };
         let state = State::new(queue.setting("order") == Some("key"), self.prefetch);
-        let (shared, receiving) = task::start(self.client, request, state)?;
+        let (shared, receiving) = task::start(self.client, request, state, stalls)?;
         Ok(QueueReceiver { shared, receiving })
     }
 }

@@ -31,6 +31,7 @@ def test_a_queue_shows_its_progress(tab, site, topic):
     expect(tab.page.get_by_role("heading", level=1)).to_have_text(queue)
     expect(figure(tab, "Lag")).to_have_text("7")
     expect(figure(tab, "Accepted")).to_have_text("3")
+    expect(figure(tab, "Owner")).not_to_be_empty()
     expect(tab.main.get_by_role("status").first).to_contain_text("receiver")
     expect(tab.rows("Settings").filter(has_text="deadletterqueue")).to_contain_text(failed)
     tab.page.set_viewport_size({"width": 375, "height": 700})

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{Admin, Error, ErrorKind, QueueBuilder, QueueDescription};
+use caudal_client::{Admin, Error, ErrorKind, Queue, QueueBuilder, QueueDescription, QueueOwner, Reason};
 
 /// The annotation with the progress of `caudal queue redrive`: the id of the dead letter topic, a space, and offsets.
 pub(crate) const REDRIVE: &str = "caudal.redrive";
@@ -12,6 +12,9 @@ pub(crate) const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
 
 /// Where a standby keeps that URL until the failover, so that its brokers push nothing.
 pub(crate) const PARKED_PUSH_ENDPOINT: &str = "caudal.migrate.push.endpoint";
+
+/// Where a standby keeps the name of the source queue's owner, who may not exist there yet.
+pub(crate) const PARKED_OWNER: &str = "caudal.migrate.owner";
 
 /// All queues that the user may describe, without their partitions. Releases before 0.3.0 have none.
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<QueueDescription>, Error> {
@@ -33,4 +36,20 @@ pub(crate) fn builder<'a>(
     let builder = topics.into_iter().fold(admin.new_queue(name), QueueBuilder::topic);
     let builder = settings.iter().fold(builder, |builder, (key, value)| builder.setting(key, value));
     annotations.iter().fold(builder, |builder, (key, value)| builder.annotation(key, value))
+}
+
+/// Sends a request that gives a queue its original owner; an empty name means the caller. If that user is missing, or the caller
+/// may not name it, the queue gets no owner: the caller's permissions must not replace those that were withdrawn.
+pub(crate) async fn with_owner<F: Future<Output = Result<Queue, Error>>>(
+    owner: String,
+    request: impl Fn(String) -> F,
+) -> Result<Queue, Error> {
+    match request(owner).await {
+        Err(error) if error.reason() == Some(Reason::UnknownUser) || error.kind() == ErrorKind::Denied => {
+            request(QueueOwner::NOBODY.to_owned()).await
+        }
+        // The cluster runs release 0.3.0.
+        Err(error) if error.kind() == ErrorKind::Unsupported => request(String::new()).await,
+        result => result,
+    }
 }

@@ -27,6 +27,8 @@ pub enum ProblemKind {
     CleanerStuck,
     /// A budget that users share is nearly full.
     BudgetNearlyFull,
+    /// The owner of a queue cannot act, or its topic was recreated.
+    QueueBlocked,
 }
 
 impl ProblemKind {
@@ -42,6 +44,7 @@ impl ProblemKind {
         ProblemKind::OidcKeys,
         ProblemKind::CleanerStuck,
         ProblemKind::BudgetNearlyFull,
+        ProblemKind::QueueBlocked,
     ];
 
     /// Its public name.
@@ -57,12 +60,13 @@ impl ProblemKind {
             ProblemKind::OidcKeys => "oidc-keys",
             ProblemKind::CleanerStuck => "cleaner-stuck",
             ProblemKind::BudgetNearlyFull => "budget-nearly-full",
+            ProblemKind::QueueBlocked => "queue-blocked",
         }
     }
 
     /// Whether `ListProblems` returns it in `warnings`. The warnings of 0.3.0 stay in `problems`, where clients expect them.
     pub fn is_warning(self) -> bool {
-        matches!(self, ProblemKind::BudgetNearlyFull)
+        matches!(self, ProblemKind::QueueBlocked | ProblemKind::BudgetNearlyFull)
     }
 }
 

@@ -109,6 +109,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         let unfinished =
             |error| Failure::from(error).about("the restore is unfinished; run it again to resume");
         restore.run(&records).await.map_err(unfinished)?;
+        let blocked = crate::queue::owners::warnings(&client.admin(), &summary.queues).await;
+        warn(&blocked);
+        summary.warnings.extend(blocked);
     }
     let (dry_run, run, restored_records) = (args.dry_run, history.run(), records.load(Ordering::Relaxed));
     if context.json {

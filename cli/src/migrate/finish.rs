@@ -88,6 +88,13 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             Vec::new(),
         )
     };
+    if !cutover.queues.is_empty() {
+        for warning in
+            crate::queue::owners::warnings(&context.connect().await?.admin(), &cutover.queues).await
+        {
+            tell(&format!("warning: {warning}"));
+        }
+    }
     let is_incomplete =
         |topic: &FinishedTopic| problems.iter().any(|it| it.topic.as_ref() == Some(&topic.name));
     if context.json {

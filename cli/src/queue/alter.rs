@@ -15,7 +15,7 @@ const EXAMPLES: &str = "Examples:
   caudal queue alter jobs --unset share.delivery.count.limit --dry-run
   caudal queue alter jobs --add-topic reports";
 
-/// Change the settings or topics of a queue
+/// Change the settings, topics or owner of a queue
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Stop delivering this topic, and discard the progress in it
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     remove_topic: Vec<String>,
+    /// Write dead letters and push records with the permissions of this user
+    #[arg(long, value_name = "USER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    owner: Option<String>,
     /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
@@ -61,13 +64,18 @@ struct Change {
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let settings = args.settings.with(args.set)?;
     if settings.is_empty()
+        && args.owner.is_none()
         && [&args.unset, &args.add_topic, &args.remove_topic].iter().all(|names| names.is_empty())
     {
         return Err(Failure::usage("nothing to change: see `caudal queue alter --help` for the flags"));
     }
     let admin = context.connect().await?.admin();
-    let before = Definition::new(&admin.describe_queue(&args.name).await?.queue);
-    let mut change = admin.alter_queue(&args.name).validate_only(args.dry_run);
+    let (before, old_owner) = admin.describe_queue_with_owner(&args.name, false).await?;
+    let before = Definition::new(&before.queue);
+    let mut change = admin
+        .alter_queue(&args.name)
+        .owner(args.owner.clone().unwrap_or_default())
+        .validate_only(args.dry_run);
     change = settings.into_iter().fold(change, |change, (key, value)| change.set(key, value));
     change = args.unset.iter().fold(change, |change, key| change.reset(key));
     change = args.add_topic.iter().fold(change, |change, topic| change.add_topic(topic));
@@ -85,6 +93,18 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     for (key, after) in after.settings {
         changes.push(Change { before: before.settings.get(&key).cloned().unwrap_or_default(), key, after });
     }
+    // Setting the dead letter topic also changes the owner.
+    let new_owner = match args.owner {
+        None if !args.dry_run => {
+            admin.describe_queue_with_owner(&args.name, false).await?.1.map(|it| it.name)
+        }
+        named => named,
+    };
+    changes.extend(old_owner.zip(new_owner).map(|(old, after)| Change {
+        key: "owner".to_owned(),
+        before: old.name,
+        after,
+    }));
     changes.retain(|change| change.before != change.after);
     if context.json {
         return context.print_json(&Document { dry_run: args.dry_run, name: args.name, changes });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{QueueDescription, QueueHolder, QueuePartition, QueueTotals};
+use caudal_client::{QueueDescription, QueueHolder, QueueOwner, QueuePartition, QueueTotals};
 use serde::Serialize;
 
 use super::document::{Finding, Summary, number, or_dash};
@@ -28,6 +28,8 @@ pub(crate) struct Args {
 struct Document {
     #[serde(flatten)]
     summary: Summary,
+    owner: Option<String>,
+    push_host: Option<String>,
     totals: BTreeMap<&'static str, u64>,
     partitions: Vec<Partition>,
     receivers: Vec<Receiver>,
@@ -51,12 +53,15 @@ struct Receiver {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let description = context.connect().await?.admin().describe_queue(&args.name).await?;
+    let (description, owner) =
+        context.connect().await?.admin().describe_queue_with_owner(&args.name, false).await?;
     let is_complete = description.lag.is_some();
     if context.json {
-        context.print_json(&document(description))?;
+        context.print_json(&document(description, owner))?;
     } else {
-        print(tables(&description).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes())?;
+        print(
+            tables(&description, owner).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes(),
+        )?;
         for problem in description.findings.iter().filter(|finding| finding.is_problem) {
             context.note(&problem.message);
         }
@@ -82,7 +87,7 @@ fn totals(totals: QueueTotals) -> [(&'static str, u64); 7] {
     ]
 }
 
-fn document(description: QueueDescription) -> Document {
+fn document(description: QueueDescription, owner: Option<QueueOwner>) -> Document {
     let partition = |QueuePartition { topic, partition, start_offset, end_offset, lag, .. }| Partition {
         topic,
         partition,
@@ -93,6 +98,8 @@ fn document(description: QueueDescription) -> Document {
     let receiver = |QueueHolder { receiver, records, held_ms, .. }| Receiver { receiver, records, held_ms };
     Document {
         summary: Summary::new(&description),
+        push_host: owner.as_ref().and_then(|owner| owner.push_host.clone()),
+        owner: owner.map(|owner| owner.name),
         totals: totals(description.totals).into(),
         partitions: description.partitions.into_iter().map(partition).collect(),
         receivers: description.receivers.into_iter().map(receiver).collect(),
@@ -100,11 +107,17 @@ fn document(description: QueueDescription) -> Document {
     }
 }
 
-fn tables(description: &QueueDescription) -> Vec<Table> {
+fn tables(description: &QueueDescription, owner: Option<QueueOwner>) -> Vec<Table> {
     let summary = Summary::new(description);
     let mut facts = Table::facts();
     for (name, value) in Summary::COLUMNS.into_iter().zip(summary.cells()) {
         facts.row([name.to_owned(), value]);
+    }
+    if let Some(QueueOwner { name, push_host, .. }) = owner {
+        facts.row(["owner".to_owned(), name]);
+        if let Some(host) = push_host {
+            facts.row(["push host".to_owned(), host]);
+        }
     }
     let totals = totals(description.totals);
     let mut counters = Table::new(&totals.map(|(name, _)| name));

@@ -7,6 +7,7 @@ mod describe;
 mod document;
 mod explain;
 mod list;
+pub(crate) mod owners;
 mod redrive;
 mod seek;
 mod settings;

@@ -40,6 +40,25 @@ impl Queue {
     }
 }
 
+/// The user with whose permissions a queue writes dead letters and pushes records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueOwner {
+    /// A user's name, `(operator)`, [`QueueOwner::ANONYMOUS`] or [`QueueOwner::NOBODY`].
+    pub name: String,
+    /// The host to which a push subscription sends its records, with the port if its URL has one.
+    pub push_host: Option<String>,
+    /// Why the owner cannot push or write dead letters, and what to do.
+    pub problem: Option<String>,
+}
+
+impl QueueOwner {
+    /// A client without credentials. It has no permissions once the cluster requires them.
+    pub const ANONYMOUS: &str = "(anonymous)";
+    /// The owner after its user was deleted. It has no permissions.
+    pub const NOBODY: &str = "(nobody)";
+}
+
 /// A topic of a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

@@ -3,7 +3,7 @@
 use caudal_proto::v1 as wire;
 
 use super::queue_state::{
-    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueOffset, QueuePartition,
+    Queue, QueueCounts, QueueDescription, QueueFinding, QueueHolder, QueueOffset, QueueOwner, QueuePartition,
     QueuePosition, QueueTopic, QueueTotals,
 };
 use crate::error::Error;
@@ -22,6 +22,15 @@ pub(super) fn queue(queue: wire::Queue) -> Result<Queue, Error> {
         share_group: queue.share_group,
         revision: queue.revision,
         created_ms: queue.created_ms,
+    })
+}
+
+pub(super) fn owner(response: &wire::QueueDescription) -> Option<QueueOwner> {
+    let present = |text: &String| (!text.is_empty()).then(|| text.clone());
+    Some(QueueOwner {
+        name: present(&response.queue.as_ref()?.owner)?,
+        push_host: present(&response.push_host),
+        problem: present(&response.owner_problem),
     })
 }
 

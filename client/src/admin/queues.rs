@@ -1,11 +1,13 @@
 //! Administration of queues. Any broker accepts these calls.
 
+use std::collections::BTreeMap;
+
 use caudal_proto::{methods, v1 as wire};
 
-use super::queue_state::{Queue, QueueDescription, QueueList, QueuePosition};
+use super::queue_state::{Queue, QueueDescription, QueueList, QueueOwner, QueuePosition};
 use super::{Admin, SoughtPartition, group_wire, queue_wire as convert};
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 
 impl Admin {
     /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
@@ -46,7 +48,7 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue(&self, name: &str) -> Result<QueueDescription, Error> {
-        self.queue_description(name, false).await
+        Ok(self.describe_queue_with_owner(name, false).await?.0)
     }
 
     /// Like [`Admin::describe_queue`], with the first 10,000 spans of records that were finished out of order.
@@ -54,12 +56,37 @@ impl Admin {
     /// # Errors
     /// `NotFound`, or the call failed.
     pub async fn describe_queue_with_finished(&self, name: &str) -> Result<QueueDescription, Error> {
-        self.queue_description(name, true).await
+        Ok(self.describe_queue_with_owner(name, true).await?.0)
     }
 
-    async fn queue_description(&self, name: &str, with_finished: bool) -> Result<QueueDescription, Error> {
+    /// A description, and the owner at the same moment; `None` from a broker of release 0.3.0.
+    ///
+    /// # Errors
+    /// `NotFound`, or the call failed.
+    pub async fn describe_queue_with_owner(
+        &self,
+        name: &str,
+        with_finished: bool,
+    ) -> Result<(QueueDescription, Option<QueueOwner>), Error> {
         let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished };
-        convert::description(self.client().call(methods::DESCRIBE_QUEUE, request).await?)
+        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
+        let owner = convert::owner(&response);
+        Ok((convert::description(response)?, owner))
+    }
+
+    /// The owners of the queues that the user may describe, by queue.
+    ///
+    /// # Errors
+    /// The call failed, or a coordinator could not be reached.
+    pub async fn list_queue_owners(&self) -> Result<BTreeMap<String, QueueOwner>, Error> {
+        let mut response =
+            self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest::default()).await?;
+        if let Some(error) = response.errors.pop() {
+            return Err(Error::refused(error));
+        }
+        let entry =
+            |it: &wire::QueueDescription| Some((it.queue.as_ref()?.name.clone(), convert::owner(it)?));
+        Ok(response.queues.iter().filter_map(entry).collect())
     }
 
     /// Replays or skips records, even while the queue has receivers, whose leases end. Returns each partition's start offset
@@ -78,6 +105,15 @@ impl Admin {
         let response = self.client().call(methods::SEEK_QUEUE, request).await?;
         Ok(response.partitions.into_iter().map(group_wire::sought).collect())
     }
+}
+
+/// Release 0.3.0 ignores the owner in a request, and makes the caller the owner.
+fn check_owners_supported(validated: &wire::Queue) -> Result<(), Error> {
+    if validated.owner.is_empty() {
+        let message = "this broker cannot set the owner of a queue: upgrade it to 0.4.0 or later";
+        return Err(Error::new(ErrorKind::Unsupported, message));
+    }
+    Ok(())
 }
 
 /// A queue to create; see [`Admin::new_queue`].
@@ -119,6 +155,12 @@ impl QueueBuilder {
         self
     }
 
+    /// Sets another owner than the caller; see [`QueueAlteration::owner`].
+    pub fn owner(mut self, owner: impl Into<String>) -> Self {
+        self.request.owner = owner.into();
+        self
+    }
+
     /// Only checks the request, and returns what would be created.
     pub fn validate_only(mut self, validate_only: bool) -> Self {
         self.request.validate_only = validate_only;
@@ -130,6 +172,12 @@ impl QueueBuilder {
     /// # Errors
     /// `Exists`; `NotFound` for a missing topic; `Invalid`; `UnknownOutcome` if the broker was lost during the call.
     pub async fn create(self) -> Result<Queue, Error> {
+        if !self.request.owner.is_empty() {
+            let check = wire::CreateQueueRequest { validate_only: true, ..self.request.clone() };
+            check_owners_supported(
+                &self.client.call_idempotent_if(true, methods::CREATE_QUEUE, check).await?,
+            )?;
+        }
         convert::queue(self.client.call(methods::CREATE_QUEUE, self.request).await?)
     }
 }
@@ -173,6 +221,13 @@ impl QueueAlteration {
         self
     }
 
+    /// Sets the [owner](QueueOwner::name). Naming another user needs `alter` on the cluster. Without this call, the owner
+    /// changes only if the dead letter topic or the push endpoint is set, and is then the caller.
+    pub fn owner(mut self, owner: impl Into<String>) -> Self {
+        self.request.owner = owner.into();
+        self
+    }
+
     /// Only checks the request, and returns what the queue would be.
     pub fn validate_only(mut self, validate_only: bool) -> Self {
         self.request.validate_only = validate_only;
@@ -184,6 +239,12 @@ impl QueueAlteration {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
     pub async fn apply(self) -> Result<Queue, Error> {
+        if !self.request.owner.is_empty() {
+            let check = wire::AlterQueueRequest { validate_only: true, ..self.request.clone() };
+            check_owners_supported(
+                &self.client.call_idempotent_if(true, methods::ALTER_QUEUE, check).await?,
+            )?;
+        }
         let keeps_topics = self.request.remove_topics.is_empty();
         let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);
         convert::queue(call.await?)

@@ -15,11 +15,13 @@ use super::decode::decode;
 use super::link::Link;
 use super::millis;
 use super::outcomes::Span;
+use super::stalls::Stalls;
 use super::state::State;
 use crate::alarm::Alarm;
 use crate::client::Client;
 use crate::config::{
-    QUEUE_MAINTENANCE, QUEUE_RECEIVE_TIMEOUT, QUEUE_RECEIVE_WAIT, QUEUE_SETTLEMENTS_MAX, REFUSALS_TOLD,
+    QUEUE_MAINTENANCE, QUEUE_RECEIVE_TIMEOUT, QUEUE_RECEIVE_WAIT, QUEUE_SETTLEMENTS_MAX, QUEUE_STALL_CHECK,
+    REFUSALS_TOLD,
 };
 use crate::error::{Error, ErrorKind};
 use crate::transaction::Attempts;
@@ -33,6 +35,8 @@ pub(super) struct Shared {
     state: Mutex<State>,
     /// How many requests for records have failed in a row.
     receive_failures: AtomicU32,
+    /// How many responses in a row had no records, since the last look for the cause.
+    empty_responses: AtomicU32,
     can_take: Notify,
     can_receive: Notify,
     can_settle: Notify,
@@ -43,6 +47,7 @@ pub(super) fn start(
     client: Client,
     request: wire::ReceiveRequest,
     state: State,
+    stalls: Stalls,
 ) -> Result<(Arc<Shared>, JoinHandle<()>), Error> {
     let runtime = client.background()?;
     let shared = Arc::new(Shared {
@@ -50,6 +55,7 @@ pub(super) fn start(
         request,
         state: Mutex::new(state),
         receive_failures: AtomicU32::new(0),
+        empty_responses: AtomicU32::new(0),
         can_take: Notify::new(),
         can_receive: Notify::new(),
         can_settle: Notify::new(),
@@ -59,6 +65,7 @@ pub(super) fn start(
         tokio::select! {
             () = settler.settle_until_finished() => {}
             () = settler.link.follow_coordinator() => {}
+            () = settler.report_stalls(stalls) => {}
         }
     });
     // On a backlog, one lease is synced while the records of the other are read.
@@ -118,6 +125,19 @@ impl Shared {
         self.update(|state| state.unobserved = state.unobserved.take().or(Some(error)));
     }
 
+    /// Never returns.
+    async fn report_stalls(&self, mut stalls: Stalls) {
+        let (admin, queue) = (self.link.client.admin(), &self.request.queue);
+        loop {
+            tokio::time::sleep(QUEUE_STALL_CHECK).await;
+            if QUEUE_RECEIVE_WAIT * self.empty_responses.swap(0, Relaxed) >= QUEUE_STALL_CHECK / 2
+                && let Ok(description) = Box::pin(admin.describe_queue(queue)).await
+            {
+                stalls.observe(queue, description.findings);
+            }
+        }
+    }
+
     async fn receive_until_closed(&self) {
         while let Some(records) = self.update(State::begin_receive) {
             if records == 0 {
@@ -136,7 +156,12 @@ impl Shared {
             let duration =
                 Duration::from_millis(result.as_ref().map_or(0, |response| response.lease_ms.into()));
             match result {
-                Ok(_) => self.receive_failures.store(0, Relaxed),
+                Ok(response) => {
+                    self.receive_failures.store(0, Relaxed);
+                    let empty =
+                        if response.leased.is_empty() { self.empty_responses.load(Relaxed) + 1 } else { 0 };
+                    self.empty_responses.store(empty, Relaxed);
+                }
                 Err(error) if is_final(&error) => self.update(|state| state.fail(error)),
                 Err(error) => {
                     if failures == REFUSALS_TOLD {

@@ -173,3 +173,14 @@ async fn dead_letters_are_neither_written_on_the_standby_nor_redriven_twice() {
     sites.assert_same("t");
     sites.assert_same("dead");
 }
+
+#[tokio::test]
+async fn a_failover_keeps_the_owner_of_a_subscription() {
+    let sites = Sites::start();
+    run(&sites.source, "topic create t");
+    let queue = connect(&sites.source).await.admin().new_queue("hook").topic("t");
+    // Neither broker allows pushes, so nothing connects to this URL.
+    queue.annotation(ENDPOINT, "http://hook.invalid/").owner("(nobody)").create().await.unwrap();
+    sites.migrate(&format!("--once {}", flags(&sites))).success();
+    attempt(&sites.target, "migrate finish --force --yes", "").assert_fails(0, "cannot push records");
+}

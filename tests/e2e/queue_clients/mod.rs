@@ -5,6 +5,7 @@ mod kills;
 mod positions;
 mod receiver;
 mod redrive;
+mod stalls;
 
 use std::time::Duration;
 

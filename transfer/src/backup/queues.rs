@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub(super) use self::restore::{PlannedQueue, plan};
 use super::create::{MIGRATION_STATE, unless_deleted};
 use super::manifest::Manifest;
-use crate::queues::{PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, list};
+use crate::queues::{PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, list};
 
 const PUSH_NO_WRAPPER: &str = "pubsub.push.no_wrapper";
 
@@ -25,6 +25,9 @@ pub(super) struct Queue {
     topics: BTreeMap<String, BTreeMap<i32, Progress>>,
     #[serde(default)]
     push_url_omitted: bool,
+    /// Release 0.3.0 did not report it.
+    #[serde(default)]
+    owner: Option<String>,
 }
 
 impl Queue {
@@ -158,17 +161,18 @@ pub(super) async fn export(
         let is_wanted = listed.topics.iter().any(|topic| selected.contains(&topic.topic_id))
             || (listed.share_group && listed.topics.is_empty());
         if is_wanted
-            && let Some(description) = unless_deleted(admin.describe_queue_with_finished(&listed.name).await)?
+            && let Some((description, owner)) =
+                unless_deleted(admin.describe_queue_with_owner(&listed.name, true).await)?
         {
             let inexact = description.findings.iter().filter(|it| it.kind == "inexact_position");
             warnings.extend(inexact.map(|it| format!("queue {:?}: {}", listed.name, it.message)));
-            queues.insert(listed.name, entry(description));
+            queues.insert(listed.name, entry(description, owner.map(|owner| owner.name)));
         }
     }
     Ok((queues, warnings))
 }
 
-fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue {
+fn entry(QueueDescription { queue, partitions, .. }: QueueDescription, owner: Option<String>) -> Queue {
     let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = queue
         .topics
         .iter()
@@ -186,8 +190,9 @@ fn entry(QueueDescription { queue, partitions, .. }: QueueDescription) -> Queue 
     if let Some(url) = annotations.remove(PARKED_PUSH_ENDPOINT) {
         annotations.insert(PUSH_ENDPOINT.to_owned(), url);
     }
+    let owner = annotations.remove(PARKED_OWNER).or(owner);
     annotations.retain(|name, _| !name.starts_with(MIGRATION_STATE));
-    Queue { created_ms, share_group, settings, annotations, topics, push_url_omitted: false }
+    Queue { created_ms, share_group, settings, annotations, topics, push_url_omitted: false, owner }
 }
 
 #[test]

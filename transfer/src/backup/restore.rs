@@ -231,10 +231,11 @@ impl<'a> Restore<'a> {
         for group in &self.groups {
             group.restore(self.client).await?;
         }
+        // Users own queues.
+        self.missing.restore(&self.client.admin()).await?;
         for queue in &self.queues {
             queue.restore(&self.client.admin(), &self.topics).await?;
         }
-        self.missing.restore(&self.client.admin()).await?;
         let names: Vec<&str> = self.topics.keys().map(String::as_str).collect();
         Ok(import::finish(self.client, &names).await?)
     }

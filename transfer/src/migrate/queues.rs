@@ -8,14 +8,16 @@ mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Client, Queue, QueueDescription, QueueOffset, QueuePosition};
+use caudal_client::{
+    Admin, Client, ErrorKind, Queue, QueueDescription, QueueOffset, QueueOwner, QueuePosition,
+};
 
 use self::source::SourceQueue;
 pub(super) use self::source::SourceQueues;
 use super::copies::Ends;
 use super::limits::REQUESTS;
 use super::{Error, Migration, Problem, ProblemKind, saved};
-use crate::queues::{PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, builder, list};
+use crate::queues::{PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, builder, list, with_owner};
 use crate::tasks::concurrently;
 
 /// The source's cluster id, a space, and the time at which the queue was created there.
@@ -143,7 +145,13 @@ async fn apply(
     has_moved: bool,
 ) -> Result<(), Error> {
     let (admin, queue) = (target.admin(), &original.queue);
-    let annotations = annotations(&admin, original).await?;
+    let mut annotations = annotations(&admin, original).await?;
+    if let Some(owner) = annotations.get_mut(PARKED_OWNER)
+        && copy.as_ref().and_then(|copy| copy.annotations.get(PARKED_OWNER)) != Some(&*owner)
+        && !may_name(&admin, &queue.name, owner).await
+    {
+        *owner = QueueOwner::NOBODY.to_owned();
+    }
     let position = QueuePosition::Offsets(original.offsets.clone());
     // A queue with other topics is created again: an added topic could start at its end, ahead of the source.
     if let Some(copy) = copy.as_ref().filter(|copy| topics(copy) == topics(queue)) {
@@ -178,12 +186,22 @@ async fn apply(
     Ok(())
 }
 
+/// Whether the target lets this user choose a queue's later owner. Other errors are left to the request that follows.
+async fn may_name(admin: &Admin, queue: &str, owner: &str) -> bool {
+    let check = admin.alter_queue(queue).annotation(PARKED_OWNER, owner).validate_only(true);
+    !check.apply().await.is_err_and(|error| error.kind() == ErrorKind::Denied)
+}
+
 /// The annotations of a queue's copy.
 async fn annotations(admin: &Admin, original: &SourceQueue) -> Result<BTreeMap<String, String>, Error> {
     let mut annotations = original.queue.annotations.clone();
     annotations.insert(ORIGIN.to_owned(), original.origin.clone());
     if let Some(url) = annotations.remove(PUSH_ENDPOINT) {
         annotations.insert(PARKED_PUSH_ENDPOINT.to_owned(), url);
+    }
+    if let Some(owner) = &original.owner {
+        // If the source is a standby itself, it already has the annotation.
+        annotations.entry(PARKED_OWNER.to_owned()).or_insert_with(|| owner.clone());
     }
     annotations.remove(REDRIVE);
     if let (Some(topic), Some(offsets)) = (original.queue.dead_letter_topic(), &original.redriven) {
@@ -242,11 +260,13 @@ pub(super) async fn activate(
     let failed = |cause| Error::Activation { cause: Box::new(cause) };
     let requests = inactive(target, is_selected).await.map_err(failed)?.into_iter().map(
         |QueueDescription { queue, .. }| {
-            let mut change = target.admin().alter_queue(&queue.name).annotation(ORIGIN, "");
+            let mut change =
+                target.admin().alter_queue(&queue.name).annotation(ORIGIN, "").annotation(PARKED_OWNER, "");
             if let Some(url) = queue.annotations.get(PARKED_PUSH_ENDPOINT) {
                 change = change.annotation(PUSH_ENDPOINT, url).annotation(PARKED_PUSH_ENDPOINT, "");
             }
-            async move { Ok(change.apply().await?.name) }
+            let owner = queue.annotations.get(PARKED_OWNER).cloned().unwrap_or_default();
+            async move { Ok(with_owner(owner, |owner| change.clone().owner(owner).apply()).await?.name) }
         },
     );
     concurrently(REQUESTS, requests).await.map_err(failed)

@@ -1,10 +1,10 @@
 //! Calls that only brokers may make, and work that a broker does later for a user.
 
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
-use caudal_broker_base::rights::{Operation, ResourceType};
+use caudal_broker_base::rights::{Operation, ResourceType, UserId};
 use caudal_broker_runtime::tls::Mode;
 
-use super::caller::{Caller, Identity};
+use super::caller::{Caller, Identity, ProvenBy};
 use crate::RequestContext;
 
 impl RequestContext {
@@ -21,6 +21,11 @@ impl RequestContext {
                 Err(self.security.refused(&self.caller, refusal))
             }
         }
+    }
+
+    /// A user for whom the broker acts without a login.
+    pub(crate) fn delegated(&self, user: UserId) -> Identity {
+        self.security.identity(user, ProvenBy::ClusterKey)
     }
 
     /// A handle with the current permissions of a caller that was stored with [`Caller::header`].

@@ -22,6 +22,7 @@ pub(crate) async fn run(context: RequestContext) {
     loop {
         sleep(Duration::from_millis(GROUP_LOOK_MS)).await;
         let (groups, queues) = tokio::join!(look(&context), context.local_queues(true));
+        crate::queues::health::report(&context, &queues);
         context.groups.keep(GroupsLook { queues: sample_queues(queues), ..groups });
     }
 }

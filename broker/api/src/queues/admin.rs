@@ -12,6 +12,7 @@ use caudal_proto::v1::{self, Reason};
 
 use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
+use super::owner::{PARKED_OWNER, sets_destination};
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, shown};
 use crate::topics::locate::named;
@@ -23,8 +24,8 @@ struct Change<'a> {
     definition: Definition,
     added: Vec<Arc<Topic>>,
     start: Option<&'a v1::QueuePosition>,
-    /// Whether the caller becomes the owner.
-    takes_over: bool,
+    /// Whether the caller needs the permissions of an owner.
+    is_checked: bool,
     validate_only: bool,
     /// For the audit trail.
     what: String,
@@ -57,11 +58,13 @@ impl RequestContext {
             if definition.revision != 0 {
                 return Err(Refusal::from(exists()).into());
             }
+            self.check_parked_owner(request.annotations.get(PARKED_OWNER))?;
+            definition.owner = self.new_owner(&request.owner)?;
             definition.settings.extend(request.settings);
             definition.annotations.extend(request.annotations);
             let subjects = audited(&request.topics, &definition.settings, definition.annotations.keys());
             let (start, what) = (request.start.as_ref(), format!("created queue {name:?}: {subjects}"));
-            let change = Change { name, definition, added, start, takes_over: true, validate_only, what };
+            let change = Change { name, definition, added, start, is_checked: true, validate_only, what };
             self.configure(change).await?.ok_or_else(|| Refusal::from(exists()).into())
         })
     }
@@ -75,8 +78,8 @@ impl RequestContext {
             } = &request;
             let changed = set.len() + reset.len() + annotations.len() + add_topics.len();
             check_count("changes", changed + remove_topics.len(), PARTITIONS_MAX)?;
-            let takes_over = changed > 0 || remove_topics.is_empty();
-            if takes_over {
+            let is_checked = changed > 0 || remove_topics.is_empty() || !request.owner.is_empty();
+            if is_checked {
                 self.on_queue(Operation::AlterConfigs, name)?;
             }
             for topic in remove_topics {
@@ -88,16 +91,20 @@ impl RequestContext {
                 self.readable_topics(add_topics).await?.into_iter().collect::<Result<_, _>>()?;
             let subjects =
                 audited(add_topics.iter().chain(remove_topics), set, annotations.keys().chain(reset));
+            self.check_parked_owner(annotations.get(PARKED_OWNER))?;
+            let has_new_owner = !request.owner.is_empty() || sets_destination(&request);
+            let owner = has_new_owner.then(|| self.new_owner(&request.owner)).transpose()?;
             let removed: BTreeSet<&String> = remove_topics.iter().collect();
             loop {
                 let mut definition = self.definition(name).await?;
                 definition.topics.retain(|topic| !removed.contains(&topic.name));
+                definition.owner = owner.clone().unwrap_or(definition.owner);
                 definition.settings.retain(|key, _| !reset.contains(key));
                 definition.settings.extend(set.clone());
                 definition.annotations.extend(annotations.clone());
                 let (added, what) = (added.clone(), format!("altered queue {name:?}: {subjects}"));
                 let validate_only = request.validate_only;
-                let change = Change { name, definition, added, start: None, takes_over, validate_only, what };
+                let change = Change { name, definition, added, start: None, is_checked, validate_only, what };
                 if let Some(queue) = self.configure(change).await? {
                     return Ok(queue);
                 }
@@ -135,7 +142,7 @@ impl RequestContext {
                     definition,
                     added,
                     start: None,
-                    takes_over: false,
+                    is_checked: false,
                     validate_only: false,
                     what,
                 };
@@ -164,17 +171,6 @@ impl RequestContext {
                 }
             }
             Ok(queue)
-        })
-    }
-
-    /// A handle with the permissions of the user who last created or altered a queue.
-    ///
-    /// # Errors
-    /// The queue does not exist, or this is not a handle of the broker itself.
-    pub fn as_queue_owner<'a>(&'a self, name: &'a str) -> Boxed<'a, Result<RequestContext, Failed>> {
-        Box::pin(async move {
-            self.check_broker()?;
-            Ok(self.as_stored_caller(&self.definition(name).await?.owner)?)
         })
     }
 
@@ -216,17 +212,17 @@ impl RequestContext {
                 .invalid(key, "this setting cannot be changed: create another queue")
                 .into());
         }
-        if change.takes_over {
-            self.check_owner(&definition, rules.dead_letter_topic != before.dead_letter_topic).await?;
-            definition.owner = self.caller.header();
+        if change.is_checked {
+            self.check_caller(&definition, rules.dead_letter_topic != before.dead_letter_topic).await?;
         }
         let positions = self.start_positions(&definition, &added, change.start).await?;
         if change.validate_only {
             return Ok(Some(self.shown_queue(name, &definition)));
         }
         let revision = definition.revision;
+        let what = format!("{}, owner {:?}", change.what, self.owner_name(&definition.owner));
         let action = Action::Configure(Box::new(Configure { definition, positions }));
-        match self.change_queue(name, revision, action, change.what).await {
+        match self.change_queue(name, revision, action, what).await {
             Ok(Response { outdated: false, definition: Some(new), .. }) => {
                 Ok(Some(self.shown_queue(name, &new)))
             }
@@ -251,8 +247,8 @@ impl RequestContext {
         Ok(())
     }
 
-    /// The owner decides where the records go, so it must be allowed to read them and to write them there.
-    async fn check_owner(&self, definition: &Definition, has_new_target: bool) -> Result<(), Refusal> {
+    /// A change affects which records go where, so its caller must be allowed to read them and to write them there.
+    async fn check_caller(&self, definition: &Definition, has_new_target: bool) -> Result<(), Refusal> {
         self.check_reader(definition.topics.iter())?;
         let target = &definition.rules.dead_letter_topic;
         if target.is_empty() {

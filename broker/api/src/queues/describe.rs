@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
+use super::owner::push_host;
 use super::positions::{end_of, partitions_of};
 use crate::errors::{Failed, mismatched_reply};
 use crate::groups::coordinator;
@@ -22,7 +23,7 @@ use crate::topics::topic_id_bytes;
 use crate::{Boxed, RequestContext};
 
 /// The offsets of the partitions whose leaders have responded, by partition and the offset from which a queue has yet to read.
-type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
+pub(super) type Logs = BTreeMap<(Partition, i64), v1::ListOffsetsResult>;
 
 impl RequestContext {
     /// The definition of a queue.
@@ -47,9 +48,10 @@ impl RequestContext {
             self.on_queue(Operation::Describe, &request.queue)?;
             let _turn = self.describing.take(self.caller.address).await;
             let status = self.status(&request.queue, request.with_finished).await?;
-            let mut description =
-                self.queue_description(&status, &self.logs_of(std::slice::from_ref(&status)).await);
-            description.findings = findings(&status, &description);
+            let logs = self.logs_of(std::slice::from_ref(&status)).await;
+            let mut description = self.queue_description(&status, &logs);
+            description.findings =
+                findings(&status, &description, &logs, |topic| self.topic_id(topic).is_some());
             Ok(description)
         })
     }
@@ -138,6 +140,7 @@ impl RequestContext {
             share_group: definition.share_group,
             revision: definition.revision,
             created_ms: definition.created_ms,
+            owner: self.owner_name(&definition.owner),
         }
     }
 
@@ -209,6 +212,8 @@ impl RequestContext {
             partitions,
             receivers: status.holders.iter().cloned().map(holder).collect(),
             findings: Vec::new(),
+            push_host: push_host(&status.definition).unwrap_or_default(),
+            owner_problem: self.owner_problem(&status.name, &status.definition).unwrap_or_default(),
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Explains the state of a queue.
 
-use caudal_broker_queues::{Counts, Status};
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_queues::{Counts, Partition, Status};
 use caudal_display::counted::counted;
 use caudal_proto::v1;
 
+use super::describe::Logs;
 use super::positions::topic_name;
 
 /// From this delivery on, a record counts as failing repeatedly.
@@ -13,15 +15,51 @@ fn finding(kind: &str, is_problem: bool, message: String) -> v1::QueueFinding {
     v1::QueueFinding { kind: kind.to_owned(), message, is_problem }
 }
 
-pub(super) fn findings(status: &Status, description: &v1::QueueDescription) -> Vec<v1::QueueFinding> {
+pub(super) fn recreated(subject: &str) -> String {
+    format!(
+        "{subject} was deleted and created again, and the queue does not read the new topic. Add it with \
+         `caudal queue alter --add-topic`, or delete the queue."
+    )
+}
+
+/// Of the partitions in which a transaction holds records back, the one with the least other work.
+fn open_transaction(description: &v1::QueueDescription, logs: &Logs) -> Option<v1::QueueFinding> {
+    let held = description.partitions.iter().filter_map(|it| {
+        let partition = Partition { topic: TopicId::from_slice(&it.topic_id)?.into(), number: it.partition };
+        let (log, end) = logs.get(&(partition, it.next_offset)).zip(it.end_offset)?;
+        (end < log.high_watermark).then_some((it, end))
+    });
+    let (v1::QueuePartition { topic, partition, lag, .. }, end) = held.min_by_key(|(it, _)| it.lag)?;
+    let message = format!(
+        "An open transaction holds back the records of {topic}:{partition} from offset {end}. If this lasts, find it with \
+         `caudal transaction list`."
+    );
+    Some(finding("open_transaction", *lag == Some(0), message))
+}
+
+pub(super) fn findings(
+    status: &Status,
+    description: &v1::QueueDescription,
+    logs: &Logs,
+    exists: impl Fn(&str) -> bool,
+) -> Vec<v1::QueueFinding> {
     let topics = description.queue.as_ref().map_or(&[][..], |queue| &queue.topics);
     // Errors and offsets name topics.
     let sees_all = topics.len() == status.definition.topics.len();
     let detail = |error: &str| if sees_all { format!(": {error}.") } else { ".".to_owned() };
     let mut findings = Vec::new();
     for v1::QueueTopic { topic, .. } in topics.iter().filter(|topic| topic.deleted) {
-        let message = format!("Topic {topic:?} was deleted. Add a topic to the queue, or delete the queue.");
+        let message = match exists(topic) {
+            true => recreated(&format!("Topic {topic:?}")),
+            false => format!("Topic {topic:?} was deleted. Add a topic to the queue, or delete the queue."),
+        };
         findings.push(finding("topic_deleted", true, message));
+    }
+    findings.extend(open_transaction(description, logs));
+    // The lag does not count the records that these two causes keep from the queue.
+    let is_waiting = !findings.is_empty() && description.lag == Some(0);
+    if !description.owner_problem.is_empty() {
+        findings.push(finding("owner_cannot_act", true, description.owner_problem.clone()));
     }
     if !status.scan_error.is_empty() {
         findings.push(finding(
@@ -41,7 +79,7 @@ pub(super) fn findings(status: &Status, description: &v1::QueueDescription) -> V
                        earlier ones are finished.";
         findings.push(finding("full", status.counts.ready == 0, message.to_owned()));
     }
-    findings.push(activity(status, description.lag));
+    findings.extend((!is_waiting).then(|| activity(status, description.lag)));
     findings.extend(oldest_record(status).filter(|_| sees_all));
     findings.extend(counts(status));
     if !status.inexact.is_empty() {

@@ -84,3 +84,9 @@ pub(super) const BACKLOG_DESCRIBE_MS: u64 = 2_000;
 
 /// The same for a position that is copied; well below [`COORDINATOR_WAIT`].
 pub(super) const BACKLOG_POSITION_MS: u64 = 8_000;
+
+/// Blocked queues that one broker names in its health warnings.
+pub(super) const WARNINGS_MAX: usize = 1_000;
+
+/// Queues that one scan looks up because release 0.3.0 may have redriven records for them. Further records are delivered.
+pub(super) const REDRIVE_LOOKUPS_MAX: usize = 16;

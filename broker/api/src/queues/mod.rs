@@ -10,7 +10,9 @@ pub(crate) mod dead_letters;
 mod describe;
 mod feeder;
 mod findings;
+pub(crate) mod health;
 mod limits;
+mod owner;
 mod pages;
 mod positions;
 mod reading;
@@ -30,6 +32,7 @@ pub use caudal_broker_queues::settings::keys;
 use caudal_proto::v1;
 
 pub use self::dead_letters::headers;
+pub use self::owner::PUSH_ENDPOINT;
 pub use self::receive::Received;
 pub use self::settle::{receiver_token, receiver_token_up_to};
 use crate::RequestContext;

@@ -45,6 +45,10 @@ pub(crate) async fn page(call: &Call) -> Outcome {
             ("Dropped", &count(totals.dropped)),
             ("Removed", &count(totals.removed)),
         ]))
+        (figures(&[
+            ("Owner", &html! { (visible(&queue.owner)) }),
+            ("Pushes to", &known((!description.push_host.is_empty()).then(|| html! { (visible(&description.push_host)) }))),
+        ]))
         (card("Receivers", html! {}, receiver_table(&description.receivers)))
         (card("Partitions", html! {}, html! {
             @if partitions.is_empty() { p.blank { "No partitions to show." } }

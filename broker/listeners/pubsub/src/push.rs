@@ -3,7 +3,7 @@
 //! # Invariants
 //! * Every connection goes to an address that `rules.rs` has allowed. Checking the subscription is not enough: names resolve
 //!   differently later, and `QueueService` can set any annotation.
-//! * Messages are read with the permissions of the user who last changed the subscription.
+//! * Messages are read with the permissions of the queue's owner.
 //! * Users learn only that a delivery failed. The reason goes to the broker's log.
 
 mod delivery;
@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::Config;
+pub(crate) use caudal_broker_api::queues::PUSH_ENDPOINT as ENDPOINT;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Status;
@@ -29,9 +30,6 @@ use self::limits::DISCOVERY_INTERVAL;
 use self::pool::Pool;
 use self::rules::Rules;
 use self::target::Target;
-
-/// The queue annotation with the URL of a push subscription.
-pub(crate) const ENDPOINT: &str = "pubsub.push.endpoint";
 
 /// If this queue annotation is set, the body of a request is the message's data.
 pub(crate) const NO_WRAPPER: &str = "pubsub.push.no_wrapper";

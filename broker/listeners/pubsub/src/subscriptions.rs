@@ -76,6 +76,14 @@ pub(crate) async fn update(
     let fields = complete(&mut wanted, describe(context, name.project, &queue), &mask);
     let mut change = v1::AlterQueueRequest { queue: name.local, ..Default::default() };
     fields.iter().try_for_each(|field| subscription::apply(field, &wanted, push, &mut change))?;
+    // Setting a destination changes the owner, so one that was only filled in must not be set again.
+    let is_named = |paths: [&str; 2]| mask.iter().any(|path| paths.contains(&path.as_str()));
+    if !is_named(["dead_letter_policy", "dead_letter_policy.dead_letter_topic"]) {
+        change.set.remove(keys::DEAD_LETTER_TOPIC);
+    }
+    if !is_named(["push_config", "push_config.push_endpoint"]) {
+        change.annotations.remove(crate::push::ENDPOINT);
+    }
     if let Some(topic) = names::topic_of(&queue) {
         let topic = topics::find(context, topic).await?;
         if let Some(ms) = longer_retention_ms(&topic, &change.annotations) {

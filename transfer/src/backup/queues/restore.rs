@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_client::{Admin, Client, QueueAlteration, QueuePosition};
+use caudal_client::{Admin, Client, QueueAlteration, QueueOwner, QueuePosition};
 
 use super::{Progress, Queue};
 use crate::backup::groups::{self, with_retries};
 use crate::backup::rewind::TopicState;
 use crate::backup::{Error, Queues};
-use crate::queues::{REDRIVE, builder, list};
+use crate::queues::{PUSH_ENDPOINT, REDRIVE, builder, list, with_owner};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const FILTER: &str = "filter";
@@ -146,6 +146,10 @@ impl PlannedQueue {
             }
         }
         let builder = builder(admin, &self.name, topics, settings, &annotations);
-        builder.share_group(*share_group).start(position).create().await.map(drop)
+        let builder = builder.share_group(*share_group).start(position);
+        // An unknown owner may have been deleted, so its subscription pushes only if the cluster checks no permissions.
+        let unknown = if annotations.contains_key(PUSH_ENDPOINT) { QueueOwner::ANONYMOUS } else { "" };
+        let owner = self.queue.owner.clone().unwrap_or_else(|| unknown.to_owned());
+        with_owner(owner, |owner| builder.clone().owner(owner).create()).await.map(drop)
     }
 }

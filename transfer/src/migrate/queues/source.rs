@@ -24,6 +24,7 @@ pub(super) struct SourceQueue {
     pub(super) offsets: Vec<QueueOffset>,
     /// The offsets up to which its present dead letter topic has been redriven.
     pub(super) redriven: Option<String>,
+    pub(super) owner: Option<String>,
     has_leases: bool,
     /// Why `offsets` omits some finished records.
     inexact: Option<String>,
@@ -85,7 +86,7 @@ impl SourceQueue {
         name: String,
         origin: String,
     ) -> Result<Option<SourceQueue>, caudal_client::Error> {
-        let described = match admin.describe_queue_with_finished(&name).await {
+        let (described, owner) = match admin.describe_queue_with_owner(&name, true).await {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             described => described?,
         };
@@ -108,6 +109,7 @@ impl SourceQueue {
         Ok(Some(SourceQueue {
             queue,
             origin,
+            owner: owner.map(|owner| owner.name),
             inexact,
             offsets,
             redriven,
