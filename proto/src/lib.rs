@@ -50,6 +50,7 @@ pub mod body;
 pub mod checksum;
 pub mod name;
 pub mod partitioner;
+pub mod redrive;
 pub mod rpc;
 pub mod scram;
 pub mod secret;

@@ -22,6 +22,9 @@ pub(crate) struct Args {
     /// Only count the dead letters that have not been redriven yet
     #[arg(long)]
     dry_run: bool,
+    /// Also retry dead letters that match no record of their source topic; any client that may write to the dead letter topic can forge these
+    #[arg(long)]
+    unverified: bool,
 }
 
 #[derive(Serialize)]
@@ -33,10 +36,12 @@ struct Document<'a> {
     skipped: u64,
 }
 
-pub(super) async fn run(context: &Context, Args { name, dry_run }: Args) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, Args { name, dry_run, unverified }: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let Redriven { dead_letter_topic: topic, records, skipped, .. } =
-        admin.redrive_queue(&name, dry_run).await?;
+    let Redriven { dead_letter_topic: topic, records, skipped, .. } = match unverified {
+        true => admin.redrive_queue_unverified(&name, dry_run).await?,
+        false => admin.redrive_queue(&name, dry_run).await?,
+    };
     if context.json {
         context.print_json(&Document { dry_run, name, dead_letter_topic: &topic, records, skipped })?;
     } else {
@@ -47,7 +52,8 @@ pub(super) async fn run(context: &Context, Args { name, dry_run }: Args) -> Resu
     }
     if skipped > 0 {
         let message = format!(
-            "skipped {} with invalid headers or from a topic that the queue does not read: see `caudal consume {topic} -e --json`",
+            "skipped {} with invalid headers, or without a matching record in the queue's topics: see \
+             `caudal consume {topic} -e --json`, and pass --unverified if the originals have been deleted",
             counted(skipped, "dead letter")
         );
         return Err(Failure::new(Code::Partly, message));

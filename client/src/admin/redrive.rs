@@ -2,12 +2,18 @@
 //!
 //! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires.
 
-use std::collections::BTreeMap;
+mod originals;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use caudal_proto::batch::{self, INFLATE_BYTES_MAX};
+use caudal_proto::batch::{self, Codec, INFLATE_BYTES_MAX};
+use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER, digest};
+use caudal_proto::v1::Reason;
 
+use self::originals::Originals;
 use super::{Admin, TopicExport};
+use crate::clock;
 use crate::config::REDRIVE_BYTES;
 use crate::consumer::Isolation;
 use crate::delivery::Delivery;
@@ -17,10 +23,10 @@ use crate::producer::Producer;
 use crate::record::{NewHeader, NewRecord};
 use crate::topic::TopicId;
 
-/// Its value is the id of the dead letter topic, followed by ` PARTITION:OFFSET` for each partition that was read.
+/// Its value is the id of the dead letter topic, followed by ` PARTITION:OFFSET` for each partition that was read, and by
+/// ` uPARTITION:OFFSET` for its first unverified letter.
 const PROGRESS_ANNOTATION: &str = "caudal.redrive";
 const DEAD_LETTER_PREFIX: &str = "__dlq.errors.";
-const REDRIVE_HEADER: &str = "__redrive.queue";
 
 /// The result of [`Admin::redrive_queue`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,8 +36,8 @@ pub struct Redriven {
     pub dead_letter_topic: String,
     /// How many records were produced again.
     pub records: u64,
-    /// Dead letters of this queue that were passed over: their source is not one of its partitions, or the name of a header is
-    /// not UTF-8.
+    /// Dead letters of this queue that were passed over: their source is not one of its partitions, the name of a header is not
+    /// UTF-8, or they are [unverified](Admin::redrive_queue_unverified).
     pub skipped: u64,
 }
 
@@ -45,6 +51,26 @@ impl Admin {
     /// # Errors
     /// `NotFound`; `Invalid` if the queue has no dead letter topic; `Denied`; errors of reading and producing.
     pub async fn redrive_queue(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
+        self.redrive(name, validate_only, false).await
+    }
+
+    /// Like [`Admin::redrive_queue`], and also produces unverified letters, including those that earlier calls have skipped.
+    ///
+    /// On a secured cluster, a letter is unverified if its source topic does not have the same record at the offset that it
+    /// names. Either that record was deleted, or a client wrote the letter: use this only if you trust all who can.
+    ///
+    /// # Errors
+    /// See [`Admin::redrive_queue`].
+    pub async fn redrive_queue_unverified(&self, name: &str, validate_only: bool) -> Result<Redriven, Error> {
+        self.redrive(name, validate_only, true).await
+    }
+
+    async fn redrive(
+        &self,
+        name: &str,
+        validate_only: bool,
+        with_unverified: bool,
+    ) -> Result<Redriven, Error> {
         let queue = self.describe_queue(name).await?.queue;
         let Some(topic) = queue.dead_letter_topic() else {
             return Err(Error::new(
@@ -61,6 +87,9 @@ impl Admin {
             queue: name,
             sources: BTreeMap::new(),
             dead_letters: self.export_from(topic, id),
+            originals: BTreeMap::new(),
+            verified: BTreeSet::new(),
+            with_unverified,
             producer: None,
             progress: Progress::parse(
                 id,
@@ -70,6 +99,10 @@ impl Admin {
         };
         for source in queue.topics.iter().filter(|source| !source.deleted) {
             redrive.sources.insert(&source.topic, self.partitions(&source.topic).await?.len());
+            if self.client().security().is_some() {
+                let originals = Originals::new(self.export_from(&source.topic, source.topic_id));
+                redrive.originals.insert(&source.topic, originals);
+            }
         }
         if !validate_only {
             // A user who cannot store the progress would produce the same records on every attempt.
@@ -88,6 +121,8 @@ impl Admin {
 struct Progress {
     topic: TopicId,
     offsets: BTreeMap<i32, i64>,
+    /// From these offsets on, unverified letters have been skipped.
+    unverified: BTreeMap<i32, i64>,
 }
 
 impl Progress {
@@ -98,12 +133,14 @@ impl Progress {
             Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset >= 0)?))
         };
         let entries = text.strip_prefix(&topic.to_string()).unwrap_or_default();
-        Progress { topic, offsets: entries.split(' ').filter_map(entry).collect() }
+        let unverified = entries.split(' ').filter_map(|word| entry(word.strip_prefix('u')?)).collect();
+        Progress { topic, offsets: entries.split(' ').filter_map(entry).collect(), unverified }
     }
 
     fn text(&self) -> String {
         let entries = self.offsets.iter().map(|(partition, offset)| format!(" {partition}:{offset}"));
-        std::iter::once(self.topic.to_string()).chain(entries).collect()
+        let unverified = self.unverified.iter().map(|(partition, offset)| format!(" u{partition}:{offset}"));
+        std::iter::once(self.topic.to_string()).chain(entries).chain(unverified).collect()
     }
 }
 
@@ -112,6 +149,11 @@ struct Redrive<'a> {
     queue: &'a str,
     /// The queue's topics and their partition counts. A forged dead letter must not cause a write anywhere else.
     sources: BTreeMap<&'a str, usize>,
+    /// Empty without TLS: on such a cluster, every client may write to every topic.
+    originals: BTreeMap<&'a str, Originals>,
+    /// The originals of this call's letters. Each is produced once, however often its letter was copied.
+    verified: BTreeSet<(String, i32, i64)>,
+    with_unverified: bool,
     dead_letters: TopicExport,
     /// `None` in a dry run.
     producer: Option<Producer>,
@@ -121,23 +163,29 @@ struct Redrive<'a> {
 
 impl Redrive<'_> {
     async fn partition(&mut self, partition: i32, end: i64) -> Result<(), Error> {
-        let mut next = self.progress.offsets.get(&partition).copied().unwrap_or(0);
+        let done = self.progress.offsets.get(&partition).copied().unwrap_or(0);
+        let skipped = self.progress.unverified.get(&partition).filter(|_| self.with_unverified);
+        let mut next = skipped.map_or(done, |skipped| done.min(*skipped));
         while next < end {
             let read = self.dead_letters.read(partition, next, REDRIVE_BYTES).await?;
             let until = read.next_offset.max(read.log_start).min(end);
-            let mut sent = Vec::new();
+            let (mut sent, records_before) = (Vec::new(), self.result.records);
             let mut result = match until > next {
-                true => self.send_batches(&read.batches, &mut next, until, &mut sent).await,
+                true => self.send_batches(partition, &read.batches, &mut next, until, &mut sent).await,
                 false => Err(Error::new(ErrorKind::Busy, "the leader returned no records: try again")),
             };
-            let must_save = self.producer.is_some() && (!sent.is_empty() || next == end);
+            let must_save = self.producer.is_some() && (self.result.records > records_before || next == end);
             for (offset, delivery) in sent {
                 if let Err(error) = delivery.await {
                     (next, result) = (offset, Err(error));
                     break;
                 }
             }
-            self.progress.offsets.insert(partition, next);
+            self.progress.offsets.insert(partition, next.max(done));
+            if self.with_unverified {
+                self.progress.unverified.remove(&partition);
+                self.progress.unverified.extend((next < done).then_some((partition, next)));
+            }
             if must_save {
                 self.save(false).await?;
             }
@@ -152,6 +200,7 @@ impl Redrive<'_> {
     /// Moves `next` to `until`, or to the record that failed.
     async fn send_batches(
         &mut self,
+        partition: i32,
         batches: &[Bytes],
         next: &mut i64,
         until: i64,
@@ -163,7 +212,9 @@ impl Redrive<'_> {
                 let record = record.map_err(damaged)?;
                 if (*next..until).contains(&record.offset) {
                     *next = record.offset;
-                    sent.extend(self.send(&record).await?.map(|delivery| (record.offset, delivery)));
+                    sent.extend(
+                        self.send(partition, &record).await?.map(|delivery| (record.offset, delivery)),
+                    );
                     *next += 1;
                 }
             }
@@ -172,22 +223,56 @@ impl Redrive<'_> {
         Ok(())
     }
 
-    async fn send(&mut self, letter: &batch::Record) -> Result<Option<Delivery>, Error> {
+    async fn send(&mut self, from: i32, letter: &batch::Record) -> Result<Option<Delivery>, Error> {
         let headers: Vec<_> = letter.headers.iter().collect();
         if origin(&headers, "group") != Some(self.queue) {
             return Ok(None);
         }
+        let is_new = self.progress.offsets.get(&from).is_none_or(|done| *done <= letter.offset);
+        let offset =
+            origin(&headers, "offset").and_then(|text| text.parse::<i64>().ok()).filter(|it| *it >= 0);
         let Some(((topic, partition), headers)) =
             self.source(&headers).zip(headers_of_copy(&headers, self.queue))
         else {
-            self.result.skipped += 1;
+            self.result.skipped += u64::from(is_new);
             return Ok(None);
         };
+        if let Some(originals) = self.originals.get_mut(topic) {
+            if let Some(offset) = offset
+                && originals.has(partition, offset, letter).await?
+            {
+                if !is_new || !self.verified.insert((topic.to_owned(), partition, offset)) {
+                    return Ok(None);
+                }
+            } else if !self.with_unverified {
+                self.progress.unverified.entry(from).or_insert(letter.offset);
+                self.result.skipped += 1;
+                return Ok(None);
+            }
+        }
         self.result.records += 1;
         let Some(producer) = &self.producer else { return Ok(None) };
-        let record =
-            NewRecord { key: letter.key.as_deref(), value: letter.value.as_deref(), ..NewRecord::to(topic) };
-        producer.send(record.partition(partition).headers(&headers)).await.map(Some)
+        let (key, value, now_ms) = (letter.key.as_deref(), letter.value.as_deref(), clock::wall_ms());
+        let digest = digest(
+            (topic, partition),
+            now_ms,
+            [key, value],
+            headers.iter().map(|it| (it.key.as_bytes(), it.value)),
+        );
+        let headers =
+            [&headers[..], &[NewHeader { key: DIGEST_HEADER, value: Some(digest.as_bytes()) }]].concat();
+        let record = NewRecord { key, value, ..NewRecord::to(topic) };
+        let record = record.partition(partition).timestamp_ms(now_ms).headers(&headers);
+        match producer.send(record).await {
+            // The topic may have accepted the original because it was compressed.
+            Err(error) if error.reason() == Some(Reason::MessageTooLarge) => {
+                producer.flush().await?;
+                let compressing = self.admin.client().producer().codec(Codec::Zstd).build().await?;
+                compressing.send(record).await?.await?;
+                Ok(None)
+            }
+            sent => sent.map(Some),
+        }
     }
 
     fn source<'h>(&self, headers: &'h Headers) -> Option<(&'h str, i32)> {
@@ -212,15 +297,19 @@ fn origin<'h>(headers: &'h Headers, name: &str) -> Option<&'h str> {
     std::str::from_utf8(value.as_ref()?).ok()
 }
 
+fn is_bookkeeping(header: &str) -> bool {
+    header.starts_with(DEAD_LETTER_PREFIX) || [QUEUE_HEADER, DIGEST_HEADER].contains(&header)
+}
+
 fn headers_of_copy<'h>(headers: &'h Headers, queue: &'h str) -> Option<Vec<NewHeader<'h>>> {
     let mut kept = Vec::new();
     for (key, value) in headers {
         let key = std::str::from_utf8(key).ok()?;
-        if !key.starts_with(DEAD_LETTER_PREFIX) && key != REDRIVE_HEADER {
+        if !is_bookkeeping(key) {
             kept.push(NewHeader { key, value: value.as_deref() });
         }
     }
-    kept.push(NewHeader { key: REDRIVE_HEADER, value: Some(queue.as_bytes()) });
+    kept.push(NewHeader { key: QUEUE_HEADER, value: Some(queue.as_bytes()) });
     Some(kept)
 }
 
@@ -237,9 +326,10 @@ mod tests {
         #[test]
         fn progress_is_read_back_only_for_the_same_topic(
             offsets in prop::collection::btree_map(0..10_000, 0..i64::MAX, 0..8),
+            unverified in prop::collection::btree_map(0..10_000, 0..i64::MAX, 0..3),
             noise in "[^0-9]{0,20}",
         ) {
-            let progress = Progress { topic: TopicId::from_u128(1), offsets };
+            let progress = Progress { topic: TopicId::from_u128(1), offsets, unverified };
             let text = format!("{} {noise} 0:-1", progress.text());
             prop_assert!(Progress::parse(TopicId::from_u128(2), &text).offsets.is_empty());
             prop_assert_eq!(Progress::parse(progress.topic, &text), progress);

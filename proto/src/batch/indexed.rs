@@ -17,7 +17,7 @@ pub struct Indexed {
     starts: Vec<(i32, u32)>,
 }
 
-/// A record of an [`Indexed`] batch, without its value.
+/// A record of an [`Indexed`] batch.
 #[derive(Debug, Clone, Copy)]
 pub struct IndexedRecord<'a> {
     /// The offset of the record in the partition.
@@ -26,6 +26,9 @@ pub struct IndexedRecord<'a> {
     pub bytes: u32,
     /// The key. Null is not the same as empty.
     pub key: Option<&'a [u8]>,
+    value: Option<&'a [u8]>,
+    /// The producer's, also in a batch with the log append time.
+    timestamp: i64,
     headers: &'a [u8],
 }
 
@@ -35,6 +38,13 @@ impl<'a> IndexedRecord<'a> {
         let mut rest = self.headers;
         let all = std::iter::from_fn(|| layout::take_header(&mut rest).ok());
         all.filter(|(key, _)| *key == name.as_bytes()).last().map(|(_, value)| value.unwrap_or_default())
+    }
+
+    /// Its [digest](crate::redrive::digest) as a record of this partition.
+    pub fn redrive_digest(&self, topic: &str, partition: i32) -> String {
+        let mut rest = self.headers;
+        let headers = std::iter::from_fn(|| layout::take_header(&mut rest).ok());
+        crate::redrive::digest((topic, partition), self.timestamp, [self.key, self.value], headers)
     }
 }
 
@@ -78,7 +88,15 @@ impl Indexed {
             let before = rest.len();
             let raw = layout::take_record(&mut rest).ok()?;
             let (offset, bytes) = (self.offset(raw.offset_delta), (before - rest.len()) as u32);
-            Some(IndexedRecord { offset, bytes, key: raw.key, headers: raw.headers.bytes })
+            let timestamp = self.header.base_timestamp.saturating_add(raw.timestamp_delta);
+            Some(IndexedRecord {
+                offset,
+                bytes,
+                key: raw.key,
+                value: raw.value,
+                timestamp,
+                headers: raw.headers.bytes,
+            })
         })
     }
 

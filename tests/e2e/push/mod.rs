@@ -1,6 +1,7 @@
 //! Push subscriptions. Brokers connect only to the test's own endpoints; the address rules have unit tests.
 
 mod delivery;
+mod owners;
 mod restrictions;
 mod webhook;
 

@@ -1,8 +1,9 @@
 //! Redriving dead letters.
 
-use caudal_client::{Header, NewHeader, NewRecord};
+use caudal_client::{Codec, Header, NewHeader, NewRecord};
 
 use super::{DEAD_LETTERS, Fixture, drained, next};
+use crate::queues::noise;
 
 async fn produce(fixture: &Fixture, record: NewRecord<'_>, headers: &[(&str, &str)]) {
     let headers: Vec<_> =
@@ -41,7 +42,7 @@ async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
         );
         let headers = [("trace", "7"), ("__redrive.queue", "jobs")];
         assert_eq!(
-            record.headers,
+            record.headers[..2],
             headers.map(|(key, value)| Header { key: key.into(), value: Some(value.into()) })
         );
     }
@@ -66,7 +67,7 @@ async fn foreign_and_forged_letters_are_not_produced() {
 async fn a_failed_redrive_resumes_at_the_record_that_was_not_written() {
     let fixture = Fixture::start(&[DEAD_LETTERS]).await;
     for size in [1, 2, 5000, 3] {
-        write_letter(&fixture, ["jobs", "tasks", "0"], &"x".repeat(size)).await;
+        write_letter(&fixture, ["jobs", "tasks", "0"], &noise(size)).await;
     }
     fixture.run("topic trim failed --before-offset 1 --yes", 0);
     fixture.run("topic alter tasks --set max.message.bytes=2048", 0);
@@ -75,4 +76,61 @@ async fn a_failed_redrive_resumes_at_the_record_that_was_not_written() {
     fixture.run("topic alter tasks --unset max.message.bytes", 0);
     assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
     assert_eq!(fixture.run("consume tasks -e -f %V,", 0).0, "2,5000,3,");
+}
+
+#[tokio::test]
+async fn copied_redrive_headers_hide_no_record() {
+    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    fixture.run("topic create next", 0);
+    fixture.run("queue create other --topic tasks,next", 0);
+    write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
+    fixture.run("queue redrive jobs", 0);
+    let record = next(&fixture.receiver().await).await.record().clone();
+    let headers: Vec<_> = record
+        .headers
+        .iter()
+        .map(|it| (str::from_utf8(&it.key).unwrap(), str::from_utf8(it.value.as_ref().unwrap()).unwrap()))
+        .collect();
+    let copy = NewRecord::to("tasks").value("v").timestamp_ms(record.timestamp_ms);
+    for changed in
+        [NewRecord { topic: "next", ..copy }, copy.value("w"), copy.timestamp_ms(record.timestamp_ms - 1)]
+    {
+        produce(&fixture, changed, &headers).await;
+    }
+    produce(&fixture, copy, &[&headers[..], &[("stage", "2")]].concat()).await;
+    // The marks of release 0.3.0: only the first is in the topic of its queue.
+    for (topic, queue) in [("tasks", "jobs"), ("next", "jobs"), ("tasks", "missing")] {
+        produce(&fixture, NewRecord::to(topic).value("old"), &[("__redrive.queue", queue)]).await;
+    }
+    // The broker's timestamp does not invalidate a real mark.
+    fixture.run("topic alter tasks --set message.timestamp.type=LogAppendTime", 0);
+    write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
+    fixture.run("queue redrive jobs", 0);
+    let output = fixture.run("consume --queue other -e -f %t%o,", 0).0;
+    let mut delivered: Vec<_> = output.split_terminator(',').collect();
+    delivered.sort_unstable();
+    assert_eq!(delivered, ["next0", "next1", "tasks1", "tasks2", "tasks3", "tasks5"]);
+}
+
+#[tokio::test]
+async fn a_copied_hop_count_does_not_block_a_dead_letter() {
+    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    let headers = [("__dlq.errors.hops", "8"), ("__dlq.errors.target", "failed")];
+    produce(&fixture, NewRecord::to("tasks").value("v"), &headers).await;
+    next(&fixture.receiver().await).await.reject().await.unwrap();
+    assert_eq!(drained(&fixture.client).await.totals.dead_lettered, 1);
+}
+
+#[tokio::test]
+async fn a_record_that_fits_only_compressed_becomes_a_dead_letter_and_is_redriven() {
+    let fixture = Fixture::start(&[DEAD_LETTERS, ("order", "key")]).await;
+    let producer = fixture.client.producer().codec(Codec::Zstd).build().await.unwrap();
+    let receiver = fixture.receiver().await;
+    for size in [1, 2_000_000, 3] {
+        producer.send(NewRecord::to("tasks").key("k").value(&"x".repeat(size))).await.unwrap().await.unwrap();
+        next(&receiver).await.reject().await.unwrap();
+    }
+    drained(&fixture.client).await;
+    assert_eq!([(); 2].map(|()| fixture.json("queue redrive jobs")["records"].take()), [3, 0]);
+    assert_eq!(fixture.run("consume tasks -e -f %V,", 0).0, "1,2000000,3,".repeat(2));
 }

@@ -50,7 +50,7 @@ async fn a_poison_record_and_a_malformed_batch_become_dead_letters_without_their
 #[tokio::test]
 async fn a_record_stays_in_the_queue_until_its_dead_letter_is_written() {
     let setup = Setup::start(&[(TARGET, "dead")]).await;
-    let large = "x".repeat(5000);
+    let large = noise(5000);
     setup.stage.api.send_values("t", 0, &[&large, "small"]).await;
     setup.command("topic delete dead --yes");
     setup.settle("q", &setup.receive("q", 2).await, 0..=1, Outcome::Reject).await;

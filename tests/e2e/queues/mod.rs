@@ -117,3 +117,11 @@ fn values(lease: &v1::LeasedRecords) -> Vec<&str> {
     let values = lease.records.iter().map(|record| record.record.as_ref().unwrap().value.as_ref().unwrap());
     values.map(|value| str::from_utf8(value).unwrap()).collect()
 }
+
+/// Text that compresses to no less than three quarters.
+pub(crate) fn noise(bytes: usize) -> String {
+    let states = std::iter::successors(Some(1_u64), |it| {
+        Some(it.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1))
+    });
+    states.take(bytes).map(|state| char::from(b'0' + (state >> 58) as u8)).collect()
+}

@@ -126,7 +126,12 @@ impl<'a> Resolver<'a> {
     ) -> Result<(), &'static str> {
         let (rules, partition) = (&status.definition.rules, progress.position.partition);
         let filter = Filter::parse(&rules.filter).map_err(|_| NOT_READ)?;
-        let scanner = Scanner { queue: &status.name, filter: &filter, ordered: true };
+        let scanner = Scanner {
+            queue: &status.name,
+            filter: &filter,
+            context: self.context,
+            definition: &status.definition,
+        };
         while let Some(from) = backlog.wanted(progress) {
             if backlog.records() >= records_max {
                 return Err(TOO_MANY_RECORDS);
@@ -136,7 +141,7 @@ impl<'a> Resolver<'a> {
             let found = timeout(Duration::from_millis(left_ms), self.context.chunks(rules, &reads)).await;
             match found.ok().and_then(|mut found| found.pop()?.ok()?) {
                 Some(chunk) => {
-                    backlog.extend(progress, &scanner.scan(partition, from, &chunk, ADMIT_RECORDS_MAX))
+                    backlog.extend(progress, &scanner.scan(partition, from, &chunk, ADMIT_RECORDS_MAX).await)
                 }
                 // Only a position is worth waiting for an election or a repair.
                 None if self.spans_max > 0 => sleep(Duration::from_millis(UNREADABLE_MS.into())).await,

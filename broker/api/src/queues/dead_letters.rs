@@ -8,7 +8,9 @@ use caudal_broker_queues::{
     Action, DeadRecord, DeadRecords, Definition, Leased, Outcome, Request, Span, Status,
 };
 use caudal_broker_state::Topic;
-use caudal_proto::batch::HEADER_BYTES;
+use caudal_proto::batch::{self, Codec, HEADER_BYTES};
+use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER};
+use caudal_proto::v1::produce_item::Data;
 use caudal_proto::{partitioner, v1};
 use parking_lot::Mutex;
 use prost::Message;
@@ -20,6 +22,8 @@ use super::positions::topic_name;
 use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::mismatched_reply;
+use crate::limits::INFLATE_BYTES_MAX;
+use crate::records::convert::plain_records;
 use crate::topics::topic_id_bytes;
 
 /// The headers that queues write and read. Their values are text.
@@ -35,8 +39,8 @@ pub mod headers {
     pub const TIMESTAMP: &str = "__dlq.errors.timestamp";
     /// How often the record has become a dead letter.
     pub const HOPS: &str = "__dlq.errors.hops";
-    /// Only the queue of this name delivers the record.
-    pub const REDRIVE: &str = "__redrive.queue";
+    /// The dead letter topic. In any other topic, a client has copied the headers, and the hops do not count.
+    pub const TARGET: &str = "__dlq.errors.target";
 }
 
 /// The queues whose dead records are being moved, each with the error of its last pass.
@@ -122,7 +126,7 @@ impl Mover {
         definition: &Definition,
         dead: &[DeadRecord],
     ) -> Result<Vec<DeadRecord>, Refusal> {
-        let owner = self.context.as_stored_caller(&definition.owner)?.needing(Needs::Topic(Operation::Write));
+        let owner = self.context.as_owner(definition)?.needing(Needs::Topic(Operation::Write));
         let target = owner.topic_by_name(&definition.rules.dead_letter_topic)?;
         // A member of a share group can add a topic that the owner may not read.
         let mut readable = Vec::new();
@@ -135,12 +139,19 @@ impl Mover {
         let (mut writing, mut written) = (JoinSet::new(), Vec::new());
         for (partition, letters) in batches(&target, self.letters(definition, &readable).await) {
             let (dead, records): (Vec<_>, Vec<_>) = letters.into_iter().unzip();
+            let data = match self.encode(records, target.config.max_message_bytes).await {
+                Ok(data) => data,
+                Err(refusal) => {
+                    self.error = Some(refusal.to_string());
+                    continue;
+                }
+            };
             let item = v1::ProduceItem {
                 topic: Some(v1::TopicRef {
                     topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(target.id))),
                 }),
                 partition: Some(partition),
-                data: Some(v1::produce_item::Data::Records(v1::PlainRecords { records })),
+                data: Some(data),
             };
             let request = v1::ProduceRequest { acks: v1::Acks::All.into(), items: vec![item] };
             let owner = owner.clone();
@@ -154,6 +165,24 @@ impl Mover {
             }
         }
         Ok(written)
+    }
+
+    /// Compresses a letter that may not fit otherwise: its source topic has only checked the compressed size.
+    async fn encode(&self, records: Vec<v1::Record>, limit: usize) -> Result<Data, Refusal> {
+        if records.iter().map(size).sum::<usize>() <= limit {
+            return Ok(Data::Records(v1::PlainRecords { records }));
+        }
+        let now = self.context.clock.now();
+        let compress = move || -> Result<Data, Refusal> {
+            let plain = plain_records(&records, now)?;
+            let fits = plain.len() <= limit;
+            Ok(Data::Batch(if fits {
+                plain
+            } else {
+                batch::recompress(&plain, Codec::Zstd, INFLATE_BYTES_MAX)?
+            }))
+        };
+        self.context.offload(compress).await?
     }
 
     async fn letters(&mut self, definition: &Definition, dead: &[DeadRecord]) -> Vec<Letter> {
@@ -174,14 +203,14 @@ impl Mover {
         }
         let letter = |dead: &DeadRecord| {
             let source = sources.remove(&(dead.partition, dead.offset))?;
-            Some((*dead, self.letter(topic_name(definition, dead.partition), dead, source)?))
+            Some((*dead, self.letter(definition, dead, source)?))
         };
         dead.iter().filter_map(letter).collect()
     }
 
     fn letter(
         &mut self,
-        topic: String,
+        definition: &Definition,
         dead: &DeadRecord,
         source: Result<v1::Record, Outcome>,
     ) -> Option<v1::Record> {
@@ -192,9 +221,11 @@ impl Mover {
             Err(_) => "the batch that ends at this offset is malformed, and cannot be read",
         };
         let mut record = source.unwrap_or_default();
-        let hops = record.headers.iter().rfind(|header| header.key == headers::HOPS);
-        let hops: u32 =
-            hops.and_then(|it| str::from_utf8(it.value.as_ref()?).ok()?.parse().ok()).unwrap_or(0);
+        let topic = topic_name(definition, dead.partition);
+        let header =
+            |key: &str| str::from_utf8(record.headers.iter().rfind(|it| it.key == key)?.value.as_ref()?).ok();
+        let hops = header(headers::HOPS).filter(|_| header(headers::TARGET) == Some(&*topic));
+        let hops: u32 = hops.and_then(|hops| hops.parse().ok()).unwrap_or(0);
         if hops >= DEAD_LETTER_HOPS_MAX {
             self.error = Some(format!(
                 "offset {} of {topic}:{} has been a dead letter {hops} times, so the dead letter topics form a loop: unset \
@@ -203,9 +234,9 @@ impl Mover {
             ));
             return None;
         }
-        record
-            .headers
-            .retain(|header| !header.key.starts_with(headers::PREFIX) && header.key != headers::REDRIVE);
+        record.headers.retain(|header| {
+            !header.key.starts_with(headers::PREFIX) && ![QUEUE_HEADER, DIGEST_HEADER].contains(&&*header.key)
+        });
         let added = [
             (headers::TOPIC, topic),
             (headers::PARTITION, dead.partition.number.to_string()),
@@ -216,6 +247,7 @@ impl Mover {
             // The letter gets the current time, or retention might delete it at once.
             (headers::TIMESTAMP, record.timestamp_ms.take().unwrap_or(-1).to_string()),
             (headers::HOPS, (hops + 1).to_string()),
+            (headers::TARGET, definition.rules.dead_letter_topic.clone()),
         ];
         record.headers.extend(
             added.map(|(key, value)| v1::RecordHeader { key: key.to_owned(), value: Some(value.into()) }),
@@ -224,11 +256,16 @@ impl Mover {
     }
 }
 
+/// At least the size of an uncompressed batch with this record.
+fn size(record: &v1::Record) -> usize {
+    record.encoded_len() + 2 * HEADER_BYTES
+}
+
 /// Groups letters by partition. One that the topic may reject, for its size or for lack of a key, blocks no others.
 fn batches(target: &Topic, letters: Vec<Letter>) -> Vec<(i32, Vec<Letter>)> {
     let (mut full, mut open) = (Vec::new(), BTreeMap::<_, (usize, Vec<Letter>)>::new());
     for (dead, record) in letters {
-        let (count, size) = (target.partition_count(), record.encoded_len() + 2 * HEADER_BYTES);
+        let (count, size) = (target.partition_count(), size(&record));
         let partition =
             record.key.as_ref().map_or(dead.partition.number % count, |key| partitioner::by_key(key, count));
         let (bytes, batch) = open.entry((partition, record.key.is_some())).or_default();

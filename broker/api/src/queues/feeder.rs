@@ -116,7 +116,7 @@ impl Feeder {
                 () = sleep(Duration::from_millis(UNREADABLE_MS.into())), if has_failed => return Ok(()),
             };
         }
-        let (mut scans, now_ms) = (self.scans(&wanted, &found), self.context.clock.now().mono_ms);
+        let (mut scans, now_ms) = (self.scans(&wanted, &found).await, self.context.clock.now().mono_ms);
         if !scans.is_empty() || self.skipped_due_ms <= now_ms || self.definition.rules.filter.is_empty() {
             scans.extend(self.skipped.take());
         }
@@ -143,13 +143,18 @@ impl Feeder {
         }
     }
 
-    fn scans(&mut self, wanted: &[WantedScan], found: &[Found]) -> Vec<Scan> {
+    async fn scans(&mut self, wanted: &[WantedScan], found: &[Found]) -> Vec<Scan> {
         let (mut scans, mut left) = (Vec::new(), ADMIT_RECORDS_MAX);
-        let scanner =
-            Scanner { queue: &self.queue, filter: &self.filter, ordered: self.definition.rules.ordered };
+        let scanner = Scanner {
+            queue: &self.queue,
+            filter: &self.filter,
+            context: &self.context,
+            definition: &self.definition,
+        };
         for ((wanted, found), read) in wanted.iter().zip(found).zip(self.reads(wanted)) {
             if let (Some(chunk), 1..) = (scannable(found), left) {
-                let scan = scanner.scan(read.partition, read.from, chunk, left.min(wanted.records as usize));
+                let scan =
+                    scanner.scan(read.partition, read.from, chunk, left.min(wanted.records as usize)).await;
                 left -= scan.steps.len();
                 scans.extend(self.skipped.merge(wanted, scan));
                 self.turn = self.turn.wrapping_add(1);
