@@ -24,6 +24,7 @@ const UNSAFE: &[(&str, &str)] = &[
 
 /// The only files that may read a clock, each with its reason.
 pub(crate) const CLOCKS: &[(&str, &str)] = &[
+    ("benches/micro/balancer.rs", "the benchmark times single calls"),
     ("benches/sessions/clock.rs", "the benchmark measures time"),
     (
         "broker/runtime/src/clock.rs",
