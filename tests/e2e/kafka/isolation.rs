@@ -101,7 +101,10 @@ async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
 
     others[0].go_on().unwrap();
     until("two of three brokers are a majority", async || get(window(broker), "/readyz").0 == 200).await;
-    until("there is a controller again", async || metadata().await.controller_id != -1).await;
+    until("the paused broker is omitted", async || {
+        Client::connect(broker).await.topics(&[], false).await.brokers.len() == 2
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -287,4 +287,14 @@ async fn clients_of_a_cluster_are_told_every_broker_and_each_partition_s_leader(
     assert!(after.brokers.iter().any(|broker| broker.node_id == killed), "librdkafka still needs it");
     let leaders = after.topics[0].partitions.iter().map(|partition| partition.leader_id);
     assert!(leaders.chain([after.controller_id]).all(|node| node != killed));
+    for (software, is_listed) in [("apache-kafka-java", false), ("librdkafka", true)] {
+        let request = api_versions::Request {
+            client_software_name: software.into(),
+            client_software_version: "1".into(),
+            ..Default::default()
+        };
+        client.ask(3, &request).await;
+        let brokers = client.topics(&[], false).await.brokers;
+        assert_eq!(brokers.iter().any(|broker| broker.node_id == killed), is_listed, "{software}");
+    }
 }

@@ -73,7 +73,7 @@ def wait_for_commits(workers):
 def kill(cluster, broker):
     """Returns the values that were committed."""
     config = {"bootstrap.servers": cluster.addresses("kafka"), "log_level": 0}
-    admin, workers = AdminClient(config), [Worker(config, f"{broker.node}-{number}") for number in range(PRODUCERS)]
+    workers = [Worker(config, f"{broker.node}-{number}") for number in range(PRODUCERS)]
     wait_for_commits(workers)
     broker.kill()
     killed = time.monotonic()
@@ -82,6 +82,7 @@ def kill(cluster, broker):
     for worker in workers:
         worker.stopped = True
     wait_until("the producers stop", lambda: not any(worker.is_alive() for worker in workers))
+    admin = AdminClient(config)
     for created in admin.create_topics([NewTopic(f"after-{broker.node}", 1, 1)]).values():
         created.result(PATIENCE)
     wait_until("the metadata omits the broker", lambda: broker.node not in admin.list_topics(timeout=PATIENCE).brokers, interval=1)

@@ -1,5 +1,7 @@
 //! The addresses at which Kafka clients reach the brokers of the cluster.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytestring::ByteString;
 use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::topics::PartitionId;
@@ -36,6 +38,11 @@ impl Kafka {
             )
         };
         self.context.brokers().iter().filter_map(|member| endpoint(member.id)).collect()
+    }
+
+    /// Takes the name of the client's software from `ApiVersions`.
+    pub(super) fn note_software(&self, name: &str) {
+        self.is_librdkafka.store(name.contains("rdkafka") || name.starts_with("confluent-kafka"), Relaxed);
     }
 
     /// The broker that clients see as the controller. Any broker will do, because it forwards what the real leader decides.

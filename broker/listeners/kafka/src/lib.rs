@@ -41,6 +41,7 @@ mod transactions;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::listener::{
@@ -95,6 +96,8 @@ struct Kafka {
     /// Shared by all shards.
     beginnings: Arc<Beginnings>,
     client: ConnectedClient,
+    /// Whether the software that the client has named is built on librdkafka.
+    is_librdkafka: AtomicBool,
     /// The partitions that the group member on this connection can have.
     holdings: Holdings,
     /// The generation of the classic member on this connection.
@@ -157,6 +160,7 @@ impl Listener for KafkaListener {
         let destinations = Arc::clone(&self.destinations);
         let moved = destinations.register(context.shard());
         Box::pin(serve(context, connections, moved, move |context| Kafka {
+            is_librdkafka: AtomicBool::new(false),
             endpoint,
             settings: Arc::clone(&settings),
             beginnings: Arc::clone(&beginnings),

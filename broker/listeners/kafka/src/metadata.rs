@@ -1,6 +1,7 @@
 //! `Metadata`: the brokers, the topics, and the leader of each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use caudal_broker_api::access::{Needs, Operation};
@@ -19,7 +20,14 @@ use crate::topic_lookup;
 
 /// Describes all topics, or the named ones.
 pub(super) async fn tell(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
-    let (brokers, listed) = (kafka.brokers(), kafka.recent_brokers());
+    let brokers = kafka.brokers();
+    let names_topics = request.topics.as_ref().is_some_and(|named| !named.is_empty());
+    // To list groups, an admin client requests only the brokers, and then waits for each of them.
+    let listed = if names_topics || kafka.is_librdkafka.load(Relaxed) {
+        kafka.recent_brokers()
+    } else {
+        brokers.clone()
+    };
     let mut response = Response {
         cluster_id: Some(kafka.context.cluster_id().into()),
         controller_id: kafka.controller(&brokers),

@@ -165,6 +165,7 @@ async fn versions(kafka: &Kafka, header: &RequestHeader, request: Request) -> Re
         };
         let [name, version] = software.map(|text| if is_plain(text) { &**text } else { "unreadable" });
         kafka.client.says(name, version);
+        kafka.note_software(name);
     }
     transactions::feature::add(told(ErrorCode::NONE), header.version, kafka.context.supports_transactions())
 }

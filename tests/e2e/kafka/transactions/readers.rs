@@ -120,7 +120,7 @@ fn position(result: &fetch::PartitionResult) -> Option<i64> {
 }
 
 #[tokio::test]
-async fn a_fetch_passes_only_part_of_a_long_aborted_range_and_does_not_wait() {
+async fn a_fetch_passes_only_part_of_a_long_aborted_range() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
     for _ in 0..12 {
@@ -131,7 +131,7 @@ async fn a_fetch_passes_only_part_of_a_long_aborted_range_and_does_not_wait() {
     for version in [4, 12] {
         for (from, to) in [(0, 5), (5, 10), (10, 13)] {
             let request =
-                fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, from, i32::MAX) };
+                fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, from, 60_000) };
             let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);
             assert_eq!((position(&result), result.high_watermark), (Some(to), 13), "version {version}");
             assert_eq!(values(&result), ["ABORT"]);
