@@ -91,10 +91,10 @@ pub(crate) fn said(host: usize) -> NewMember {
 
 /// Who a broker is: one of the founders, or one that joined them.
 pub(crate) fn identity(host: usize, node: NodeId, control: ReplicaId, founders: usize) -> Identity {
-    let NewMember { uuid, address, peer_address, rack, level } = said(host);
+    let NewMember { uuid, address, peer_address, rack, name, level } = said(host);
     let founder = |host| Founder { uuid: said(host).uuid, peer_address: said(host).peer_address };
     let founders = (0..founders).map(founder).collect();
-    Identity { node_uuid: uuid, address, peer_address, rack, level, node, control, founders }
+    Identity { node_uuid: uuid, address, peer_address, rack, name, level, node, control, founders }
 }
 
 impl World {

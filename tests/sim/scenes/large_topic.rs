@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use caudal_broker::ids::TopicId;
-use caudal_broker::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE, REPLACEMENTS_AT_ONCE, STATUS_TICKS};
+use caudal_broker::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE, STATUS_TICKS};
 use caudal_broker::log::{Fs, paths};
+use caudal_broker::node::balancer::limits::SLOTS;
 use caudal_broker::state::{NewTopic, Request};
 use caudal_harness::lying_fs::ROOT;
 
@@ -80,7 +81,7 @@ fn the_logs_of_a_large_topic_go_over_several_rounds() {
 
 #[test]
 fn many_lost_replicas_are_replaced_together_up_to_a_limit() {
-    let (mut world, partitions) = (three(false), REPLACEMENTS_AT_ONCE as i32 + 6);
+    let (mut world, partitions) = (three(false), SLOTS as i32 + 6);
     world.ask_for_topic(partitions);
     world.pulses(50);
     world.crash_as(2, Crash::ProcessDies);
@@ -92,7 +93,7 @@ fn many_lost_replicas_are_replaced_together_up_to_a_limit() {
         world.pulse();
         most = most.max(catalog(&world.hosts).map_or(0, |catalog| catalog.moving().count()));
     }
-    assert!((REPLACEMENTS_AT_ONCE / 2..=REPLACEMENTS_AT_ONCE).contains(&most), "{most} at a time");
+    assert!((SLOTS / 2..=SLOTS).contains(&(most as u64)), "{most} at a time");
     assert_eq!(catalog(&world.hosts).expect("a catalog").moving().count(), 0);
     let ids = (0..partitions).map(|partition| PartitionId { topic: topic(), partition });
     assert_eq!(ids.filter(|id| world.probe(2, *id).is_none()).count(), 0, "all take part again");
