@@ -12,10 +12,18 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    if !has_terminal() {
         return Err(Failure::usage(format!(
             "{question}: cannot ask for confirmation without a terminal; pass --yes"
         )));
+    }
+    if offer(question)? { Ok(()) } else { Err(Failure::refused("cancelled: nothing was changed")) }
+}
+
+/// Asks whether to do something optional. Without a terminal, the answer is no.
+pub(crate) fn offer(question: &str) -> Result<bool, Failure> {
+    if !has_terminal() {
+        return Ok(false);
     }
     eprint!("{}? [y/N] ", escaped(question));
     let flushed = io::stderr().flush();
@@ -25,7 +33,11 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
         .lock()
         .read_line(&mut answer)
         .map_err(|error| Failure::io("cannot read the confirmation", error))?;
-    if is_yes(&answer) { Ok(()) } else { Err(Failure::refused("cancelled: nothing was changed")) }
+    Ok(is_yes(&answer))
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 fn is_yes(answer: &str) -> bool {

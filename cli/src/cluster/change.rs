@@ -1,4 +1,4 @@
-//! `caudal cluster move`, `move-cancel`, `transfer-leader`, `balance`, `drain`, `undrain`, `remove`.
+//! `caudal cluster move`, `move-cancel`, `transfer-leader`, `balance`, `drain`, `undrain`.
 
 use caudal_client::{ClusterState, PartitionState};
 use serde::Serialize;
@@ -6,7 +6,6 @@ use serde::Serialize;
 use super::topic_partition::{TopicPartition, numbers};
 use crate::confirm::confirm;
 use crate::context::Context;
-use crate::counted::counted;
 use crate::failure::Failure;
 use crate::table::Table;
 use crate::tally::Tally;
@@ -16,7 +15,7 @@ const MOVE_EXAMPLES: &str = "Examples:
   caudal cluster move flights:3 --to 1,2,4 --dry-run
   caudal cluster move-status";
 
-/// Reassign a partition's replicas to other brokers while it stays online
+/// Reassign a partition's replicas to other brokers while it stays online, and pin them there
 #[derive(Debug, clap::Args)]
 #[command(after_help = MOVE_EXAMPLES)]
 pub(crate) struct MoveArgs {
@@ -96,25 +95,6 @@ pub(crate) struct UndrainArgs {
     pub(super) node: i32,
 }
 
-const REMOVE_EXAMPLES: &str = "Examples:
-  caudal cluster remove 4 --dry-run
-  caudal cluster remove 4 --yes";
-
-/// Decommission a broker: move its replicas to other brokers, then remove it permanently
-#[derive(Debug, clap::Args)]
-#[command(after_help = REMOVE_EXAMPLES)]
-pub(crate) struct RemoveArgs {
-    /// Node ID of the broker
-    #[arg(value_name = "NODE")]
-    node: i32,
-    /// Validate the request without changing anything
-    #[arg(long)]
-    dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
 #[derive(Serialize)]
 struct Done {
     dry_run: bool,
@@ -122,7 +102,7 @@ struct Done {
 }
 
 /// Prints one line that says what was done.
-fn say(context: &Context, dry_run: bool, done: String) -> Result<(), Failure> {
+pub(super) fn say(context: &Context, dry_run: bool, done: String) -> Result<(), Failure> {
     if context.json {
         return context.print_json(&Done { dry_run, done });
     }
@@ -228,24 +208,6 @@ pub(super) async fn run_drain(context: &Context, node: i32, drain: bool) -> Resu
         false => format!("node {node} can lead partitions again"),
     };
     say(context, false, done)
-}
-
-pub(super) async fn run_remove(context: &Context, args: RemoveArgs) -> Result<(), Failure> {
-    let admin = context.connect().await?.admin();
-    let node = args.node;
-    admin.remove_node(node, true).await?;
-    let replicas = admin.cluster_state().await?.nodes.into_iter().find(|known| known.node_id == node);
-    let replicas = counted(replicas.map_or(0, |known| u64::from(known.replicas)), "replica");
-    if args.dry_run {
-        return say(context, true, format!("node {node} can be removed; it has {replicas}"));
-    }
-    confirm(&format!("move {replicas} off node {node} and remove it permanently"), args.yes)?;
-    admin.remove_node(node, false).await?;
-    say(
-        context,
-        false,
-        format!("node {node} will be removed after its replicas have moved; see caudal cluster nodes"),
-    )
 }
 
 #[cfg(test)]

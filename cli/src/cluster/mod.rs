@@ -1,17 +1,23 @@
 //! `caudal cluster`: brokers, the location of partitions, and moving them.
 
+mod balancer;
 mod change;
 pub(crate) mod health;
 mod info;
+mod layout;
 mod lost_offsets;
 mod nodes;
 mod partitions;
+mod pin;
 mod rebalance;
 mod recover;
 mod recover_all;
+mod remove;
 mod scrub;
 mod topic_partition;
 mod upgrade;
+
+use std::time::Duration;
 
 use clap::Subcommand;
 
@@ -20,6 +26,9 @@ pub(crate) use self::topic_partition::numbers;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::log::rebuild;
+
+/// How long a command waits for details that it can do without. Brokers wait up to 3 s to collect them.
+const OPTIONAL_WAIT: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "Examples:
   caudal cluster health
@@ -54,9 +63,12 @@ enum Verb {
     TransferLeader(change::TransferArgs),
     Balance(change::BalanceArgs),
     Rebalance(rebalance::Args),
+    Balancer(balancer::Args),
+    Pin(pin::PinArgs),
+    Unpin(pin::UnpinArgs),
     Drain(change::DrainArgs),
     Undrain(change::UndrainArgs),
-    Remove(change::RemoveArgs),
+    Remove(remove::Args),
     Recover(recover::Args),
     Rebuild(rebuild::Args),
     Scrub(scrub::Args),
@@ -76,12 +88,24 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Verb::TransferLeader(args) => change::run_transfer(context, args).await,
         Verb::Balance(args) => change::run_balance(context, args).await,
         Verb::Rebalance(args) => rebalance::run(context, args).await,
+        Verb::Balancer(args) => balancer::run(context, args).await,
+        Verb::Pin(args) => pin::run_pin(context, args).await,
+        Verb::Unpin(args) => pin::run_unpin(context, args).await,
         Verb::Drain(args) => change::run_drain(context, args.node, true).await,
         Verb::Undrain(args) => change::run_drain(context, args.node, false).await,
-        Verb::Remove(args) => change::run_remove(context, args).await,
+        Verb::Remove(args) => remove::run(context, args).await,
         Verb::Recover(args) => recover::run(context, args).await,
         Verb::Rebuild(args) => rebuild::run(context, args),
         Verb::Scrub(args) => scrub::run(context, args).await,
         Verb::Upgrade(args) => upgrade::run(context, args).await,
     }
+}
+
+/// Details that are unavailable on an older release, without a controller, or without the permission on the cluster.
+async fn optional<T>(
+    context: &Context,
+    call: impl Future<Output = Result<T, caudal_client::Error>>,
+) -> Option<T> {
+    let response = tokio::time::timeout(OPTIONAL_WAIT, call).await.ok()?;
+    response.inspect_err(|error| context.detail(&format!("some details are unavailable: {error}"))).ok()
 }

@@ -1,8 +1,9 @@
 //! `caudal cluster nodes`.
 
-use caudal_client::NodeState;
+use caudal_client::{NodeDetails, NodeState};
 use serde::Serialize;
 
+use super::optional;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::Table;
@@ -31,6 +32,10 @@ struct NodeDocument {
     control_leader: bool,
     leaders: u32,
     replicas: u32,
+    name: Option<String>,
+    replaced_by: Option<i32>,
+    release: Option<String>,
+    supported_format_level: Option<u32>,
 }
 
 /// The state of a broker in one word.
@@ -44,23 +49,45 @@ fn word(node: &NodeState) -> &'static str {
 }
 
 pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
-    let state = context.connect().await?.admin().cluster_state().await?;
-    let leader = state.control_leader;
-    let nodes = state.nodes.into_iter().map(|node| NodeDocument {
-        state: word(&node),
-        control_leader: leader == Some(node.node_id),
-        node_id: node.node_id,
-        address: node.address,
-        peer_address: node.peer_address,
-        rack: Some(node.rack).filter(|rack| !rack.is_empty()),
-        leaders: node.leaders,
-        replicas: node.replicas,
-    });
+    let admin = context.connect().await?.admin();
+    let nodes = admin.node_details().await?.into_iter();
+    let mut releases = optional(context, admin.node_releases()).await.unwrap_or_default();
+    let nodes = nodes.map(
+        |NodeDetails { state: node, is_controller, name, replaced_by, supported_format_level, .. }| {
+            NodeDocument {
+                state: word(&node),
+                control_leader: is_controller,
+                name,
+                replaced_by,
+                release: releases.remove(&node.node_id),
+                supported_format_level,
+                node_id: node.node_id,
+                address: node.address,
+                peer_address: node.peer_address,
+                rack: Some(node.rack).filter(|rack| !rack.is_empty()),
+                leaders: node.leaders,
+                replicas: node.replicas,
+            }
+        },
+    );
     let document = Document { nodes: nodes.collect() };
     if context.json {
         return context.print_json(&document);
     }
-    let columns = ["node", "state", "grpc", "peers", "rack", "leaders", "replicas", "controller"];
+    let columns = [
+        "node",
+        "state",
+        "grpc",
+        "peers",
+        "rack",
+        "leaders",
+        "replicas",
+        "controller",
+        "release",
+        "level",
+        "name",
+        "replaced-by",
+    ];
     let mut table = Table::new(&columns).right(&[0, 5, 6]);
     for node in document.nodes {
         table.row([
@@ -72,6 +99,10 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
             node.leaders.to_string(),
             node.replicas.to_string(),
             if node.control_leader { "yes".to_owned() } else { "-".to_owned() },
+            node.release.unwrap_or("-".to_owned()),
+            node.supported_format_level.map_or("-".to_owned(), |level| level.to_string()),
+            node.name.unwrap_or("-".to_owned()),
+            node.replaced_by.map_or("-".to_owned(), |node| node.to_string()),
         ]);
     }
     context.print_table(&table)

@@ -1,8 +1,12 @@
 //! `caudal cluster partitions` and `move-status`.
 
-use caudal_client::PartitionState;
+use std::collections::BTreeMap;
+
+use caudal_client::PartitionPlacement;
 use serde::Serialize;
 
+use super::balancer::Progress;
+use super::optional;
 use super::topic_partition::numbers;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -48,6 +52,10 @@ struct PartitionDocument {
     high_watermark: i64,
     moving_to: Vec<i32>,
     closed: Option<String>,
+    pin: Option<String>,
+    move_reason: Option<String>,
+    #[serde(flatten)]
+    progress: Option<Progress>,
 }
 
 #[derive(Serialize)]
@@ -60,21 +68,29 @@ struct ReplicaDocument {
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let states = admin.partition_states(args.topic.as_deref(), args.internal).await?;
-    show(context, states)
+    let placements = admin.partition_placements(args.topic.as_deref(), args.internal).await?;
+    show(context, placements.into_iter().map(|it| document(it, None)).collect(), false)
 }
 
 pub(super) async fn run_move_status(context: &Context, _: MoveStatusArgs) -> Result<(), Failure> {
     let admin = context.connect().await?.admin();
-    let mut states = admin.partition_states(None, false).await?;
-    states.retain(|state| !state.moving_to.is_empty());
-    if states.is_empty() {
+    let mut placements = admin.partition_placements(None, true).await?;
+    placements.retain(|it| !it.state.moving_to.is_empty());
+    if placements.is_empty() {
         context.note("no partition moves are in progress");
+        return show(context, Vec::new(), true);
     }
-    show(context, states)
+    let moves = optional(context, admin.balancer_status()).await.into_iter().flat_map(|status| status.moves);
+    let mut moves: BTreeMap<_, _> = moves.map(|it| ((it.topic.clone(), it.partition), it)).collect();
+    let documents = placements.into_iter().map(|it| {
+        let running = moves.remove(&(it.state.topic.clone(), it.state.partition));
+        document(it, running.map(Progress::from))
+    });
+    show(context, documents.collect(), true)
 }
 
-fn document(state: PartitionState) -> PartitionDocument {
+fn document(placement: PartitionPlacement, progress: Option<Progress>) -> PartitionDocument {
+    let PartitionPlacement { state, move_reason, pin, .. } = placement;
     let replicas = state.replicas.into_iter().map(|replica| ReplicaDocument {
         node_id: replica.node_id,
         replica_id: replica.replica_id,
@@ -90,23 +106,38 @@ fn document(state: PartitionState) -> PartitionDocument {
         high_watermark: state.high_watermark,
         moving_to: state.moving_to,
         closed: Some(state.closed).filter(|why| !why.is_empty()),
+        pin,
+        move_reason,
+        progress,
     }
 }
 
-fn show(context: &Context, states: Vec<PartitionState>) -> Result<(), Failure> {
-    let document = Document { partitions: states.into_iter().map(document).collect() };
+fn show(context: &Context, partitions: Vec<PartitionDocument>, with_moves: bool) -> Result<(), Failure> {
+    let document = Document { partitions };
     if context.json {
         return context.print_json(&document);
     }
-    let columns =
-        ["topic", "partition", "leader", "epoch", "replicas", "out-of-sync", "high-watermark", "moving-to"];
+    let mut columns = vec![
+        "topic",
+        "partition",
+        "leader",
+        "epoch",
+        "replicas",
+        "out-of-sync",
+        "high-watermark",
+        "moving-to",
+        "pinned",
+    ];
+    if with_moves {
+        columns.extend(["reason", "progress"]);
+    }
     let mut table = Table::new(&columns).right(&[1, 2, 3, 6]);
     for state in document.partitions {
         let all: Vec<i32> = state.replicas.iter().map(|replica| replica.node_id).collect();
         let behind: Vec<i32> =
             state.replicas.iter().filter(|replica| !replica.in_step).map(|replica| replica.node_id).collect();
         let or_none = |text: String| if text.is_empty() { "-".to_owned() } else { text };
-        table.row([
+        let cells = [
             state.topic,
             state.partition.to_string(),
             state.leader_node.map_or("-".to_owned(), |node| node.to_string()),
@@ -115,7 +146,11 @@ fn show(context: &Context, states: Vec<PartitionState>) -> Result<(), Failure> {
             or_none(numbers(&behind)),
             state.high_watermark.to_string(),
             or_none(numbers(&state.moving_to)),
-        ]);
+            or_none(state.pin.unwrap_or_default()),
+            or_none(state.move_reason.unwrap_or_default()),
+            or_none(state.progress.map(|it| it.text()).unwrap_or_default()),
+        ];
+        table.row(cells.into_iter().take(columns.len()));
     }
     context.print_table(&table)
 }

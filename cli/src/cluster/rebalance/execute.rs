@@ -66,6 +66,8 @@ struct Execution<'a> {
     /// Whether something else has cancelled or replaced a move, which makes the plan obsolete.
     has_diverged: bool,
     is_paused: bool,
+    /// Whether a move without a rate would pin its partition. If not, a rate may needlessly activate format level 3.
+    has_pins: bool,
 }
 
 /// Runs the moves; each broker receives at most `rate` bytes per second. A signal cancels those in progress.
@@ -74,6 +76,7 @@ pub(super) async fn execute(
     admin: &Admin,
     moves: Vec<Move>,
     rate: u64,
+    has_pins: bool,
 ) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
     let mut execution = Execution {
@@ -86,6 +89,7 @@ pub(super) async fn execute(
         finished: 0,
         has_diverged: false,
         is_paused: false,
+        has_pins,
     };
     for planned in moves {
         match planned.in_progress {
@@ -127,7 +131,6 @@ pub(super) async fn execute(
         let line = format!("the rebalance stopped after {done}: run the command again for a new plan");
         return Err(Failure::new(Code::Partly, line));
     }
-    context.note("the rebalance is complete");
     Ok(())
 }
 
@@ -179,7 +182,7 @@ impl Execution<'_> {
             let state = states.get(&(topic.as_str(), *partition)).copied();
             let is_new = progress(planned, state) == Progress::NotStarted;
             if is_new {
-                match planned.is_copy() {
+                match planned.is_copy() || self.has_pins {
                     true => {
                         self.admin
                             .move_partition_at_rate(topic, *partition, to, self.slots.rate_of(planned))

@@ -1,17 +1,20 @@
 //! `caudal cluster rebalance`. No plan is stored: each run plans from the cluster's current state.
 
+mod automatic;
 mod execute;
 mod report;
 mod slots;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
-use caudal_broker_balancer::plan::{self, Broker, Goal, Partition};
-use caudal_client::{Admin, ErrorKind, NodeState, PartitionState, PartitionUsage, Reason};
+use caudal_broker_balancer::plan::{self, Goal, Partition};
+use caudal_client::{Admin, PartitionPlacement, Reason};
 use serde::Serialize;
 
 use self::report::Report;
+use super::layout::{self, SizedPartition, nodes_of};
+use super::optional;
+use super::upgrade::BALANCER_LEVEL;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::counted::counted;
@@ -34,18 +37,21 @@ pub(crate) struct Args {
     /// Maximum bytes per second that are copied to each broker
     #[arg(long, value_name = "SIZE", default_value = "50MiB", value_parser = parse_rate)]
     rate: u64,
+    /// Leave pinned partitions where they are
+    #[arg(long)]
+    keep_pinned: bool,
     /// Show the plan without changing anything
     #[arg(long)]
     dry_run: bool,
     /// Cancel the moves that a rebalance has left in progress
-    #[arg(long, conflicts_with_all = ["rate", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["rate", "dry_run", "keep_pinned"])]
     cancel: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
-fn parse_rate(text: &str) -> Result<u64, String> {
+pub(super) fn parse_rate(text: &str) -> Result<u64, String> {
     match parse_size(text.strip_suffix("/s").unwrap_or(text))? {
         rate if rate < RATE_MIN => {
             Err(format!("the rate must be at least {}KiB per second", RATE_MIN / 1024))
@@ -88,29 +94,53 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     if args.cancel {
         return run_cancel(context, &admin).await;
     }
-    let nodes = admin.cluster_state().await?.nodes;
-    if let Some(node) = nodes.iter().find(|node| node.removing) {
-        let line = format!("node {} is being removed: rebalance when that has finished", node.node_id);
+    let has_balancer = admin.format_level().await?.is_some_and(|level| level.active >= BALANCER_LEVEL);
+    let work = rebalance(context, &admin, &args, has_balancer);
+    let has_moved = if has_balancer && !args.dry_run {
+        automatic::hold(context, &admin, work).await?
+    } else {
+        work.await?
+    };
+    if has_moved {
+        context.note("the rebalance is complete");
+    }
+    Ok(())
+}
+
+/// Returns whether it has moved anything.
+async fn rebalance(
+    context: &Context,
+    admin: &Admin,
+    args: &Args,
+    has_balancer: bool,
+) -> Result<bool, Failure> {
+    let nodes = admin.node_details().await?;
+    if let Some(node) = nodes.iter().find(|node| node.state.removing || node.replaced_by.is_some()) {
+        let line = format!("node {} is being removed: rebalance when that has finished", node.state.node_id);
         return Err(Failure::refused(line));
     }
-    let usage = usage(&admin, &nodes).await?;
-    let broker = |node: NodeState| Broker {
-        id: node.node_id,
-        rack: node.rack,
-        is_draining: node.draining,
-        disk: None,
-    };
-    let brokers: Vec<Broker> = nodes.into_iter().map(broker).collect();
-    let partitions: Vec<Partition> = usage.iter().map(partition).collect();
+    // Before the partitions, so that those include the last moves that the controller has started.
+    let status = if has_balancer { optional(context, admin.balancer_status()).await } else { None };
+    let (brokers, usage) =
+        (layout::brokers(&nodes, status.as_ref()), layout::partitions(admin, &nodes, false).await?);
+    let partitions: Vec<Partition> = usage.iter().map(|it| it.for_planner(args.keep_pinned)).collect();
     let targets = plan::plan(&brokers, &partitions, Goal::Requested);
     let nodes = report::nodes(&brokers, &partitions, &targets);
+    let changed = usage.iter().zip(&partitions).zip(&targets).filter(|((_, it), to)| it.replicas != **to);
+    let pinned = changed.filter(|((it, _), _)| it.placement.pin.is_some()).count() as u64;
     let mut moves: Vec<Move> =
         usage.into_iter().zip(targets).filter_map(|(it, to)| planned(it, to)).collect();
     moves.sort_by_key(|planned| Reverse(planned.copied_bytes()));
     Report { dry_run: args.dry_run, bytes_per_second: args.rate, nodes, moves: &moves }.print(context)?;
     if moves.is_empty() {
         context.note("no move would improve the balance");
-        return Ok(());
+        return Ok(false);
+    }
+    if pinned > 0 && !args.keep_pinned {
+        context.note(&format!(
+            "the plan moves {}; --keep-pinned prevents that",
+            counted(pinned, "pinned partition")
+        ));
     }
     let summary = format!(
         "move {} and copy {}, at up to {}/s to each broker",
@@ -120,49 +150,16 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     );
     if args.dry_run {
         context.note(&format!("a rebalance would {summary}"));
-        return Ok(());
+        return Ok(false);
     }
     confirm(&summary, args.yes)?;
-    execute::execute(context, &admin, moves, args.rate).await
-}
-
-/// Every partition, with the size of its largest replica. Each broker knows only the sizes of its own replicas.
-async fn usage(admin: &Admin, nodes: &[NodeState]) -> Result<Vec<PartitionUsage>, Failure> {
-    let mut sizes = BTreeMap::<(String, i32), u64>::new();
-    for node in nodes {
-        let replicas = admin.partition_usage(Some(&node.address)).await.map_err(|error| {
-            let need = if error.kind() == ErrorKind::Unreachable { "all brokers must be up: " } else { "" };
-            Failure::from(error).about(format_args!("{need}cannot get the sizes on node {}", node.node_id))
-        })?;
-        for PartitionUsage { state, bytes, .. } in replicas {
-            let largest = sizes.entry((state.topic, state.partition)).or_default();
-            *largest = bytes.max(*largest);
-        }
-    }
-    // From the broker that will be polled, so that no later state is older than this one.
-    let mut usage = admin.partition_usage(None).await?;
-    for partition in &mut usage {
-        let key = (partition.state.topic.clone(), partition.state.partition);
-        partition.bytes = sizes.get(&key).copied().unwrap_or(partition.bytes);
-    }
-    Ok(usage)
-}
-
-fn nodes_of(state: &PartitionState) -> Vec<i32> {
-    state.replicas.iter().map(|replica| replica.node_id).collect()
-}
-
-/// A partition that is moving counts where it will be.
-fn partition(usage: &PartitionUsage) -> Partition {
-    let is_fixed = !usage.state.moving_to.is_empty();
-    let replicas = if is_fixed { usage.state.moving_to.clone() } else { nodes_of(&usage.state) };
-    Partition { replicas, bytes: usage.bytes, is_fixed, ..Partition::default() }
+    execute::execute(context, admin, moves, args.rate, has_balancer).await.map(|()| true)
 }
 
 /// The move of a partition to its target, if it needs one. A move with a rate limit is taken over from an earlier run; any
-/// other move in progress belongs to an operator, or repairs the partition.
-fn planned(usage: PartitionUsage, to: Vec<i32>) -> Option<Move> {
-    let PartitionUsage { state, bytes, move_bytes_per_second, .. } = usage;
+/// other move in progress belongs to an operator, or to the controller.
+fn planned(usage: SizedPartition, to: Vec<i32>) -> Option<Move> {
+    let SizedPartition { placement: PartitionPlacement { state, move_bytes_per_second, .. }, bytes } = usage;
     let (mut from, in_progress) = (nodes_of(&state), move_bytes_per_second.is_some());
     if in_progress {
         // New replicas are listed last.
