@@ -63,3 +63,6 @@ pub(crate) const WRITE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// How long a group's page waits for its explanation. For a new group that takes two seconds, and the script loads it later.
 pub(crate) const EXPLANATION_WAIT: Duration = Duration::from_millis(120);
+
+/// How long the overview waits for the balancer's status: longer than the controller does, but not for a lost quorum.
+pub(crate) const BALANCER_WAIT: Duration = Duration::from_secs(4);

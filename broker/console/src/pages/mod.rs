@@ -1,6 +1,7 @@
 //! The handlers that only read.
 
 pub(crate) mod audit;
+mod balancer;
 pub(crate) mod group;
 pub(crate) mod groups;
 pub(crate) mod overview;

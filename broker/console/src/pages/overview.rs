@@ -7,7 +7,7 @@ use caudal_display::size::show_size;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
-use super::{groups, problems, topics};
+use super::{balancer, groups, problems, topics};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::view::chart::{self, Unit, chart};
@@ -25,8 +25,9 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     let request = v1::GetStatisticsRequest { brokers: shows_cluster, topics: true, ..Default::default() };
     let by_lag = GroupQuery { by_lag: true, limit: TOP, ..GroupQuery::default() };
     let problems = async { Some(problems::find(call, cluster.as_ref()?).await) };
-    let (statistics, groups, problems) =
-        tokio::join!(call.context.statistics(request), call.context.group_page(&by_lag), problems);
+    let balancer = async { balancer::section(call, cluster.as_ref()?).await };
+    let (statistics, groups, problems, balancer) =
+        tokio::join!(call.context.statistics(request), call.context.group_page(&by_lag), problems, balancer);
     let (statistics, groups) = (statistics?, groups.ok());
     let all_topics = call.topics(Operation::Describe).list_topics(false).topics;
     let partitions: i64 = all_topics.iter().map(|topic| i64::from(topic.partitions)).sum();
@@ -54,6 +55,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         @if let Some(cluster) = &cluster {
             (card("Brokers", html! {}, broker_table(cluster, &statistics.brokers)))
             (missing(&statistics.missing))
+            @if let Some(balancer) = balancer { (balancer) }
             div.charts {
                 (chart::throughput(&statistics.cluster_history))
                 (chart("Commit latency", Unit::Latency, &statistics.cluster_history, &latency))
@@ -74,6 +76,7 @@ fn broker_table(cluster: &v1::DescribeClusterResponse, statistics: &[v1::BrokerS
         let own = statistics.iter().find(|broker| broker.node_id == node.node_id);
         let rates = own.and_then(|own| own.rates);
         let state = match node {
+            v1::NodeDescription { replaced_by: Some(new), .. } => badge(Tone::Warning, &format!("Replaced by {new}")),
             _ if !node.up => badge(Tone::Bad, "Down"),
             _ if node.removing => badge(Tone::Warning, "Removing"),
             _ if node.draining => badge(Tone::Warning, "Draining"),
@@ -82,6 +85,7 @@ fn broker_table(cluster: &v1::DescribeClusterResponse, statistics: &[v1::BrokerS
         [
             html! {
                 b { "Broker " (node.node_id) }
+                @if !node.name.is_empty() { " " (visible(&node.name)) }
                 @if cluster.control_leader == Some(node.node_id) { " " span.tag { "controller" } }
                 div.hint { (visible(&node.address)) @if !node.rack.is_empty() { span.wide { " · rack " (visible(&node.rack)) } } }
             },

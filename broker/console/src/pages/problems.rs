@@ -25,7 +25,10 @@ pub(super) async fn find(
     let mut problems = health::of_brokers(cluster.control_leader, &cluster.nodes);
     problems.extend(partitions.iter().flat_map(health::of_partition));
     health::add_reported(&mut problems, reported.problems);
-    problems.extend(health::reported_warnings(reported.warnings));
+    // The balancer's own section shows its progress.
+    problems.extend(health::reported_warnings(
+        reported.warnings.into_iter().filter(|it| it.kind != "balancer-moving"),
+    ));
     Ok(problems)
 }
 

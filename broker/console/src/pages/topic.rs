@@ -111,6 +111,7 @@ pub(crate) async fn partitions(call: &Call) -> Outcome {
                         (replica.node_id) @if !replica.in_step { span.unseen { " (out of sync)" } }
                     } " "
                 }
+                @if !state.pin.is_empty() { span.tag { "pinned " (state.pin) } }
             },
             known(log.map(|log| count(log.log_start))),
             known(log.map(|log| count(log.high_watermark))),
@@ -146,6 +147,7 @@ fn partition_state(state: &v1::PartitionState) -> Markup {
         _ if state.replicas.iter().any(|replica| !replica.in_step) => {
             badge(Tone::Warning, "Under-replicated")
         }
+        _ if !state.balancing_to.is_empty() => badge(Tone::Good, "Balancing"),
         _ => badge(Tone::Good, "In sync"),
     }
 }
