@@ -2,11 +2,15 @@
 
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::suite::size;
 use caudal_harness::wait::until;
+use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::topic_service_client::TopicServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
-use caudal_proto::v1::{CreateQueueRequest, CreateTopicsRequest, InitTransactionsRequest, NewTopic};
+use caudal_proto::v1::{
+    CreateQueueRequest, CreateTopicsRequest, InitTransactionsRequest, NewTopic, RemoveNodeRequest,
+};
 use serde_json::{Value, json};
 
 use crate::brokers::{Brokers, Kind};
@@ -117,4 +121,82 @@ async fn the_command_is_rejected_while_a_broker_is_down_and_may_be_rolling_back(
     brokers.all[2].restart().unwrap();
     until("the command succeeds", || upgrade("--yes").status.success()).await;
     until("every broker uses the level", || brokers.all.iter().all(has_newest_format)).await;
+}
+
+/// Runs a command that must fail with this exit code and text.
+fn assert_rejected(broker: &Broker, words: &[&str], code: i32, text: &str) {
+    let output = caudal(broker.address(), &[&["cluster"], words].concat(), b"").unwrap();
+    assert!(
+        output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(text),
+        "{words:?}: {output:?}"
+    );
+}
+
+#[tokio::test]
+async fn only_a_confirmed_change_of_the_balancer_activates_its_level() {
+    let directory = tempfile::tempdir().unwrap();
+    releases::all()[0].unpack(directory.path(), Kind::Alone.name());
+    let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
+    brokers.wait_until_well();
+    let broker = &brokers.all[0];
+    until("the broker supports the level", || is_reminded(broker)).await;
+    let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
+    assert_eq!(cluster_command(broker, &["balancer", "status"])["mode"], "manual");
+    for line in [
+        "balancer resume",
+        "unpin --all",
+        "balancer set --mode manual",
+        "balancer set --mode full --dry-run",
+        "rebalance --yes",
+    ] {
+        cluster_command(broker, &words(line));
+    }
+    for line in ["balancer pause", "pin --all", "balancer set --rate 1MiB"] {
+        assert_rejected(broker, &words(line), 2, "no broker can be downgraded");
+    }
+    assert_rejected(broker, &words("balancer set --mode full --dead-after 1s --yes"), 1, "5 seconds");
+    assert_ne!(level(broker), 4);
+    assert_eq!(
+        cluster_command(broker, &words("balancer set --mode repair --yes"))["activates_format_level"],
+        true
+    );
+    assert_eq!(level(broker), 4);
+}
+
+/// Only the full form waits for the minute after which the level is activated.
+#[tokio::test]
+async fn a_blocked_removal_activates_the_level_only_after_confirmation() {
+    let directory = tempfile::tempdir().unwrap();
+    releases::all()[0].unpack(directory.path(), Kind::Three.name());
+    let mut brokers = Brokers::start(directory.path(), Kind::Three, &[]);
+    brokers.wait_until_well();
+    let [broker, _, wiped] = &mut brokers.all[..] else { unreachable!() };
+    let nodes = || cluster_command(broker, &["nodes"])["nodes"].take();
+    until("every broker supports the level", || (0..3).all(|at| nodes()[at]["supported_format_level"] == 4))
+        .await;
+    for node in ["1", "2", "3"] {
+        cluster_command(broker, &["undrain", node]);
+    }
+    wiped.kill().unwrap();
+    std::fs::remove_dir_all(wiped.data()).unwrap();
+    wiped.restart().unwrap();
+    until("the new broker is up", || nodes()[3]["state"] == "up").await;
+    assert_rejected(broker, &["upgrade", "--yes"], 1, "node 3: cannot confirm its release");
+    cluster_command(broker, &["move", "__groups:0", "--to", "1,3,4", "--yes"]);
+    assert_rejected(broker, &["remove", "3"], 2, "block the removal");
+    assert_rejected(broker, &["remove", "9", "--yes"], 1, "node 9");
+
+    // The request of release 0.3.0 is accepted as before, and a new one changes nothing until the minute is over.
+    let mut client = ClusterServiceClient::connect(broker.uri()).await.unwrap();
+    let request = RemoveNodeRequest { node_id: 3, ..Default::default() };
+    assert!(client.remove_node(request).await.unwrap().get_ref().blocked_by.is_empty());
+    assert_ne!(level(broker), 4);
+    let response =
+        client.remove_node(RemoveNodeRequest { allow_upgrade: true, ..request }).await.unwrap().into_inner();
+    assert_eq!((response.blocked_by, level(broker) == 4), (vec![3], response.wait_ms == 0));
+    if size(false, true) {
+        cluster_command(broker, &["remove", "3", "--yes"]);
+        assert_eq!(level(broker), 4);
+        brokers.wait_until_well();
+    }
 }

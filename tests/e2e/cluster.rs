@@ -173,13 +173,8 @@ fn replicas_move_and_a_broker_is_drained_and_taken_out_under_load() {
     more_acked(&mut writers, 50);
     done(&cluster, &["cluster", "undrain", &new]);
     done(&cluster, &["cluster", "remove", "3", "--yes"]);
-    for () in polls() {
-        if !done(&cluster, &["cluster", "nodes", "--output", "json"]).contains("\"node_id\":3,") {
-            break;
-        }
-    }
-    let nodes = done(&cluster, &["cluster", "nodes", "--output", "json"]);
-    assert!(!nodes.contains("\"node_id\":3,"), "{nodes}");
+    let nodes = || done(&cluster, &["cluster", "nodes", "--output", "json"]);
+    assert!(polls().any(|()| !nodes().contains("\"node_id\": 3,")), "{}", nodes());
     let single = done(&cluster, &["consume", "single", "-e"]);
     let mut lines: Vec<&str> = single.lines().collect();
     lines.sort_unstable();

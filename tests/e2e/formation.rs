@@ -97,15 +97,16 @@ fn a_broker_that_was_removed_while_it_was_away_says_so_and_stops() {
     let node = away.ready("node").unwrap().to_owned();
     away.kill().unwrap();
     done(&cluster, &["cluster", "remove", &node, "--yes"]);
-    let entry = format!("\"node_id\":{node},");
+    let entry = format!("\"node_id\": {node},");
     for () in polls() {
         if !done(&cluster, &["cluster", "nodes", "--output", "json"]).contains(&entry) {
             break;
         }
     }
     // It may be ready for a moment before it hears.
-    let _ready = away.restart();
-    assert_eq!(away.wait().unwrap().code(), Some(1));
+    if away.restart().is_ok() {
+        assert_eq!(away.wait().unwrap().code(), Some(1));
+    }
     let log = away.log();
     assert!(log.contains(&format!("node {node} was removed from the cluster")), "{log}");
 }

@@ -9,6 +9,7 @@ mod access;
 mod any_broker;
 mod api;
 mod backup;
+mod balancer;
 mod batches;
 mod beside;
 mod board;

@@ -42,7 +42,7 @@ impl Drop for Background {
     }
 }
 
-fn until(what: &str, mut condition: impl FnMut() -> bool) {
+pub(crate) fn until(what: &str, mut condition: impl FnMut() -> bool) {
     assert!(polls().any(|()| condition()), "timed out waiting until {what}");
 }
 
@@ -50,7 +50,7 @@ fn json(cluster: &Cluster, words: &[&str]) -> Value {
     serde_json::from_str(&done(cluster, &[words, &["--json"]].concat())).unwrap()
 }
 
-fn list(value: &Value) -> Vec<Value> {
+pub(crate) fn list(value: &Value) -> Vec<Value> {
     value.as_array().unwrap().clone()
 }
 
@@ -73,8 +73,10 @@ fn shares(plan: &Value, when: &str, what: &str) -> Vec<u64> {
 }
 
 /// Three brokers with the topic `large` of four equal partitions, and an empty fourth. Returns the records of each partition.
-fn grown(directory: &Path, kib: usize) -> (Cluster, String) {
+pub(crate) fn grown(directory: &Path, kib: usize) -> (Cluster, String) {
     let mut cluster = Cluster::start(directory, 3).unwrap();
+    // On a slow machine, the controller would fill the fourth broker first.
+    done(&cluster, &["cluster", "balancer", "set", "--mode", "repair"]);
     done(&cluster, &["topic", "create", "large", "-p", "4", "-r", "3", "-c", "max.message.bytes=65536"]);
     let records: String = (0..kib).map(|number| format!("{number:01023}\n")).collect();
     for partition in ["0", "1", "2", "3"] {
@@ -87,7 +89,7 @@ fn grown(directory: &Path, kib: usize) -> (Cluster, String) {
     (cluster, records)
 }
 
-fn is_healthy(cluster: &Cluster) -> bool {
+pub(crate) fn is_healthy(cluster: &Cluster) -> bool {
     caudal(&cluster.addresses(), &["cluster", "health"], b"").unwrap().status.success()
 }
 
@@ -174,5 +176,33 @@ fn a_rebalance_can_be_interrupted_killed_cancelled_and_run_again() {
         (1..=4).all(|node| partitions.iter().any(|partition| partition["leader_node"] == node))
     });
     assert!(list(&plan(&cluster)["moves"]).is_empty());
+    assert_eq!(json(&cluster, &["cluster", "balancer", "status"])["pinned_partitions"], 0);
     assert_intact(&cluster, &records);
+}
+
+#[test]
+fn a_rebalance_overrides_pins_unless_told_to_keep_them_and_adds_none() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(directory.path(), 3).unwrap();
+    done(&cluster, &["topic", "create", "t", "-p", "3", "-r", "3"]);
+    let pinned = || json(&cluster, &["cluster", "balancer", "status"])["pinned_partitions"].clone();
+    let leaders_are = |expected: [u64; 3]| {
+        until("the leaders have changed", || {
+            shares(&plan(&cluster), "before", "leaders") == expected && moving(&cluster).is_empty()
+        });
+    };
+    leaders_are([1, 1, 1]);
+    for partition in list(&json(&cluster, &["cluster", "partitions", "t"])["partitions"]) {
+        let to = if partition["replicas"][1]["node_id"] == 2 { "1,3,2" } else { "1,2,3" };
+        done(&cluster, &["cluster", "move", &format!("t:{}", partition["partition"]), "--to", to, "--yes"]);
+    }
+    until("the moves have pinned the leaders", || pinned() == 3);
+    leaders_are([3, 0, 0]);
+    assert!(list(&json(&cluster, &["cluster", "rebalance", "--keep-pinned"])["moves"]).is_empty());
+    assert_eq!(shares(&plan(&cluster), "after", "leaders"), [1, 1, 1]);
+
+    done(&cluster, &["cluster", "unpin", "--all"]);
+    done(&cluster, &REBALANCE);
+    leaders_are([1, 1, 1]);
+    assert_eq!(pinned(), 0);
 }

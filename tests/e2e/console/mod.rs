@@ -22,6 +22,11 @@ fn open(settings: &[&str]) -> (Broker, TempDir) {
     (crate::api::start(&directory.path().join("data"), settings), directory)
 }
 
+/// Checks that a page of a broker without a cluster key contains a text.
+pub(crate) fn assert_page(broker: &Broker, path: &str, text: &str) {
+    Client::of(broker).get(&format!("/ui{path}")).assert(200, text);
+}
+
 fn stdout(output: std::io::Result<std::process::Output>) -> String {
     let output = output.unwrap();
     assert!(output.status.success(), "{output:?}");
