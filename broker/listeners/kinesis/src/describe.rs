@@ -46,8 +46,7 @@ pub(crate) async fn list_streams(call: Call) -> Result<Reply> {
     let [token, start] =
         ["NextToken", "ExclusiveStartStreamName"].map(|name| call.request.get(name).optional(Field::text));
     let (after, limit) = (token?.or(start?).unwrap_or_default(), call.limit("Limit", PAGE_ITEMS_MAX)?);
-    let topics = call.streams.context.topics(false);
-    let rest = &topics[topics.partition_point(|topic| &*topic.name <= after)..];
+    let rest = call.streams.context.topics_page("", after, limit + 1, &|_| true);
     let (page, mut out) = (&rest[..limit.min(rest.len())], call.writer());
     if rest.len() > limit {
         out.text("NextToken", &page[limit - 1].name);

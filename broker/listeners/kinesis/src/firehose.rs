@@ -64,16 +64,13 @@ pub(crate) async fn list(call: Call) -> Result<Reply> {
     let (request, mut out) = (&call.request, call.writer());
     let after = request.get("ExclusiveStartDeliveryStreamName").optional(Field::text)?.unwrap_or_default();
     let limit = request.get("Limit").optional(|limit| limit.integer(PAGE_LIMIT))?;
+    let limit = limit.map_or(LISTED_DELIVERY_STREAMS, |limit| limit as usize);
     let topics = match request.get("DeliveryStreamType").optional(|kind| kind.one_of(&TYPES))? {
-        None | Some(DIRECT_PUT) => call.streams.context.topics(false),
+        None | Some(DIRECT_PUT) => call.streams.context.topics_page("", after, limit + 1, &|_| true),
         Some(_) => Vec::new(),
     };
-    let mut rest = topics.iter().map(|topic| &*topic.name).filter(|name| *name > after);
-    out.texts(
-        "DeliveryStreamNames",
-        rest.by_ref().take(limit.map_or(LISTED_DELIVERY_STREAMS, |it| it as usize)),
-    );
-    out.flag("HasMoreDeliveryStreams", rest.next().is_some());
+    out.texts("DeliveryStreamNames", topics.iter().take(limit).map(|topic| &topic.name));
+    out.flag("HasMoreDeliveryStreams", topics.len() > limit);
     Ok(out.into())
 }
 
