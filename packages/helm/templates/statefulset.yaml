@@ -75,6 +75,7 @@ spec:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
+          # A pod with a new volume takes over from the broker that had its address, and is not ready before that.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=in-sync", port: http}
             periodSeconds: 2
