@@ -4,7 +4,7 @@ import argparse
 import sys
 from typing import Protocol
 
-from benches.figures.measurements import blocks, catchup, commits, idle, partitions, producers, rebalance, removals, scrub, starts, tls, topics
+from benches.figures.measurements import blocks, catchup, commits, idle, partitions, producers, rebalance, removals, scrub, starts, takeover, tls, topics
 from testbed import Broken, lifeline
 
 
@@ -27,6 +27,7 @@ MEASUREMENTS: dict[str, Measurement] = {
     "removals": removals,
     "scrub": scrub,
     "starts": starts,
+    "takeover": takeover,
     "tls": tls,
     "topics": topics,
 }

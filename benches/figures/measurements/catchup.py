@@ -69,6 +69,8 @@ def moved_at(cluster: Cluster, voters: set[int]) -> float:
 
 def measure(cluster: Cluster, pool: ThreadPoolExecutor, gib: float, windows: int) -> Report:
     nodes = {broker.node: broker for broker in cluster.brokers}
+    # Releases before 0.4.0 have no balancer, and reject this.
+    cluster.run("cluster", "balancer", "set", "--mode", "manual", "--yes")
     cluster.must("topic", "create", "cold", "-p", "1", "-r", "3", "-c", "segment.bytes=134217728")
     cluster.must("topic", "create", "tail", "-p", "4", "-r", "3")
     cluster.fill("cold", int(gib * MIB))

@@ -2,11 +2,12 @@
 
 A topic of 24 partitions with three replicas is created on three of four brokers; retention keeps each partition near --mib.
 `caudal bench produce` finds the peak rate of synced records of 1 KiB, and then writes at half of it, in windows of four seconds:
-before, during and after `caudal cluster rebalance`.
+before, during and after `caudal cluster rebalance`, or with --automatic the moves of the balancer.
 
 Prints one line of JSON: the rates in records per second; the seconds and MiB of the rebalance; and for each phase the p99 of
 acknowledgements in microseconds, as the median, the minimum and the maximum of its windows. The goal is a `p99_ratio`, the median
-during the rebalance divided by the median before it, of at most 2.
+during the rebalance divided by the median before it, of at most 2. With --automatic, `copy_ratio` is the number of these equally
+large replicas that were copied, divided by a quarter of all. The goal is at most 1.2.
 """
 
 import argparse
@@ -28,6 +29,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_count(parser, "--mib", 48, "retention of each partition")
     add_count(parser, "--windows", 4, "windows before and after the rebalance")
     parser.add_argument("--rate", help="the rate of the rebalance, such as 100MiB (default: that of the command)")
+    parser.add_argument("--automatic", action="store_true", help="let the balancer fill the broker")
     add_settings(parser)
 
 
@@ -41,8 +43,36 @@ def rebalance(cluster: Cluster, rate: str | None) -> Report:
     return {"seconds": round(monotonic() - since, 1), "planned_mib": plan["nodes"][3]["after"]["bytes"] // MIB}
 
 
+def replicas(cluster: Cluster) -> set[tuple[int, int]]:
+    partitions = cluster.json("cluster", "partitions", "load")["partitions"]
+    return {(one["partition"], replica["node_id"]) for one in partitions for replica in one["replicas"]}
+
+
+def is_moving(cluster: Cluster) -> bool:
+    status = cluster.json("cluster", "balancer", "status")
+    return bool(status["moves"] or status["queued_moves"])
+
+
+def start_balancer(cluster: Cluster, rate: str | None) -> None:
+    cluster.must("cluster", "balancer", "set", "--mode", "full", "--yes", *(("--rate", rate) if rate else ()))
+    cluster.wait_until("the balancer starts", lambda: is_moving(cluster), 0.5)
+
+
+def follow_balancer(cluster: Cluster, before: set[tuple[int, int]]) -> Report:
+    since, seen = monotonic(), set(before)
+
+    def has_finished() -> bool:
+        moving = is_moving(cluster)
+        seen.update(replicas(cluster))
+        return not moving
+
+    cluster.wait_until("the balancer finishes", has_finished, 1)
+    return {"seconds": round(monotonic() - since, 1), "copy_ratio": round(len(seen - before) / (len(before) / 4), 2)}
+
+
 def measure(cluster: Cluster, pool: ThreadPoolExecutor, options: argparse.Namespace) -> Report:
     retention = ("-c", f"retention.bytes={options.mib * MIB}", "-c", f"segment.bytes={8 * MIB}")
+    cluster.must("cluster", "balancer", "set", "--mode", "manual", "--yes")
     cluster.must("cluster", "drain", "4")
     cluster.must("topic", "create", "load", "-p", str(PARTITIONS), "-r", "3", *retention)
     cluster.must("cluster", "undrain", "4")
@@ -52,7 +82,12 @@ def measure(cluster: Cluster, pool: ThreadPoolExecutor, options: argparse.Namesp
     half = f"{peak // 2}/s"
     cluster.wait_until_well()
     before = [window(cluster, half) for _ in range(options.windows)]
-    rebalancing = pool.submit(rebalance, cluster, options.rate)
+    if options.automatic:
+        placed = replicas(cluster)
+        start_balancer(cluster, options.rate)
+        rebalancing = pool.submit(follow_balancer, cluster, placed)
+    else:
+        rebalancing = pool.submit(rebalance, cluster, options.rate)
     during: list[Any] = []
     while not during or not rebalancing.done():
         during.append(window(cluster, half))
