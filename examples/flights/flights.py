@@ -7,7 +7,7 @@ pipe and is not told what happens to the brokers:
   one        a broker is killed with SIGKILL when a third and two thirds of the lines are acknowledged, while more are
              on their way, and started again on the same port and folder
   three      of three brokers the one that leads a partition is killed, twice; then another one loses its folder, an
-             empty broker takes its place, and `caudal cluster remove` takes the old number out
+             empty broker takes its place and its replicas
   HOST:PORT  the brokers are yours, and so are the kills
 """
 

@@ -36,9 +36,8 @@ def replace(cluster, broker, producer, gate):
     check(f"the other two went on: {len(producer.acked)} acknowledged", True)
     broker.start()
     check(f"the folder of node {dead} is gone, and an empty broker joined as node {broker.node}", broker.node != dead)
-    cluster.must("cluster", "remove", str(dead), "--yes")
     producer.gates[gate].set()
-    say(f"`caudal cluster remove {dead}`: its replicas are made anew on node {broker.node}, while the flights run")
+    say(f"node {broker.node} takes over the replicas of node {dead}, while the flights run")
     cluster.wait_until(
         f"node {dead} is taken out",
         lambda: all(node["node_id"] != dead for node in cluster.json("cluster", "nodes")["nodes"]),

@@ -129,17 +129,17 @@ def test_a_broker_is_added_and_removed(engine):
         cluster.await_health()
 
 
-def test_a_seed_that_lost_its_volume_joins_as_a_new_broker(engine):
+def test_volumes_are_replaced_in_turn_without_a_command(engine):
     cluster = create_cluster(engine)
     cluster.caudal("topic", "create", "orders", "-p", "6", "-r", "3")
     cluster.caudal("produce", "orders", input=lines(100))
-    old = cluster.nodes()["caudal-0"]
-    cluster.pods.pop(0).kill()
-    shutil.rmtree(cluster.volume(0))
-    cluster.scale()
-    cluster.caudal("cluster", "remove", old, "--yes")
+    old = set(cluster.nodes().values())
+    for number in range(3):
+        cluster.pods.pop(number).kill()
+        shutil.rmtree(cluster.volume(number))
+        cluster.scale()
     cluster.await_health()
-    assert cluster.nodes()["caudal-0"] != old
+    assert not old & set(cluster.nodes().values())
     assert stored(cluster, "orders") == lines(100)
 
 

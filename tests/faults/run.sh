@@ -50,6 +50,7 @@ fault members members "${rounds:-3}"
 fault clocks clocks "${rounds:-1}"
 fault tls tls
 fault kafka_clients kafka_clients "${rounds:-1}"
+fault wipes kafka_clients "${rounds:-1}"
 fault isolated isolated "${rounds:-1}"
 # It builds brokers of earlier releases.
 if [ ${#wanted[@]} -gt 0 ]; then fault upgrade upgrade "${rounds:-1}"; fi
