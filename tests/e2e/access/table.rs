@@ -192,6 +192,7 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let moves = "MovePartition CancelMove TransferLeader RecoverPartition SkipLostOffsets".split(' ');
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
+        call("ThrottleMoves", &[on_cluster(AlterConfigs)], ()),
         call("DescribeBalancer", &[on_cluster(Describe)], ()),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),
     ];

@@ -1,5 +1,6 @@
 //! What administration tools ask for: configurations, partitions, brokers, moves.
 
+use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
@@ -12,6 +13,7 @@ use caudal_proto::batch::Codec;
 
 use super::LISTEN;
 use super::client::Client;
+use super::isolation::until;
 use crate::api::{Api, Stage};
 use crate::batches::batch;
 use crate::load::pause;
@@ -128,7 +130,7 @@ async fn what_requests_cannot_set_on_brokers_and_groups_they_can_take_back() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
     assert_eq!(value(&configs(&mut client, GROUP, "any").await, "share.auto.offset.reset"), ("latest", 5));
-    let rate = "leader.replication.throttled.rate";
+    let rate = "replica.alter.log.dirs.io.max.bytes.per.second";
     for (of, code) in
         [((BROKER, "1"), ErrorCode::INVALID_REQUEST), ((GROUP, "any"), ErrorCode::INVALID_CONFIG)]
     {
@@ -272,6 +274,44 @@ async fn reassign(client: &mut Client, partition_index: i32, replicas: Option<Ve
     let topics = vec![alter_partition_reassignments::Topic { name: "t".into(), partitions }];
     let request = alter_partition_reassignments::Request { topics, ..Default::default() };
     client.ask(1, &request).await.responses[0].partitions[0].error_code
+}
+
+#[tokio::test]
+async fn a_throttled_reassignment_is_retargeted_and_finishes_when_its_throttle_is_removed() {
+    const RATE: &str = "follower.replication.throttled.rate";
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    let run = |command: &str, input: &str| {
+        let words: Vec<&str> = command.split(' ').collect();
+        let output = caudal(cluster.brokers[0].address(), &words, input.as_bytes()).unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    run("topic create t -p 2 -r 1 -c follower.replication.throttled.replicas=0:1,0:2,0:3", "");
+    run("produce t -p 0", &format!("{}\n", "x".repeat(1023)).repeat(6 << 10));
+    let mut client = Client::connect(&cluster.brokers[0]).await;
+    let all = (BROKER, "");
+    assert_eq!(alter_some_of(&mut client, all, &[(0, RATE, Some("-5"))]).await, ErrorCode::INVALID_REQUEST);
+    assert_eq!(alter_some_of(&mut client, all, &[(0, RATE, Some("0"))]).await, ErrorCode::NONE);
+    until("the rate is known", async || !configs(&mut client, BROKER, "").await.is_empty()).await;
+    assert_eq!(value(&configs(&mut client, BROKER, "").await, RATE), ("0", 3));
+
+    let home = async |client: &mut Client, partition: usize| {
+        client.topics(&["t"], false).await.topics[0].partitions[partition].replica_nodes[0]
+    };
+    let source = home(&mut client, 0).await;
+    let (first, second) = (source % 3 + 1, (source + 1) % 3 + 1);
+    for target in [first, second, second] {
+        assert_eq!(reassign(&mut client, 0, Some(vec![target])).await, ErrorCode::NONE);
+    }
+    // Two moves of a partition that is not listed take longer than this one would without its throttle.
+    for _ in 0..2 {
+        let target = home(&mut client, 1).await % 3 + 1;
+        assert_eq!(reassign(&mut client, 1, Some(vec![target])).await, ErrorCode::NONE);
+        until("the other move ends", async || home(&mut client, 1).await == target).await;
+    }
+    assert_eq!(home(&mut client, 0).await, source, "the throttle holds the move back");
+    assert_eq!(alter_some_of(&mut client, all, &[(1, RATE, None)]).await, ErrorCode::NONE);
+    until("the move ends", async || home(&mut client, 0).await == second).await;
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ use crate::batches::batch;
 use crate::http::{get, window};
 use crate::streams::{fetch_stream, subscribe};
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waiting = async {
         while !holds().await {
             sleep(Duration::from_millis(50)).await;

@@ -12,6 +12,7 @@ mod recover;
 mod removal;
 mod scrub;
 pub(crate) mod shards;
+mod throttles;
 
 use caudal_broker_base::ids::PartitionId;
 pub use caudal_broker_base::ids::{NodeId, ReplicaId};

@@ -89,6 +89,7 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
         unary(TRANSFER_LEADER, Cluster(Alter), async |api, it| api.transfer_leader(it).await.map(empty)),
         unary(RECOVER_PARTITION, Cluster(Alter), async |api, it| api.recover_partition(it).await),
         unary(SKIP_LOST_OFFSETS, Cluster(Alter), async |api, it| api.skip_lost_offsets(it).await),
+        unary(THROTTLE_MOVES, Cluster(AlterConfigs), async |api, it| api.throttle_moves(it).await.map(empty)),
         unary(DRAIN_NODE, Cluster(Alter), async |api, it| api.drain_node(it).await.map(empty)),
         unary(REMOVE_NODE, Cluster(Alter), async |api, it| api.remove_node(it).await),
         unary(CANCEL_REMOVAL, Cluster(Alter), async |api, it| api.cancel_removal(it).await),

@@ -106,6 +106,7 @@ fn on_the_cluster() -> Vec<Case> {
         case(CANCEL_MOVE, with!(v1::CancelMoveRequest { topic: READ })).rejected(Reason::NoMove),
         case(TRANSFER_LEADER, transfer).rejected(Reason::InvalidArgument),
         case(UPGRADE_CLUSTER, Default::default()),
+        case(THROTTLE_MOVES, Default::default()),
         case(DRAIN_NODE, with!(v1::DrainNodeRequest { node_id: 1 })),
         case(REMOVE_NODE, with!(v1::RemoveNodeRequest { node_id: 9 })).rejected(Reason::UnknownNode),
         case(CANCEL_REMOVAL, with!(v1::CancelRemovalRequest { node_id: 9 })).rejected(Reason::UnknownNode),

@@ -8,7 +8,7 @@ use caudal_proto::{methods, v1};
 
 use super::mode_name;
 use crate::RequestContext;
-use crate::cluster::{control, moves};
+use crate::cluster::{control, moves, throttles};
 use crate::errors::{Failed, Refusal, invalid};
 
 impl RequestContext {
@@ -133,6 +133,7 @@ pub(in crate::cluster) fn audit_text(request: &BalancerRequest) -> Vec<String> {
             let nodes: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
             vec![format!("activated format level {BALANCER_LEVEL} without nodes {}", nodes.join(","))]
         }
-        _ => Vec::new(),
+        BalancerRequest::Throttle(change) => vec![throttles::describe(*change)],
+        BalancerRequest::Hold => Vec::new(),
     }
 }

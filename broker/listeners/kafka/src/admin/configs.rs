@@ -20,7 +20,7 @@ use caudal_kafka::{ErrorCode, RequestHeader};
 use caudal_proto::v1;
 use uuid::Uuid;
 
-use super::broker_configs;
+use super::{broker_configs, move_throttles};
 use crate::limits::TOPICS_PER_REQUEST_MAX;
 use crate::{Kafka, codes, share, topic_lookup};
 
@@ -117,8 +117,7 @@ fn type_of(accepts: &Accepts) -> i8 {
 }
 
 fn only_topics() -> Refusal {
-    let why = "only the settings of topics and share groups can be altered: broker settings come from the \
-         configuration file and the command line";
+    let why = "only the settings of topics and share groups, and the brokers' replication throttles, can be altered";
     invalid("resource_type", why)
 }
 
@@ -153,13 +152,21 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
             (Err(Refusal::UnknownTopic { .. }), _, Some(doubt)) => Err(doubt.clone()),
             (Err(refusal), ..) => Err(refusal),
         };
-        let is_wanted = |entry: &Entry| {
+        let is_wanted = |name: &str| {
             let keys = of.configuration_keys.as_ref();
-            keys.is_none_or(|keys| keys.is_empty() || keys.iter().any(|key| **key == *entry.name))
+            keys.is_none_or(|keys| keys.is_empty() || keys.iter().any(|key| **key == *name))
         };
         let told = |entry: Entry| entry.told(request.include_synonyms, request.include_documentation);
         let (error_code, error_message, configs) = match entries {
-            Ok(entries) => (ErrorCode::NONE, None, entries.into_iter().filter(is_wanted).map(told).collect()),
+            Ok(entries) => {
+                let mut configs: Vec<Config> =
+                    entries.into_iter().filter(|it| is_wanted(it.name)).map(told).collect();
+                if of.resource_type == BROKER {
+                    let rates = move_throttles::describe(kafka, &of.resource_name, request.include_synonyms);
+                    configs.extend(rates.into_iter().filter(|it| is_wanted(&it.name)));
+                }
+                (ErrorCode::NONE, None, configs)
+            }
             Err(refusal) => (codes::data(&refusal), Some(refusal.to_string().into()), Vec::new()),
         };
         let (resource_type, resource_name) = (of.resource_type, of.resource_name.clone());
@@ -215,7 +222,7 @@ fn check_permission(
 fn of_broker(kafka: &Kafka, name: &str) -> Result<Vec<Entry>, Refusal> {
     kafka.context.check(Right::cluster(access::Operation::DescribeConfigs))?;
     match name {
-        // Values that requests have set for all brokers: there are none.
+        // The defaults of all brokers: only throttles can be set there.
         "" => Ok(Vec::new()),
         name if name == kafka.context.node().to_string() => Ok(broker_configs::entries(kafka)),
         _ => {
@@ -314,6 +321,30 @@ fn no_value(key: &str) -> Refusal {
     invalid("configs", format!("{:?} has no value", shown(key)))
 }
 
+/// Changes a broker's throttles. A change without a value removes its setting.
+async fn alter_broker(
+    kafka: &Kafka,
+    name: &str,
+    changes: Result<Vec<(&str, Option<&str>)>, Refusal>,
+    validate_only: bool,
+) -> (ErrorCode, Option<ByteString>) {
+    let allowed = check_permission(kafka, (BROKER, name), access::Operation::AlterConfigs);
+    match allowed.and(changes).and_then(|changes| move_throttles::parse(name, &changes)) {
+        Ok(Some(request)) if !validate_only => move_throttles::alter(kafka, request).await,
+        Ok(_) => (ErrorCode::NONE, None),
+        Err(refusal) => (codes::data(&refusal), Some(refusal.to_string().into())),
+    }
+}
+
+fn broker_change(config: &incremental_alter_configs::Config) -> Result<(&str, Option<&str>), Refusal> {
+    match (Operation::of(config.config_operation)?, config.value.as_deref()) {
+        (Operation::Delete, _) => Ok((&*config.name, None)),
+        (Operation::Set, None) => Err(no_value(&config.name)),
+        (Operation::Set, value) => Ok((&*config.name, value)),
+        _ => Err(invalid("config_operation", "a broker has no lists that can be altered")),
+    }
+}
+
 /// Sets the named keys, and resets all others of the topic.
 pub(crate) async fn alter(
     kafka: &Kafka,
@@ -339,6 +370,10 @@ pub(crate) async fn alter(
             let error =
                 share::configs::replace(kafka, of, request.validate_only).await.err().unwrap_or_default();
             *result = (error.code, error.message);
+        } else if of.resource_type == BROKER {
+            let mut changes = move_throttles::RATES.map(|name| (name, None)).to_vec();
+            changes.extend(of.configs.iter().map(|config| (&*config.name, config.value.as_deref())));
+            *result = alter_broker(kafka, &of.resource_name, Ok(changes), request.validate_only).await;
         }
     }
     let results = request.resources.into_iter().zip(told);
@@ -361,8 +396,8 @@ pub(crate) async fn alter_some(
         let takes_back = |config: &incremental_alter_configs::Config| {
             matches!(Operation::of(config.config_operation), Ok(Operation::Delete))
         };
-        if of.resource_type != TOPIC && of.configs.iter().all(takes_back) {
-            // Nothing is ever set on brokers: tools use this request to remove throttles.
+        if ![TOPIC, BROKER].contains(&of.resource_type) && of.configs.iter().all(takes_back) {
+            // Removing what was never set succeeds.
             let resource = (of.resource_type, &*of.resource_name);
             return check_permission(kafka, resource, access::Operation::AlterConfigs).map(|()| None);
         }
@@ -397,6 +432,9 @@ pub(crate) async fn alter_some(
                 .err()
                 .unwrap_or_default();
             *result = (error.code, error.message);
+        } else if of.resource_type == BROKER {
+            let changes = of.configs.iter().map(broker_change).collect();
+            *result = alter_broker(kafka, &of.resource_name, changes, request.validate_only).await;
         }
     }
     let results = request.resources.into_iter().zip(told);

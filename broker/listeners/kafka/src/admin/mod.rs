@@ -9,6 +9,7 @@ pub(super) mod cluster;
 pub(super) mod configs;
 pub(super) mod elections;
 pub(super) mod log_dirs;
+mod move_throttles;
 pub(super) mod partitions;
 pub(super) mod passwords;
 pub(super) mod quotas;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytestring::ByteString;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::cluster::NodeId;
-use caudal_broker_api::topics::{PartitionPlacement, Topic};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::topics::{MoveReason, PartitionPlacement, Pin, Topic};
 use caudal_kafka::messages::alter_partition_reassignments::{
     Partition, PartitionResult, Request, Response, TopicResult,
 };
@@ -16,7 +17,7 @@ use caudal_proto::v1;
 use super::each;
 use crate::{Kafka, codes};
 
-/// Begins to move partitions, or cancels their moves.
+/// Begins to move partitions, or retargets or cancels their moves.
 pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: Request) -> Response {
     if let Some(error_code) = super::denied(kafka) {
         return Response { error_code, ..Response::default() };
@@ -39,12 +40,22 @@ pub(crate) async fn alter(kafka: &Kafka, _: &RequestHeader, request: Request) ->
 
 async fn moved(context: &RequestContext, topic: &ByteString, partition: Partition) -> PartitionResult {
     let (name, number) = (topic.to_string(), partition.partition_index);
+    let known = context.any_topic(topic).ok();
+    let placement = usize::try_from(number).ok().and_then(|at| known.as_ref()?.partitions.get(at));
     let result = match partition.replicas {
-        Some(to) if is_there(context, topic, number, &to) => Ok(()),
+        Some(to) if placement.is_some_and(|it| is_there(it, &to)) => Ok(()),
         Some(to) => {
-            let request =
-                v1::MovePartitionRequest { topic: name, partition: number, to, ..Default::default() };
+            let request = v1::MovePartitionRequest {
+                topic: name,
+                partition: number,
+                to,
+                reassign: true,
+                ..Default::default()
+            };
             context.move_partition(request).await
+        }
+        None if placement.is_some_and(is_automatic) => {
+            Err(Refusal::NoMove { partition: format!("{name}:{number}") }.into())
         }
         None => {
             let request = v1::CancelMoveRequest { topic: name, partition: number };
@@ -60,16 +71,17 @@ async fn moved(context: &RequestContext, topic: &ByteString, partition: Partitio
 }
 
 /// Whether the replicas are on these brokers already, and no move is under way.
-fn is_there(context: &RequestContext, topic: &str, partition: i32, to: &[i32]) -> bool {
-    let topic = context.any_topic(topic).ok();
-    let placement = usize::try_from(partition).ok().and_then(|at| topic.as_ref()?.partitions.get(at));
-    let is_there = |it: &PartitionPlacement| {
-        it.moving.is_none() && it.replicas.iter().map(|(node, _)| node.0).eq(to.iter().copied())
-    };
-    placement.is_some_and(is_there)
+fn is_there(placement: &PartitionPlacement, to: &[i32]) -> bool {
+    placement.moving.is_none() && placement.replicas.iter().map(|(node, _)| node.0).eq(to.iter().copied())
 }
 
-/// The partitions that are being moved, all or only the named ones.
+/// Whether the controller began the move. Kafka's tool must not see it: while any reassignment is listed, the tool starts no
+/// other and leaves its throttles in place.
+fn is_automatic(placement: &PartitionPlacement) -> bool {
+    placement.reason != MoveReason::Manual && placement.pending_pin == Pin::Nothing
+}
+
+/// The partitions that operators are moving, all or only the named ones.
 pub(crate) async fn list(
     kafka: &Kafka,
     _: &RequestHeader,
@@ -83,7 +95,7 @@ pub(crate) async fn list(
     let told = |topic: &Arc<Topic>, wanted: Option<&[i32]>| {
         let is_wanted = |number: i32| wanted.is_none_or(|wanted| wanted.contains(&number));
         let moving = topic.placements().filter(|(id, placement)| {
-            (placement.moving.is_some() || !placement.cancelled.is_empty()) && is_wanted(id.partition)
+            placement.moving.is_some() && !is_automatic(placement) && is_wanted(id.partition)
         });
         let partitions: Vec<PartitionResult> =
             moving.map(|(id, placement)| reassignment(id.partition, placement)).collect();
@@ -121,6 +133,13 @@ fn reassignment(
 mod tests {
     use super::*;
     use caudal_broker_api::cluster::ReplicaId;
+
+    #[test]
+    fn a_reassignment_stays_visible_when_a_repair_changes_its_target() {
+        let repair = PartitionPlacement { reason: MoveReason::Repair, ..PartitionPlacement::new(Vec::new()) };
+        assert!(is_automatic(&repair));
+        assert!(!is_automatic(&PartitionPlacement { pending_pin: Pin::Replicas, ..repair }));
+    }
 
     #[test]
     fn a_move_is_told_by_who_comes_and_who_goes() {
