@@ -76,3 +76,24 @@ fn a_restarted_broker_waits_once_for_its_replicas() {
     await_output(broker, &["cluster", "drain", node], |_| true);
     await_status(broker, IN_SYNC, 503);
 }
+
+#[test]
+fn a_wiped_broker_is_in_sync_only_after_its_takeover() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
+    let [first, _, wiped] = &mut cluster.brokers[..] else { unreachable!() };
+    await_output(first, &["cluster", "health"], |_| true);
+    // One of these partitions is lost with the directory, so that the predecessor remains a member.
+    await_output(first, &["topic", "create", "t", "-p", "3", "-r", "1"], |_| true);
+    await_output(first, &["cluster", "balancer", "pause", "--yes"], |_| true);
+    wiped.kill().unwrap();
+    std::fs::remove_dir_all(wiped.data()).unwrap();
+    wiped.restart().unwrap();
+    await_status(wiped, "/readyz", 200);
+    let mut responses = polls().map(|()| get(window(wiped), IN_SYNC));
+    let (status, why) = responses.find(|(status, why)| *status == 200 || why.contains("__groups")).unwrap();
+    assert!(status == 503 && why.contains("taking over from node"), "{why}");
+
+    await_output(first, &["cluster", "balancer", "resume"], |_| true);
+    await_status(wiped, IN_SYNC, 200);
+}

@@ -16,7 +16,7 @@ from testbed import PATIENCE, in_folder, lifeline
 from tests.faults import clients, keyed
 from tests.faults.image import Image
 from tests.faults.mixed_load import Load, add_broker, expect, members, placements, probe, running, wait_for_probe
-from tests.faults.wipes import restart
+from tests.faults.wipes import restart, wipe_all
 
 TOPICS = (clients.TOPIC, keyed.TOPIC, "tasks", "__groups")
 
@@ -131,6 +131,19 @@ def new_address(binary, checker):
         load.finish(checker)
 
 
+def long_absence(binary, checker):
+    """A broker returns to a secured cluster in which all the others have been replaced."""
+    with running(binary, 3, secured=True) as cluster, Load(cluster) as load:
+        load.start()
+        wait_for_probe(cluster, add_broker(cluster))
+        (absent := cluster.brokers.pop()).stop()
+        wipe_all(cluster, [None])
+        cluster.brokers.append(absent)
+        absent.start()
+        wait_for_probe(cluster, absent)
+        load.finish(checker)
+
+
 def run_scenarios(*scenarios):
     """Runs those that the command line names, or all."""
     known = {scenario.__name__: scenario for scenario in scenarios}
@@ -141,4 +154,4 @@ def run_scenarios(*scenarios):
 
 
 if __name__ == "__main__":
-    lifeline.main(lambda: run_scenarios(forgotten_mount, new_address, dead_broker, fourth_broker, full_disk))
+    lifeline.main(lambda: run_scenarios(forgotten_mount, new_address, long_absence, dead_broker, fourth_broker, full_disk))

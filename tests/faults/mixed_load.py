@@ -2,12 +2,14 @@
 transaction. Everything that was acknowledged must be there at the end."""
 
 import contextlib
+import os
 import tempfile
 import urllib.error
 import urllib.request
 from pathlib import Path
+from unittest import mock
 
-from testbed import PATIENCE, Broken, Broker, free_ports, in_folder
+from testbed import PATIENCE, Broken, Broker, Remote, free_ports, in_folder
 from tests.faults import clients, kafka_clients, keyed
 from tests.faults.drivers import Driver
 from tests.faults.group import Group, Sheet
@@ -22,11 +24,17 @@ def expect(what, found, expected):
 
 
 @contextlib.contextmanager
-def running(binary, count, *settings):
-    with tempfile.TemporaryDirectory(prefix="caudal-healing-") as directory:
-        with contextlib.closing(in_folder(binary, directory, count, settings, ["kafka"])) as cluster:
+def running(binary, count, secured=False):
+    with tempfile.TemporaryDirectory(prefix="caudal-healing-") as directory, mock.patch.dict(os.environ):
+        if secured:
+            key = Path(directory, "cluster.key")
+            Remote(binary, "127.0.0.1:0").must("security", "init", "--cluster-key", str(key))
+            os.environ["CAUDAL_CLUSTER_KEY"] = key.read_text()
+        with contextlib.closing(in_folder(binary, directory, count, listeners=["kafka"])) as cluster:
             cluster.start()
             cluster.wait_until_well()
+            if secured:
+                expect("security", {broker["security"] for broker in cluster.json("security", "status")["brokers"]}, {"required"})
             yield cluster
 
 
@@ -87,7 +95,10 @@ class Load(contextlib.ExitStack):
         self.callback(self.producer.kill)
         self.group = Group(cluster, Sheet(self.directory / "sheet"), 1, PARTITIONS)
         self.callback(self.group.close)
-        clients.wait_for_acks(cluster, [self.producer], 20)
+        # Its successor resumes from the committed offsets while the faults happen.
+        self.group.sheet.wait_for_a_record_of(self.group.members[0])
+        self.group.members.pop().kill()
+        self.group.fill()
         cluster.wait_until("the compacted topic is cleaned", lambda: any(keyed.files(broker, "*.clean") for broker in cluster.brokers))
 
     def take_task(self, task):

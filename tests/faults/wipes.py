@@ -6,16 +6,14 @@ From the second round on, some brokers are wiped again or killed during their ta
 except in a secured cluster. Needs what kafka_clients.py needs.
 """
 
-import os
 import random
 import shutil
 import sys
-import tempfile
 import time
 
-from testbed import Remote, lifeline
+from testbed import lifeline
 from tests.faults import seeded
-from tests.faults.mixed_load import Load, expect, members, running, wait_for_probe
+from tests.faults.mixed_load import Load, members, running, wait_for_probe
 
 
 def wipe(broker):
@@ -43,23 +41,16 @@ def wipe_all(cluster, interruptions):
 def main():
     binary, checker, count, _ = seeded.arguments(1)
     secured = sys.argv[5:] == ["secured"]
-    with tempfile.TemporaryDirectory(prefix="caudal-wipes-") as home:
-        # Brokers and clients find the key in their working directory.
-        os.chdir(home)
-        if secured:
-            Remote(binary, "127.0.0.1:0").must("security", "init")
-        with running(binary, 3) as cluster, Load(cluster) as load:
-            load.start()
-            if secured:
-                expect("security", {broker["security"] for broker in cluster.json("security", "status")["brokers"]}, {"required"})
-            else:
-                load.open_transaction()
-            for number in range(count):
-                wipe_all(cluster, [None, wipe, restart] if number else [None])
-            cluster.wait_until("the predecessors have retired", lambda: members(cluster) == sorted(broker.node for broker in cluster.brokers))
-            # As the runbook of 0.3.0 has it.
-            cluster.must("cluster", "remove", "1", "--yes")
-            load.finish(checker)
+    with running(binary, 3, secured) as cluster, Load(cluster) as load:
+        load.start()
+        if not secured:
+            load.open_transaction()
+        for number in range(count):
+            wipe_all(cluster, [None, wipe, restart] if number else [None])
+        cluster.wait_until("the predecessors have retired", lambda: members(cluster) == sorted(broker.node for broker in cluster.brokers))
+        # Scripts that were written for 0.3.0 do this.
+        cluster.must("cluster", "remove", "1", "--yes")
+        load.finish(checker)
 
 
 if __name__ == "__main__":

@@ -119,8 +119,8 @@ impl Transport {
         self.set_membership(Membership { cluster: known.cluster, node: known.node, nodes, next_node, level });
     }
 
-    /// Adds a broker that this one does not know yet, but the cluster does.
-    fn introduce(&self, node: NodeId, contact: Contact) {
+    /// Adds a broker that this one does not know yet, but the cluster does. Known and removed brokers are ignored.
+    pub fn introduce(&self, node: NodeId, contact: Contact) {
         let address = contact.address.clone();
         if let Some((before, after)) = self.directory.introduce(node, contact) {
             tracing::info!(%node, address, "discovered a new broker in the cluster");

@@ -9,7 +9,7 @@ use super::SeedAnswer;
 use super::asking::ask_all;
 use crate::ids::NodeId;
 use crate::limits::MOVED_LOOKED_FOR_MS;
-use crate::runtime::peers::{Directory, Transport};
+use crate::runtime::peers::{Contact, Directory, Transport};
 
 /// As long as members cannot be reached at the addresses in the catalog, asks the seeds whether they are these members. Only
 /// addresses from the configuration are tried.
@@ -21,6 +21,8 @@ pub(in crate::server) async fn find_moved(transport: &Transport, seeds: &[String
         }
         let directory = transport.directory();
         for (seed, node) in members_at(directory, &unexplained(transport, seeds)).await {
+            // All members that this broker knows may have been replaced while it was away.
+            transport.introduce(node, Contact { uuid: None, address: seed.clone() });
             // It may have been reached, or have reported its new address, in the meantime.
             if transport.unreached().get(&node).is_some_and(|known| known.address != seed) {
                 tracing::info!(%node, address = seed, "found the broker at the address of a seed");
@@ -45,8 +47,8 @@ async fn members_at(directory: &Arc<Directory>, seeds: &[String]) -> Vec<(String
     let known = directory.membership();
     let member = |heard: SeedAnswer| match heard {
         SeedAnswer::Said(me) if known.cluster.is_some_and(|mine| me.cluster_id == mine.as_bytes()[..]) => {
-            let contact = known.nodes.get(&NodeId(me.node_id))?;
-            let same = contact.uuid.is_none_or(|uuid| me.node_uuid == uuid.as_bytes()[..]);
+            let uuid = known.nodes.get(&NodeId(me.node_id)).and_then(|contact| contact.uuid);
+            let same = uuid.is_none_or(|uuid| me.node_uuid == uuid.as_bytes()[..]);
             same.then_some(NodeId(me.node_id))
         }
         SeedAnswer::Said(_) | SeedAnswer::Silence(_) => None,
