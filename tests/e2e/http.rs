@@ -37,7 +37,8 @@ fn raw(address: &str, sent: &[u8]) -> String {
 
 /// Status and body of a GET.
 pub(crate) fn get(address: &str, path: &str) -> (u16, String) {
-    let answer = raw(address, format!("GET {path} HTTP/1.1\r\nHost: h\r\n\r\n").as_bytes());
+    let answer =
+        raw(address, format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").as_bytes());
     (status(&answer), answer.split_once("\r\n\r\n").map_or(String::new(), |(_, body)| body.to_owned()))
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The official clients of Google Cloud Pub/Sub on one broker, on three that are killed, and on a secured one.
 # usage: run.sh [python] [go] [java] [node]    (default: all)
+# With CAUDAL_LONG, python also runs Celery and Relé, and checks the cost of a listing, which needs ss.
 # CAUDAL_ROUNDS (1): how often each broker is killed. CAUDAL_BIN: see examples/brokers.sh.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -17,6 +18,10 @@ for client in "$@"; do
     python)
         packages+=(google-cloud-pubsub==2.44.1 google-api-core==2.46.2 google-auth==2.63.7 grpcio==1.86.1)
         tests+=("$here/features")
+        if [ -n "${CAUDAL_LONG:-}" ]; then
+            packages+=(celery==5.7.0 kombu==5.7.0 google-cloud-monitoring==2.32.0 rele==1.17.2)
+            tests+=("$here/test_frameworks.py" "$here/test_cost.py")
+        fi
         ;;
     go) (cd "$here/go" && go build -o "$scratch/go-driver" .) ;;
     java)

@@ -4,9 +4,11 @@ mod access;
 mod admin;
 mod bad_input;
 mod cluster;
+mod cost;
 mod delivery;
 mod greedy;
 mod other_protocols;
+mod rest;
 mod schema;
 mod streaming;
 
