@@ -220,3 +220,15 @@ async fn a_fetch_says_up_to_where_tombstones_may_be_gone() {
     }
     panic!("the tombstone is never removed");
 }
+
+#[tokio::test]
+async fn a_batch_takes_consumers_to_the_end_of_an_import_whose_last_offsets_have_no_records() {
+    let setup = Setup::start(1, &[]).await;
+    setup.import.advance(0, 0, 9).await.unwrap();
+    let uri = setup.cluster.brokers[0].uri();
+    let mut service = v1::fetch_service_client::FetchServiceClient::connect(uri).await.unwrap();
+    let items = vec![v1::FetchItem { topic: Some(named("t")), partition: Some(0), ..Default::default() }];
+    let request = v1::FetchRequest { items, format: FetchFormat::Batches.into(), ..Default::default() };
+    let result = service.fetch(request).await.unwrap().into_inner().results.remove(0);
+    assert_eq!(batch::Header::parse(&result.batches.concat()).unwrap().last_offset(), 8);
+}

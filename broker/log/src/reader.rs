@@ -30,7 +30,7 @@ use super::scan::ScanError;
 use super::segment::Sealed;
 use super::shared::{Segments, Shared, View};
 use super::{FrameHeader, OffsetRange};
-use crate::limits::READ_OMITTED_BYTES_MAX;
+use crate::limits::{READ_OMITTED_BYTES_MAX, UNINDEXED_GAP_OFFSETS};
 
 /// A handle for readers. It stays valid when segments are added or removed, and is cheap to clone.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ pub struct ReadBatches {
     pub next_offset: Offset,
     /// The total size of the batches.
     pub bytes: usize,
-    /// Whether it passed markers, aborted batches or what compaction removed, as opposed to offsets that a leader skipped.
+    /// Whether it passed markers, aborted batches or what compaction or an import left out, as opposed to offsets that a recovery skipped.
     pub has_omitted: bool,
     /// The size of the batches that a read of committed records has checked and left out.
     pub omitted_bytes: usize,
@@ -397,6 +397,8 @@ impl Reader {
                     // The segment has nothing more below `until`.
                     let next = view.next_offset.min(until);
                     let Some(range) = damaged(out.next_offset, next) else {
+                        // An import skips what its source had aborted or cleaned. A recovery skips far more.
+                        out.has_omitted |= (1..UNINDEXED_GAP_OFFSETS).contains(&(next.0 - out.next_offset.0));
                         out.next_offset = out.next_offset.max(next);
                         return Ok(true);
                     };
