@@ -94,7 +94,7 @@ impl Balancing {
         }
         if self.is_balanced {
             self.unsolved.iter().for_each(|cause| pass.wait(*cause, None, None));
-        } else if pass.status.moves.is_empty() {
+        } else if pass.status.is_idle() && (self.planning.is_some() || now_ms < self.due_ms || !has_reports) {
             pass.wait(Cause::Settling, None, Some(self.due_ms.saturating_sub(now_ms)));
         }
     }
@@ -133,7 +133,11 @@ impl Balancing {
                 (has_others, self.is_balanced) = (true, false);
                 continue;
             }
-            self.cooldowns.insert(id, now_ms + COOLDOWN_MS);
+            // A pin keeps the partition in place instead, and `unpin` must not take an hour to have an effect.
+            match placement.pending_pin {
+                Pin::Replicas => self.cooldowns.remove(&id),
+                _ => self.cooldowns.insert(id, now_ms + COOLDOWN_MS),
+            };
         }
         has_others
     }
