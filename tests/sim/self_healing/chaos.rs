@@ -25,8 +25,12 @@ fn any_sequence_of_faults_and_requests_converges() {
     let seeds = for_each_seed((8, 100), |seed| {
         let mut cluster = disturbed(seed);
         slowest = slowest.max(cluster.converge(DEAD_AFTER + 120));
-        cluster.settle();
-        if seed % 97 == 96 {
+        // Idle time would be most of the cost, so only some seeds wait for the end of balancing.
+        let stays_idle = seed % 251 == 99;
+        if stays_idle || cluster.rng.once_in(4) {
+            cluster.settle();
+        }
+        if stays_idle {
             cluster.expect_no_moves(TWO_HOURS);
         }
         lost += cluster.catalog.next_node().0 as usize - 1 - cluster.running.len();
@@ -37,7 +41,7 @@ fn any_sequence_of_faults_and_requests_converges() {
         "{seeds} seeds: {lost} nodes lost, {retargets} moves retargeted, {records} records; healed within {slowest} s"
     );
     // A run whose faults had no effect proves nothing.
-    assert!(lost >= seeds / 2 && retargets >= seeds / 2 && records >= seeds * 4);
+    assert!(seeds < 8 || (lost >= seeds && retargets >= seeds / 2 && records >= seeds * 10));
 }
 
 /// The cluster of a seed at the end of its faults.

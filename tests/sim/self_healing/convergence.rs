@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use caudal_broker::ids::{NodeId, PartitionId, TopicId};
-use caudal_broker::state::{BalancerMode, Member, PartitionPlacement};
+use caudal_broker::state::{BalancerMode, Member, MoveReason, PartitionPlacement};
 
 use super::cluster::Cluster;
 use super::host::Power;
@@ -87,10 +87,13 @@ impl Cluster {
         member.removing || (!self.is_up(member.id) && self.observed.replaced.contains(&member.id))
     }
 
-    /// Whether a member's replicas must move elsewhere. The excuses are the mode, a pause and a mass outage.
-    fn must_vacate(&self, member: &Member) -> bool {
+    /// Whether a member's replica must move elsewhere. The excuses are the mode, a pause and a mass outage.
+    fn must_vacate(&self, member: &Member, placement: &PartitionPlacement) -> bool {
         let settings = self.catalog.balancer();
-        let is_repaired = || settings.mode >= BalancerMode::Repair && !self.is_mass_outage();
+        // The controller must correct its own choice in any mode.
+        let was_chosen =
+            placement.reason != MoveReason::Manual && placement.replicas.iter().all(|it| it.0 != member.id);
+        let is_repaired = || (was_chosen || settings.mode >= BalancerMode::Repair) && !self.is_mass_outage();
         member.removing
             || (!settings.paused && !self.is_up(member.id) && (self.is_leaving(member) || is_repaired()))
     }
@@ -98,7 +101,7 @@ impl Cluster {
     fn is_mass_outage(&self) -> bool {
         let members = || self.catalog.members().filter(|member| !self.is_leaving(member));
         let down = members().filter(|it| !self.is_up(it.id) && self.holds_replicas(it.id)).count();
-        down > (members().count() / 5).max(1)
+        down > ((down + members().filter(|it| self.is_up(it.id)).count()) / 5).max(1)
     }
 
     fn check_placement(&self, id: PartitionId, placement: &PartitionPlacement) -> Result<(), String> {
@@ -108,7 +111,7 @@ impl Cluster {
         let spare = self.catalog.members().filter(is_eligible).filter(|it| !wanted.contains(&it.id)).count();
         for node in &wanted {
             let member = self.catalog.member(*node).ok_or("has a replica on a former member")?;
-            if spare > 0 && self.must_vacate(member) {
+            if spare > 0 && self.must_vacate(member, placement) {
                 return Err(format!("still has a replica on node {node}"));
             }
         }
