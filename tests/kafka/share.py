@@ -24,9 +24,11 @@ def steps(_directory):
         Step(f"{consume} 3", [r"^Delivery:1\s+one$"]),
         Step(f"{groups} --delete-offsets --topic jobs", [r"jobs\s+Successful"]),
         Step(f"{groups} --delete", ["was successful"]),
-        # For franz-go, which share.sh runs next.
+        # For franz-go and librdkafka, which share.sh runs next.
         Step("kafka-topics --create --topic franz", ["Created topic"]),
         Step("kafka-share-groups --group franz --reset-offsets --topic franz --to-earliest --execute", [r"^franz\s+franz\s+0\s+0\s"]),
+        Step("kafka-topics --create --topic rd", ["Created topic"]),
+        Step("kafka-configs --group rd --alter --add-config share.auto.offset.reset=earliest", ["Completed"]),
     ]
 
 

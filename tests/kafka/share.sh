@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Share groups. Kafka's tools and franz-go run against Apache Kafka and against Caudal. Then Java and franz-go consume a queue on three
+# Share groups. Kafka's tools, franz-go and librdkafka run against Apache Kafka and Caudal. Then the clients consume a queue on three
 # brokers while its coordinator or its partition's leader is killed. Needs a JDK, Maven and Go. CAUDAL_BIN: see ../../examples/brokers.sh.
 set -Eeuo pipefail
 # shellcheck source=tests/kafka/both.sh
@@ -7,11 +7,14 @@ source "$(dirname "${BASH_SOURCE[0]}")/both.sh"
 
 fetch_kafka
 (cd "$here/go" && go build -o "$scratch/go-share" ./share)
+python3 -m venv "$scratch/venv"
+"$scratch/venv/bin/pip" install --quiet --disable-pip-version-check confluent-kafka==2.16.2
+librdkafka() { "$scratch/venv/bin/python" -m tests.kafka.share_consumer "$@"; }
 
 compare() {
     echo "--- Apache Kafka, Caudal"
     python3 -m tests.kafka.share "$@"
-    for server in "$@"; do "$scratch/go-share" "$server" franz; done
+    for server in "$@"; do "$scratch/go-share" "$server" franz; librdkafka "$server" rd; done
 }
 with_both 1 compare
 
@@ -37,4 +40,5 @@ with_kill() {
 for role in coordinator leader; do
     with_kill "$role" java -XX:TieredStopAtLevel=1 "$root/examples/kafka/Shared.java"
     with_kill "$role" "$scratch/go-share"
+    with_kill "$role" librdkafka
 done
