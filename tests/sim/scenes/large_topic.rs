@@ -91,7 +91,10 @@ fn many_lost_replicas_are_replaced_together_up_to_a_limit() {
     // Leaders tell their status twice for the two parts, and each move takes some seconds.
     for _ in 0..5 * STATUS_TICKS {
         world.pulse();
-        most = most.max(catalog(&world.hosts).map_or(0, |catalog| catalog.moving().count()));
+        // A move frees its slot once the new replica votes.
+        let Some(catalog) = catalog(&world.hosts) else { continue };
+        let votes = |id| Some(world.hosts[2].broker.as_ref()?.voters(id)?.has(world.probe(2, id)?.replica.0));
+        most = most.max(catalog.moving().filter(|id| votes(*id) != Some(true)).count());
     }
     assert!((SLOTS / 2..=SLOTS).contains(&(most as u64)), "{most} at a time");
     assert_eq!(catalog(&world.hosts).expect("a catalog").moving().count(), 0);

@@ -29,10 +29,6 @@ pub(super) struct Observed {
     pub(super) copies: usize,
     /// Whether a broker has written to its disk since the voters were last observed.
     pub(super) has_writes: bool,
-    /// The commit index of the control partition at which the newest catalog was taken.
-    commit: Index,
-    /// The catalog of each host when it was last observed.
-    catalogs: Vec<Arc<Catalog>>,
 }
 
 pub(super) fn describe(placement: &PartitionPlacement) -> String {
@@ -68,25 +64,14 @@ fn members(catalog: &Catalog) -> String {
 }
 
 impl Cluster {
-    /// Checks the catalog of a host, if it is the newest. The controller applies each command first.
+    /// Checks the catalog of a host, if it is the newest.
     pub(super) fn observe_catalog(&mut self, at: usize) {
         let Some(broker) = &self.hosts[at].broker else { return };
-        let Some(catalog) = &broker.catalog else { return };
-        if self.observed.catalogs.len() <= at {
-            self.observed.catalogs.resize(at + 1, Arc::default());
-        }
-        if Arc::ptr_eq(catalog, &self.observed.catalogs[at]) {
-            return;
-        }
-        let catalog = Arc::clone(catalog);
-        self.observed.catalogs[at] = Arc::clone(&catalog);
-        let Some(probe) = broker
-            .probe(PartitionId::CONTROL)
-            .filter(|it| it.commit > self.observed.commit || (it.ready && it.commit == self.observed.commit))
+        let Some(catalog) =
+            broker.catalog.as_ref().filter(|it| it.revision() > self.catalog.revision()).cloned()
         else {
             return;
         };
-        self.observed.commit = probe.commit;
         let before = std::mem::replace(&mut self.catalog, Arc::clone(&catalog));
         for (id, placement) in catalog.topics().flat_map(|topic| topic.placements()) {
             let previous = before.placement_of(id);
