@@ -98,7 +98,7 @@ class Librdkafka(Commands):
         if group != self.outsider_group:
             self.outsider, self.outsider_group = self.consumer(group, "read_committed"), group
         sending = self.thread.submit(self.send_offsets, {(topic, 0): int(offset)}, self.outsider, group)
-        # librdkafka 2.16 hangs beyond its timeout if the group's coordinator has left the metadata. Only a restart helps.
+        # librdkafka 2.16 hangs beyond its timeout if the group's coordinator is unavailable for long. Only a restart helps.
         if not wait([sending], HANG).done:
             print("error send_offsets_to_transaction hangs", flush=True)
             os.execv(sys.executable, sys.orig_argv)

@@ -6,6 +6,7 @@ Each of three brokers is killed once. Needs confluent-kafka.
 """
 
 import os
+import signal
 import sys
 import tempfile
 import threading
@@ -17,7 +18,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from testbed import PATIENCE, Broken, in_folder, lifeline, wait_until
 
-PRODUCERS = 12
+PRODUCERS = 30
 
 
 def retried(call, *arguments):
@@ -75,8 +76,13 @@ def kill(cluster, broker):
     config = {"bootstrap.servers": cluster.addresses("kafka"), "log_level": 0}
     workers = [Worker(config, f"{broker.node}-{number}") for number in range(PRODUCERS)]
     wait_for_commits(workers)
+    # The election takes longer than the client's retries of FindCoordinator.
+    voter = next(other.process for other in cluster.brokers if other is not broker)
+    voter.send_signal(signal.SIGSTOP)
     broker.kill()
     killed = time.monotonic()
+    time.sleep(1.5)
+    voter.send_signal(signal.SIGCONT)
     wait_for_commits(workers)
     print(f"broker {broker.node}: all {PRODUCERS} producers had committed again after {time.monotonic() - killed:.1f} s", flush=True)
     for worker in workers:

@@ -80,5 +80,11 @@ pub(super) const MOVE_BATCH_BYTES_MAX: usize = 64 * 1024;
 /// Connections that one shard takes from others, so that the many producers of a busy partition do not all share its thread.
 pub(super) const MOVED_CONNECTIONS_MAX: usize = 4;
 
-/// How long `Metadata` lists a broker that is down. librdkafka caches a group's coordinator for 15 s, and must find the new one first.
+/// How long `Metadata` lists a broker that is down. librdkafka must find a group's new coordinator first.
 pub(crate) const DOWN_BROKER_LISTED_MS: u64 = 25_000;
+
+/// How long librdkafka's `FindCoordinator` waits for an election. Later responses on its connection wait too.
+pub(crate) const COORDINATOR_WAIT_MS: u64 = 3000;
+
+/// How often it checks meanwhile.
+pub(crate) const COORDINATOR_POLL_MS: u64 = 25;

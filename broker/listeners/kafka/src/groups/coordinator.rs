@@ -1,9 +1,13 @@
 //! `FindCoordinator`: which broker coordinates a group or a transactional id.
 
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
 use bytestring::ByteString;
 use caudal_kafka::messages::find_coordinator::{Coordinator, Request, Response};
 use caudal_kafka::{ErrorCode, RequestHeader};
 
+use crate::limits::{COORDINATOR_POLL_MS, COORDINATOR_WAIT_MS};
 use crate::{Kafka, codes};
 
 /// The key type of groups.
@@ -19,7 +23,16 @@ pub(crate) async fn find(kafka: &Kafka, header: &RequestHeader, request: Request
         let coordinators = request.coordinator_keys.into_iter().map(|key| one(kafka, key, key_type));
         return Response { coordinators: coordinators.collect(), ..Response::default() };
     }
-    let found = one(kafka, request.key, key_type);
+    let mut found = one(kafka, request.key, key_type);
+    // In `send_offsets_to_transaction`, librdkafka 2.16 tries three times within half a second, and then hangs.
+    let waits = key_type == GROUP && kafka.is_librdkafka.load(Relaxed);
+    for _ in 0..COORDINATOR_WAIT_MS / COORDINATOR_POLL_MS {
+        if !waits || found.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE || kafka.context.is_isolated() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(COORDINATOR_POLL_MS)).await;
+        found = one(kafka, found.key, key_type);
+    }
     Response {
         error_code: found.error_code,
         error_message: found.error_message,
