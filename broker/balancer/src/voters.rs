@@ -12,16 +12,18 @@ pub fn control_voters(
     count: usize,
     down_ms: impl Fn(NodeId) -> Option<u64>,
 ) -> Vec<ReplicaId> {
+    let is_leaving = |it: &Member| it.removing || (it.replaced_by.is_some() && down_ms(it.id).is_some());
     let rank = |member: &Member| match (current.contains(&member.control.0), down_ms(member.id)) {
-        _ if member.removing => None,
-        (_, Some(_)) if member.replaced_by.is_some() => None,
+        (false, _) if is_leaving(member) => None,
+        (true, down) if is_leaving(member) => Some(if down.is_none() { 3 } else { 4 }),
         (true, down) if down.is_none_or(|ms| ms < STABLE_MS) => Some(0),
         (false, None) => Some(1),
         (true, _) => Some(2),
-        (false, Some(_)) => Some(3),
+        // Learners are promoted together, so one that is down would hold up the others.
+        (false, Some(_)) => Some(5),
     };
     let mut chosen: Vec<&Member> = Vec::new();
-    for _ in 0..count {
+    for _ in 0..count.min(catalog.members().filter(|it| !is_leaving(it)).count()) {
         let shared =
             |member: &Member| chosen.iter().filter(|it| it.rack.is_some() && it.rack == member.rack).count();
         let others = catalog.members().filter(|member| chosen.iter().all(|it| it.id != member.id));

@@ -180,6 +180,16 @@ impl Cluster {
         for (node, broker) in self.running.keys().filter_map(|node| Some((*node, self.broker(*node)?))) {
             let (Some(probe), Some(voters)) = (broker.probe(id), broker.voters(id)) else { continue };
             all.extend([homes(&voters.voters), homes(&voters.voters_outgoing)]);
+            if id == PartitionId::CONTROL && probe.leads && probe.commit < probe.last {
+                // The controller may have proposed to promote any learner.
+                all.extend(
+                    voters
+                        .learners
+                        .iter()
+                        .map(|it| homes(&[*it]))
+                        .filter(|it| it.iter().all(|node| self.running.contains_key(node))),
+                );
+            }
             let placement = broker.catalog.as_ref().and_then(|catalog| catalog.placement_of(id));
             if let Some(placement) = placement.filter(|_| probe.leads && id != PartitionId::CONTROL) {
                 // A leader that is not among the targets votes alongside them, until it has handed over.

@@ -387,7 +387,9 @@ impl LeaderView<'_> {
         // could be committed.
         let caught_up = |follower: &Follower| {
             let in_step = follower.active && follower.matched >= commit && follower.matched > Index(0);
+            // Raft counts a follower as active for a while after its broker has died. As a voter it could cost the quorum.
             in_step
+                && !self.shard.down.contains(&self.node_of(follower.replica))
                 && follower.matched.0 + CAUGHT_UP_ENTRIES >= last.0
                 && self.live.is_complete(follower.replica)
         };
