@@ -1,6 +1,6 @@
 //! Scenes in which brokers die, lose their volumes or are removed.
 
-use caudal_broker::ids::PartitionId;
+use caudal_broker::ids::{NodeId, PartitionId};
 use caudal_broker::log::Voters;
 use caudal_broker::state::BalancerMode;
 
@@ -157,4 +157,37 @@ fn removals_can_overlap_and_be_cancelled_but_not_leave_too_few_brokers() {
     cluster.request(&cancel_removal(2));
     cluster.converge(60);
     assert_eq!(cluster.member_ids(), [1, 2, 4, 5]);
+}
+
+#[test]
+fn a_dead_learner_does_not_keep_a_live_one_from_replacing_a_dead_control_voter() {
+    let mut cluster = three_and(2);
+    cluster.kill(2);
+    cluster.kill(4);
+    cluster.run(3);
+    cluster.request(&remove(2));
+    cluster.request(&remove(3));
+    cluster.converge(120);
+    assert_eq!(cluster.member_ids(), [1, 2, 4, 5]);
+}
+
+#[test]
+fn a_learner_that_has_just_died_is_not_promoted() {
+    let moving = || {
+        let mut cluster = three_and(1);
+        cluster.load.interval = 0;
+        cluster.request(&move_to(0, &[1, 3, 4]));
+        cluster
+    };
+    let is_promoted = |it: &Cluster| {
+        let (id, target) = (partition(0), it.placement(partition(0)).wanted()[2].1);
+        it.broker(NodeId(1)).and_then(|broker| broker.voters(id)).is_some_and(|voters| voters.has(target.0))
+    };
+    // An identical run shows when the promotion is due.
+    let (mut undisturbed, mut cluster) = (moving(), moving());
+    undisturbed.until("the learner is promoted", 10, is_promoted);
+    cluster.until("the promotion is due", 10, |it| it.ticks + 3 >= undisturbed.ticks);
+    cluster.kill(3);
+    cluster.run(5);
+    cluster.require(!is_promoted(&cluster), "the dead learner votes");
 }
