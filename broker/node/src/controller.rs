@@ -154,7 +154,10 @@ impl Cluster for Node {
 
     fn votes_in_control(&self, node: NodeId) -> bool {
         let Some(partition) = self.partitions.get(&PartitionId::CONTROL) else { return true };
-        let Some(replica) = partition.replica().filter(|_| partition.are_voters_settled()) else {
+        // A dead voter must not block removals. The majority that commits `Forget` without it has stored the current voters, and
+        // has longer logs from then on, so no election depends on the voters that the dead one has stored.
+        let is_down = |node| self.shard.down.contains(&node);
+        let Some(replica) = partition.replica().filter(|_| partition.are_voters_settled(is_down)) else {
             return true;
         };
         let voters = replica.voters();

@@ -160,6 +160,17 @@ fn removals_can_overlap_and_be_cancelled_but_not_leave_too_few_brokers() {
 }
 
 #[test]
+fn a_dead_control_voter_does_not_block_the_removal_of_another_broker() {
+    let mut cluster = three_and(0);
+    cluster.kill(2);
+    cluster.grow(1);
+    cluster.run(3);
+    cluster.request(&remove(4));
+    cluster.converge(120);
+    assert_eq!(cluster.member_ids(), [1, 2, 3]);
+}
+
+#[test]
 fn a_dead_learner_does_not_keep_a_live_one_from_replacing_a_dead_control_voter() {
     let mut cluster = three_and(2);
     cluster.kill(2);

@@ -137,8 +137,9 @@ impl Partition {
     }
 
     /// Whether the last change of the voters is durable on all of them.
-    pub(crate) fn are_voters_settled(&self) -> bool {
-        self.live().is_some_and(|live| live.voter_changes.are_settled(&live.replica))
+    pub(crate) fn are_voters_settled(&self, is_absent: impl Fn(NodeId) -> bool) -> bool {
+        let is_absent = |replica| self.placement.nodes.get(&replica).is_some_and(|node| is_absent(*node));
+        self.live().is_some_and(|live| live.voter_changes.are_settled_without(&live.replica, is_absent))
     }
 
     /// The last applied change of the voters.

@@ -69,12 +69,21 @@ impl VoterChanges {
     /// Whether no change is in progress, and every voter has stored the last one. Until then an election may need the previous
     /// voters.
     pub(super) fn are_settled(&self, replica: &Replica) -> bool {
+        self.are_settled_without(replica, |_| false)
+    }
+
+    pub(super) fn are_settled_without(
+        &self,
+        replica: &Replica,
+        is_absent: impl Fn(ReplicaId) -> bool,
+    ) -> bool {
         let here = replica.id();
         let kept = |id: &u64| match ReplicaId(*id) {
             id if id == here => self.kept,
             id => self.kept_by(id),
         };
-        let all = replica.voters().voters.iter().all(|id| kept(id) >= self.applied);
+        let all =
+            replica.voters().voters.iter().all(|id| kept(id) >= self.applied || is_absent(ReplicaId(*id)));
         all && !replica.is_changing()
     }
 }
