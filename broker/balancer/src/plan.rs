@@ -87,7 +87,8 @@ enum Stage {
     Done,
 }
 
-type Key = (Reverse<u64>, usize);
+/// A partition's weight, a number that mixes the topics among equals, and its position.
+type Key = (Reverse<u64>, u32, usize);
 
 /// Computes a plan in slices.
 pub struct Planner {
@@ -122,7 +123,9 @@ impl Planner {
     /// Adds a partition, before the first call of [`Planner::advance`].
     pub fn add(&mut self, partition: &Partition) {
         if let Some(entry) = self.sites.add(self.added, partition) {
-            self.order.insert((Reverse(partition.bytes), self.entries.len()));
+            // Multiples of the golden ratio are spread evenly, so a new broker gets its share of every topic.
+            let mixed = (self.added as u32).wrapping_mul(0x9e37_79b9);
+            self.order.insert((Reverse(entry.weight), mixed, self.entries.len()));
             self.entries.push(entry);
         }
         self.added += 1;
@@ -138,7 +141,7 @@ impl Planner {
                     return false;
                 }
                 budget -= 1;
-                let entry = &mut entries[key.1];
+                let entry = &mut entries[key.2];
                 match self.stage {
                     Stage::Apply(rule) => {
                         if let Some(step) = sites.best_step(entry, rule) {

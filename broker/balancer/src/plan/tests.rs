@@ -69,6 +69,16 @@ fn a_fourth_broker_gets_its_share_and_nothing_else_is_copied() {
 }
 
 #[test]
+fn a_new_broker_gets_a_share_of_every_topic() {
+    let after = rebalanced(&brokers(&[""; 4]), &placed(3, [0; 96]));
+    for topic in after.chunks(24) {
+        let held = topic.iter().filter(|it| it.replicas.contains(&4)).count();
+        let led = topic.iter().filter(|it| it.replicas[0] == 4).count();
+        assert!((14..=22).contains(&held) && (2..=10).contains(&led), "{held} replicas and {led} leaders");
+    }
+}
+
+#[test]
 fn sizes_count_and_not_the_number_of_replicas() {
     let single = |bytes| Partition { replicas: vec![1], bytes, ..Partition::default() };
     let planned = plan(&brokers(&[""; 2]), &[10, 30, 10, 10].map(|size| single(size * MIB)));
