@@ -122,16 +122,7 @@ impl Node {
         }
         nodes.insert(identity.control, identity.node);
         let born = if founded { voters.clone() } else { Vec::new() };
-        ReplicaPlacement {
-            here: identity.control,
-            nodes,
-            voters,
-            learners,
-            born,
-            successor: None,
-            move_rate: None,
-            epoch: 0,
-        }
+        ReplicaPlacement { here: identity.control, nodes, voters, learners, born, successor: None, epoch: 0 }
     }
 
     /// The voters that the control partition should have, with its preferred leader first.

@@ -304,7 +304,6 @@ fn placement_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaP
             .filter(|born| !placement.moved && born.contains(&here))
             .unwrap_or_default(),
         successor: placement.successor.filter(|successor| successor.replica == here),
-        move_rate: placement.move_rate,
         epoch: placement.epoch,
     })
 }

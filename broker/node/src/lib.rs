@@ -269,11 +269,6 @@ impl Node {
         self.partitions.contains_key(&partition)
     }
 
-    /// The rate limit of a partition's current move, in bytes per second.
-    pub fn move_rate(&self, partition: PartitionId) -> Option<u64> {
-        self.partitions.get(&partition)?.placement().move_rate
-    }
-
     /// Whether partitions wait for the next pass.
     pub fn has_more(&self) -> bool {
         !self.shard.dirty.is_empty()

@@ -19,8 +19,6 @@ pub struct ReplicaPlacement {
     pub born: Vec<ReplicaId>,
     /// Set if the replica here took over the log of another one.
     pub successor: Option<SuccessorReplica>,
-    /// The rate limit of the current move, in bytes per second.
-    pub move_rate: Option<u64>,
     /// The placement epoch in the catalog.
     pub epoch: u64,
 }

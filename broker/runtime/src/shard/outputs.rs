@@ -127,14 +127,14 @@ impl Shard {
     /// Reads entries from `from` up to `to` on another thread.
     fn read(&mut self, partition: PartitionId, from: Index, to: Index, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
-            let (reader, move_rate) = (open.log.reader(), self.node.move_rate(partition));
+            let reader = open.log.reader();
             self.effects.push_back(ShardEffect::Read(LogRead {
                 partition,
                 from,
                 to,
                 reader,
                 work,
-                move_rate,
+                move_rate: None,
             }));
         }
     }

@@ -155,14 +155,13 @@ impl Shard {
     pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
             let (from, to, reader) = (Index(0), Index(0), open.log.reader());
-            let move_rate = self.node.move_rate(partition);
             self.effects.push_back(ShardEffect::Read(LogRead {
                 partition,
                 from,
                 to,
                 reader,
                 work,
-                move_rate,
+                move_rate: None,
             }));
         }
     }
