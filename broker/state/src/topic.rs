@@ -25,6 +25,8 @@ pub struct Topic {
     /// Whether it is internal.
     pub internal: bool,
     pub annotations: Arc<Annotations>,
+    /// Whether it has left import mode at format level 4 or later.
+    pub was_imported: bool,
 }
 
 /// The replicas of a partition.

@@ -97,3 +97,20 @@ async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
         assert_eq!(copy.ok("ListTagsForStream", json!({})).await["Tags"], json!([]));
     }
 }
+
+#[tokio::test]
+async fn checkpoints_survive_a_migration_that_does_not_copy_the_shards() {
+    let ((source, original), target) = (start(1).await, Stage::with(&[LISTEN]).await);
+    let (first, second) = (original.checkpoint("a").await, original.checkpoint("b").await);
+    for step in ["--once", "finish --quiet-period 1s"] {
+        caudal(&target.broker, &format!("migrate {step} --from {}", source.broker.ready("kafka").unwrap()));
+    }
+    let copy = Client::to(&target.broker);
+    let without_epoch = |next: u64| json!(format!("1{next:031}"));
+    for (checkpoint, next) in [(&first, second), (&without_epoch(1), without_epoch(2))] {
+        let iterator = copy.iterator_at(0, "AFTER_SEQUENCE_NUMBER", checkpoint).await.unwrap();
+        let page = copy.ok("GetRecords", json!({"ShardIterator": iterator})).await;
+        assert_eq!(page["Records"][0]["SequenceNumber"], next);
+    }
+    assert_eq!(copy.checkpoint("c").await, without_epoch(3));
+}

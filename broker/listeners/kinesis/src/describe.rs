@@ -61,7 +61,10 @@ pub(crate) async fn list_streams(call: Call) -> Result<Reply> {
 }
 
 pub(crate) async fn list_shards(call: Call) -> Result<Reply> {
-    let token = call.request.get("NextToken").optional(|token| Token::Shards.read(token))?;
+    let token = call
+        .request
+        .get("NextToken")
+        .optional(|token| Token::Shards.read(token).map(|(topic, range, _)| (topic, range)))?;
     let topic = match token {
         Some((id, _)) => call.streams.topic_by_id(id).await?,
         None => call.topic().await?,
@@ -77,7 +80,7 @@ pub(crate) async fn list_shards(call: Call) -> Result<Reply> {
     let mut out = call.writer();
     let rest = write_shards(&mut out, &generations, shards, call.limit("MaxResults", LISTED_SHARDS_MAX)?);
     if !rest.is_empty() {
-        out.text("NextToken", &Token::Shards.encode(topic.id, [rest.start, rest.end]));
+        out.text("NextToken", &Token::Shards.encode(topic.id, [rest.start, rest.end], None));
     }
     Ok(out.into())
 }

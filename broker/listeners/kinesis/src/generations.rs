@@ -52,6 +52,13 @@ impl Shard {
     }
 }
 
+impl Shard {
+    /// The numbers for a consumer that may have brought an epoch from the source of an import.
+    pub(crate) fn numbering_in(&self, epoch: Option<u64>) -> Numbering {
+        if epoch.is_some() { Numbering::new(epoch, self.number) } else { self.numbering }
+    }
+}
+
 impl Generation {
     pub(crate) fn shards(&self) -> Range<u64> {
         self.first_shard..self.first_shard + u64::from(self.partitions)

@@ -63,7 +63,7 @@ pub(crate) fn read_digits(text: &str, count: usize) -> Option<u64> {
 /// The first byte of a token.
 #[derive(Clone, Copy)]
 pub(crate) enum Token {
-    /// A shard number and an offset.
+    /// A shard number, an offset, and optionally an epoch.
     Iterator = 1,
     /// The range of shard numbers that remains to be listed.
     Shards = 2,
@@ -71,24 +71,26 @@ pub(crate) enum Token {
 
 impl Token {
     /// The topic's id makes a token invalid for a later stream of the same name. The checksum only detects accidents.
-    pub(crate) fn encode(self, topic: TopicId, [first, second]: [u64; 2]) -> String {
+    pub(crate) fn encode(self, topic: TopicId, [first, second]: [u64; 2], epoch: Option<u64>) -> String {
         let mut bytes =
             [&[self as u8], &topic_id_bytes(topic)[..], &first.to_be_bytes(), &second.to_be_bytes()].concat();
+        bytes.extend(epoch.into_iter().flat_map(u64::to_be_bytes));
         bytes.extend_from_slice(&crc32fast::hash(&bytes).to_be_bytes());
         BASE64_STANDARD.encode(bytes)
     }
 
-    pub(crate) fn read(self, field: Field<'_>) -> Result<(TopicId, [u64; 2])> {
+    pub(crate) fn read(self, field: Field<'_>) -> Result<(TopicId, [u64; 2], Option<u64>)> {
         // Scripts pass on the AWS CLI's output with its quotes, which Kinesis ignores.
         self.decode(field.text()?.trim().trim_matches('"'))
             .ok_or_else(|| field.invalid("is invalid: use the value from an earlier response"))
     }
 
-    fn decode(self, text: &str) -> Option<(TopicId, [u64; 2])> {
+    fn decode(self, text: &str) -> Option<(TopicId, [u64; 2], Option<u64>)> {
         let bytes = BASE64_STANDARD.decode(text).ok()?;
         let number = |at: usize| u64::try_from(i64::from_be_bytes(*bytes.get(at..)?.first_chunk()?)).ok();
         let (topic, numbers) = (TopicId::from_slice(bytes.get(1..17)?)?, [number(17)?, number(25)?]);
-        (self.encode(topic, numbers) == text).then_some((topic, numbers))
+        let epoch = bytes.get(33..)?.first_chunk().copied().map(u64::from_be_bytes);
+        (self.encode(topic, numbers, epoch) == text).then_some((topic, numbers, epoch))
     }
 }
 
@@ -107,10 +109,10 @@ mod tests {
         }
 
         #[test]
-        fn only_an_unchanged_token_is_read(id: [u8; 16], offset: u64, at in 0..52_usize, new in ".{0,2}") {
+        fn only_an_unchanged_token_is_read(id: [u8; 16], offset: u64, epoch: Option<u64>, at in 0..52_usize, new in ".{0,2}") {
             let (topic, numbers) = (TopicId::from_slice(&id).unwrap(), [7, offset]);
-            let token = Token::Iterator.encode(topic, numbers);
-            prop_assert_eq!(Token::Iterator.decode(&token), (offset < 1 << 63).then_some((topic, numbers)));
+            let token = Token::Iterator.encode(topic, numbers, epoch);
+            prop_assert_eq!(Token::Iterator.decode(&token), (offset < 1 << 63).then_some((topic, numbers, epoch)));
             prop_assert_eq!(Token::Shards.decode(&token), None);
             let changed = [&token[..at], &new, &token[at + 1..]].concat();
             prop_assert!(changed == token || Token::Iterator.decode(&changed).is_none());

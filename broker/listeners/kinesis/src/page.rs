@@ -105,7 +105,7 @@ mod tests {
         let page = |offset| {
             Page::new(
                 Encoding::Json,
-                Position { topic: TopicId::GROUPS, shard: 0, offset },
+                Position { topic: TopicId::GROUPS, shard: 0, offset, epoch: None },
                 Numbering::new(None, 0),
                 9,
             )

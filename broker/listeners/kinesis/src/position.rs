@@ -6,7 +6,7 @@ use caudal_proto::v1::list_offsets_item::At;
 use crate::error::Result;
 use crate::names;
 use crate::operations::Call;
-use crate::stream::{END, importing, no_shard};
+use crate::stream::{END, importing, is_imported, no_shard};
 use crate::wire::Field;
 
 const TYPES: [&str; 5] =
@@ -18,6 +18,9 @@ pub(crate) struct Position {
     pub(crate) shard: u64,
     /// The next offset to read. One before the shard's start stands for that start.
     pub(crate) offset: i64,
+    /// The epoch of a checkpoint from the source of an import. The consumer keeps it, because the KCL drops records whose
+    /// numbers are below its checkpoint.
+    pub(crate) epoch: Option<u64>,
 }
 
 pub(crate) async fn resolve(
@@ -29,6 +32,9 @@ pub(crate) async fn resolve(
     let number = names::shard_number(id).ok_or_else(|| no_shard(topic, id))?;
     let (_, shard) = call.streams.shard(topic.id, number).await?;
     let find = |at| call.streams.offset(topic.id, shard.partition, at);
+    let checkpoint = if kind.ends_with("SEQUENCE_NUMBER") { sequence.optional(Field::text)? } else { None };
+    let epoch =
+        checkpoint.filter(|_| is_imported(topic)).and_then(|text| shard.numbering.foreign_epoch(text));
     let offset = match kind {
         "TRIM_HORIZON" => shard.start,
         "LATEST" => {
@@ -43,7 +49,7 @@ pub(crate) async fn resolve(
             let found = find(At::TimestampMs(ms.max(0))).await?;
             if found.offset < 0 { found.high_watermark } else { found.offset }
         }
-        _ => match sequence.optional(Field::text)?.and_then(|text| shard.numbering.parse(text)) {
+        _ => match checkpoint.and_then(|text| shard.numbering_in(epoch).parse(text)) {
             // After a restore, a checkpoint can lie beyond the end of its closed shard.
             Some(next) if shard.end.is_some() || next <= find(END).await?.offset => {
                 next - i64::from(kind == "AT_SEQUENCE_NUMBER")
@@ -56,5 +62,5 @@ pub(crate) async fn resolve(
             }
         },
     };
-    Ok(Position { topic: topic.id, shard: number, offset: offset.max(0) })
+    Ok(Position { topic: topic.id, shard: number, offset: offset.max(0), epoch })
 }

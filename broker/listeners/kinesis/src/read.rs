@@ -29,8 +29,8 @@ pub(crate) async fn get_iterator(call: Call) -> Result<Reply> {
 }
 
 pub(crate) async fn get_records(call: Call) -> Result<Reply> {
-    let (topic, [shard, offset]) = Token::Iterator.read(call.request.get("ShardIterator"))?;
-    let from = Position { topic, shard, offset: offset.cast_signed() };
+    let (topic, [shard, offset], epoch) = Token::Iterator.read(call.request.get("ShardIterator"))?;
+    let from = Position { topic, shard, offset: offset.cast_signed(), epoch };
     let read = Read {
         from,
         limit: call
@@ -48,7 +48,7 @@ pub(crate) async fn get_records(call: Call) -> Result<Reply> {
 }
 
 fn iterator(position: Position) -> String {
-    Token::Iterator.encode(position.topic, [position.shard, position.offset.unsigned_abs()])
+    Token::Iterator.encode(position.topic, [position.shard, position.offset.unsigned_abs()], position.epoch)
 }
 
 #[derive(Clone, Copy)]
@@ -108,7 +108,7 @@ impl Read {
         mut fetched: v1::FetchResult,
     ) -> Result<Page> {
         let (end, mut bytes) = (shard.end.unwrap_or(i64::MAX), 0);
-        let mut page = Page::new(self.encoding, self.from, shard.numbering, self.limit);
+        let mut page = Page::new(self.encoding, self.from, shard.numbering_in(self.from.epoch), self.limit);
         for round in 1..=self.fetches {
             let before = page.records;
             bytes += fetched.batches.iter().map(Bytes::len).sum::<usize>();

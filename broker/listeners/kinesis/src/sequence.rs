@@ -37,6 +37,11 @@ impl Numbering {
         Numbering { digits, start }
     }
 
+    /// The epoch in `text`, if this shard has none of its own.
+    pub(crate) fn foreign_epoch(&self, text: &str) -> Option<u64> {
+        read_digits(text.strip_prefix('2')?.get(..19)?, 19).filter(|_| self.start > 0)
+    }
+
     /// Names the record before `next_offset`, so there is also a number for the position before the first record.
     pub(crate) fn write(mut self, out: &mut Writer, name: &'static str, next_offset: i64) {
         write_digits(&mut self.digits, next_offset.unsigned_abs());

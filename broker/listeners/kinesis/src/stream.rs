@@ -171,7 +171,8 @@ impl Streams {
         let epoch = new_epoch(id, clock.now().wall_ms);
         let generations = match Stream::stored(&topic) {
             None => {
-                let has_epochs = self.context.active_format_level() >= KINESIS_EPOCHS_LEVEL;
+                let has_epochs =
+                    self.context.active_format_level() >= KINESIS_EPOCHS_LEVEL && !is_imported(&topic);
                 Generations::new(id.to_string(), has_epochs.then_some(epoch), partitions, clock.now().wall_ms)
             }
             Some(stream) if stream.is_current() => return Ok(()),
@@ -199,6 +200,11 @@ impl Streams {
         };
         annotations::replace(self, &topic, vec![(GENERATIONS, generations.to_string())], None).await.map(drop)
     }
+}
+
+/// Whether the topic has the offsets of another one, whose consumers may bring their checkpoints.
+pub(crate) fn is_imported(topic: &Topic) -> bool {
+    topic.config.importing || topic.was_imported
 }
 
 pub(crate) fn by_id(id: TopicId) -> v1::TopicRef {

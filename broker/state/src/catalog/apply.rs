@@ -9,6 +9,7 @@ use super::bounds::{ReplicaLimit, check_growth, check_room};
 use super::{Catalog, Delta};
 use crate::balancing::Pin;
 use crate::command::{Alteration, Command, Growth, TopicSpec};
+use crate::level::KINESIS_EPOCHS_LEVEL;
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
 use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas, check_sizes};
@@ -113,6 +114,7 @@ impl Catalog {
             values: spec.values,
             internal,
             annotations: Arc::default(),
+            was_imported: false,
         });
         self.put(Arc::clone(&topic));
         let created = existing(&topic, true).map(|topic| CreatedTopic { existed: false, ..topic });
@@ -142,7 +144,10 @@ impl Catalog {
         let changes = changes(&topic.values, &values);
         if values != topic.values {
             let config = Arc::new(config);
-            let topic = Arc::new(Topic { config, values, ..Topic::clone(&topic) });
+            let ends_import = topic.config.importing && !config.importing;
+            let was_imported =
+                topic.was_imported || (ends_import && self.level_in_use() >= KINESIS_EPOCHS_LEVEL);
+            let topic = Arc::new(Topic { config, values, was_imported, ..Topic::clone(&topic) });
             self.put(Arc::clone(&topic));
             deltas.push(Delta::Configured(topic));
         }

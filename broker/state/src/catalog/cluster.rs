@@ -126,6 +126,7 @@ impl Catalog {
             values: Values::new(),
             internal: true,
             annotations: Arc::default(),
+            was_imported: false,
         }
     }
 

@@ -86,6 +86,7 @@ impl Catalog {
             values: Values::new(),
             internal,
             annotations: Arc::default(),
+            was_imported: false,
         }
     }
 }

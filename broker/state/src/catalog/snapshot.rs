@@ -106,6 +106,8 @@ struct WireTopic {
     internal: bool,
     #[prost(btree_map = "string, string", tag = "6")]
     annotations: Annotations,
+    #[prost(bool, tag = "7")]
+    was_imported: bool,
 }
 
 /// Nodes and replicas have the same order.
@@ -274,6 +276,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         values: write_values(&topic.values),
         internal: topic.internal,
         annotations: Annotations::clone(&topic.annotations),
+        was_imported: topic.was_imported,
     }
 }
 
@@ -311,5 +314,6 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
         values,
         internal: wire.internal,
         annotations: Arc::new(wire.annotations),
+        was_imported: wire.was_imported,
     })
 }
