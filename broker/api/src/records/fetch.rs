@@ -33,6 +33,7 @@ impl RequestContext {
             visibility: convert::visibility(request.isolation)?,
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
+            stops_in_aborted: true,
         };
         let results = poll.items.iter().zip(poll.run().await).map(|(item, found)| {
             // Checked after the read: records from after a growth exist only once this broker knows of it.

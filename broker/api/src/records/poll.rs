@@ -87,6 +87,8 @@ pub struct Poll<'a> {
     pub quota_wait: Duration,
     /// Set if the next poll of the same connection is likely to go on after this one.
     pub ahead: Option<&'a ReadAhead>,
+    /// Whether the caller can move its client to the middle of an aborted range. Otherwise the whole range is read, in steps.
+    pub stops_in_aborted: bool,
 }
 
 impl Poll<'_> {
@@ -222,7 +224,9 @@ impl Poll<'_> {
         };
         let is_strict = matches!(limit, ReadLimit::AtMost(_));
         let wanted = Wanted { partition: view.id, reader, from, max_bytes, visibility: self.visibility };
-        let read = if is_strict && max_bytes < HEADER_BYTES {
+        let read_from =
+            |from| self.context.readers.read(&wanted.reader, (from, readable.end), limit, self.visibility);
+        let mut read = if is_strict && max_bytes < HEADER_BYTES {
             Ok(ReadBatches::empty(from))
         } else if let Some(ahead) = self.ahead
             && let Some(read) = ahead.take(&wanted).await
@@ -230,10 +234,17 @@ impl Poll<'_> {
         {
             Ok(read)
         } else {
-            let read =
-                self.context.readers.read(&wanted.reader, (from, readable.end), limit, self.visibility).await;
-            read.map_err(|error| Refusal::Internal { why: error.to_string() })?
+            read_from(from).await.map_err(|error| Refusal::Internal { why: error.to_string() })?
         };
+        while !self.stops_in_aborted
+            && let Ok(step) = &mut read
+        {
+            let (omitted, next) = (std::mem::take(&mut step.omitted_bytes), step.next_offset);
+            if omitted < limits::READ_OMITTED_BYTES_MAX || !step.batches.is_empty() || next >= readable.end {
+                break;
+            }
+            read = read_from(next).await.map_err(|error| Refusal::Internal { why: error.to_string() })?;
+        }
         round.omitted_bytes += read.as_ref().map_or(0, |read| read.omitted_bytes);
         match read {
             Ok(read) if read.batches.is_empty() && is_strict && read.next_offset < readable.end => {

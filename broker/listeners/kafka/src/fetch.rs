@@ -1,5 +1,6 @@
 //! `Fetch`: returns stored batches unchanged, and waits for new ones.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +20,9 @@ use crate::transactions::READ_COMMITTED;
 /// From this version on, skipped offsets that no record follows are sent as an empty batch, as Kafka does after compaction.
 /// Clients of older versions cannot read one alone: kafka-go starts again at offset 1, and kafka-python 2.0 crashes.
 const EMPTY_BATCHES_FROM: i16 = 11;
+
+/// The versions of kafka-go's reader that have an isolation level.
+const KAFKA_GO_VERSIONS: [i16; 2] = [5, 10];
 
 /// Answers when there are enough bytes, a partition is refused, or the time is over.
 pub(super) async fn fetch(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
@@ -134,23 +138,30 @@ impl<'a> FetchCall<'a> {
             // The response has the throttle time instead.
             quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),
+            stops_in_aborted: self.hides_markers(),
         }
+    }
+
+    /// Whether a [`filler`] is safe. kafka-python 2.0 delivers markers as records, and so does kafka-go at both isolation levels.
+    /// Without `read_committed`, only librdkafka needs one: other current clients pass an empty batch.
+    fn hides_markers(&self) -> bool {
+        (self.header.version >= EMPTY_BATCHES_FROM && self.kafka.is_librdkafka.load(Relaxed))
+            || (self.request.isolation_level == READ_COMMITTED
+                && !KAFKA_GO_VERSIONS.contains(&self.header.version))
     }
 
     /// The result for the client, without the partition's number.
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
         let mut result = match found {
-            // To this client the partition ends here until a record follows the gap.
-            PollResult::Gap { has_omitted: false, .. } if self.header.version < EMPTY_BATCHES_FROM => {
-                PartitionResult {
-                    high_watermark: item.offset.0,
-                    last_stable_offset: item.offset.0,
-                    ..result(PollResult::Nothing, item)
-                }
-            }
-            PollResult::Gap { next, has_omitted: true } => {
+            PollResult::Gap { next, has_omitted: true } if self.hides_markers() => {
                 result(PollResult::Batches(vec![filler(next, item)]), item)
             }
+            // To this client the partition ends here until a record follows the gap.
+            PollResult::Gap { .. } if self.header.version < EMPTY_BATCHES_FROM => PartitionResult {
+                high_watermark: item.offset.0,
+                last_stable_offset: item.offset.0,
+                ..result(PollResult::Nothing, item)
+            },
             found => result(found, item),
         };
         if !self.is_by_id() {

@@ -137,6 +137,9 @@ async fn a_fetch_passes_only_part_of_a_long_aborted_range() {
             assert_eq!(values(&result), ["ABORT"]);
         }
     }
+    let request = fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, 0, 0) };
+    let result = reader.ask(10, &request).await.responses.remove(0).partitions.remove(0);
+    assert_eq!(position(&result), Some(13), "kafka-go gets only the real marker");
 }
 
 #[tokio::test]
@@ -153,7 +156,25 @@ async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_mark
     while values(&fetch(&mut reader, 0, UNCOMMITTED).await).len() == 2 {
         crate::load::pause(100);
     }
-    for (version, isolation_level) in [(4, UNCOMMITTED), (4, COMMITTED), (12, UNCOMMITTED), (12, COMMITTED)] {
+    for (version, isolation_level) in [(4, UNCOMMITTED), (5, COMMITTED), (10, UNCOMMITTED), (10, COMMITTED)] {
+        let request = fetch::Request { isolation_level, ..fetch_request("t", 0, 0, 0) };
+        let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);
+        assert_eq!((position(&result), result.high_watermark), (None, 0), "{version} would show a marker");
+    }
+    let result = fetch(&mut reader, 0, UNCOMMITTED).await;
+    assert_eq!((position(&result), values(&result).len()), (Some(2), 0), "an empty batch suffices");
+    let (client_software_name, client_software_version) = ("librdkafka".into(), "2".into());
+    reader
+        .ask(
+            3,
+            &caudal_kafka::messages::api_versions::Request {
+                client_software_name,
+                client_software_version,
+                ..Default::default()
+            },
+        )
+        .await;
+    for (version, isolation_level) in [(4, COMMITTED), (12, UNCOMMITTED), (12, COMMITTED)] {
         let request = fetch::Request { isolation_level, ..fetch_request("t", 0, 0, 0) };
         let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);
         assert_eq!((position(&result), values(&result).concat().as_str()), (Some(2), "ABORT"), "{version}");
