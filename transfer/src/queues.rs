@@ -13,6 +13,9 @@ pub(crate) const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
 /// Where a standby keeps that URL until the failover, so that its brokers push nothing.
 pub(crate) const PARKED_PUSH_ENDPOINT: &str = "caudal.migrate.push.endpoint";
 
+/// Added to a description if the owner cannot act, for restores by release 0.3.0. It is not part of the queue.
+pub(crate) const OWNER_BLOCKED: &str = "caudal.owner.blocked";
+
 /// Where a standby keeps the name of the source queue's owner, who may not exist there yet.
 pub(crate) const PARKED_OWNER: &str = "caudal.migrate.owner";
 

@@ -141,3 +141,24 @@ async fn redrive_writes_only_what_the_source_topic_has_had() {
         assert_eq!(json!([result["records"], result["skipped"]]), json!(expected), "{flag}");
     }
 }
+
+#[tokio::test]
+async fn a_restore_that_copies_only_annotations_keeps_a_blocked_subscription_stopped() {
+    let (site, _) = Site::start().await;
+    let mut queues = QueueServiceClient::new(site.user("bob").0);
+    site.run("user delete ann --yes");
+    for expected in ["(nobody)", "bob"] {
+        // The requests of release 0.3.0.
+        let describe = v1::DescribeQueueRequest { queue: QUEUE.into(), with_finished: true };
+        let saved = queues.describe_queue(describe).await.unwrap().into_inner().queue.unwrap();
+        site.run("queue delete shop.billing --yes");
+        let create = v1::CreateQueueRequest {
+            queue: QUEUE.into(),
+            topics: vec!["shop.orders".into()],
+            annotations: saved.annotations,
+            ..Default::default()
+        };
+        assert_eq!(queues.create_queue(create).await.unwrap().into_inner().owner, expected);
+        site.run("queue alter shop.billing --owner (operator)");
+    }
+}

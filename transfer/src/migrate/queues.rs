@@ -17,7 +17,9 @@ pub(super) use self::source::SourceQueues;
 use super::copies::Ends;
 use super::limits::REQUESTS;
 use super::{Error, Migration, Problem, ProblemKind, saved};
-use crate::queues::{PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, builder, list, with_owner};
+use crate::queues::{
+    OWNER_BLOCKED, PARKED_OWNER, PARKED_PUSH_ENDPOINT, PUSH_ENDPOINT, REDRIVE, builder, list, with_owner,
+};
 use crate::tasks::concurrently;
 
 /// The source's cluster id, a space, and the time at which the queue was created there.
@@ -195,6 +197,7 @@ async fn may_name(admin: &Admin, queue: &str, owner: &str) -> bool {
 /// The annotations of a queue's copy.
 async fn annotations(admin: &Admin, original: &SourceQueue) -> Result<BTreeMap<String, String>, Error> {
     let mut annotations = original.queue.annotations.clone();
+    annotations.remove(OWNER_BLOCKED);
     annotations.insert(ORIGIN.to_owned(), original.origin.clone());
     if let Some(url) = annotations.remove(PUSH_ENDPOINT) {
         annotations.insert(PARKED_PUSH_ENDPOINT.to_owned(), url);

@@ -12,7 +12,7 @@ use caudal_proto::v1::{self, Reason};
 
 use super::coordinator::nonce;
 use super::limits::{ANNOTATION_BYTES_MAX, PARTITIONS_MAX, PATIENCE};
-use super::owner::{PARKED_OWNER, sets_destination};
+use super::owner::{PARKED_OWNER, keep_blocked, sets_destination};
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, shown};
 use crate::topics::locate::named;
@@ -47,6 +47,7 @@ impl RequestContext {
     /// The name is taken, a topic or a setting is invalid, or the caller lacks a permission.
     pub fn create_queue(&self, request: v1::CreateQueueRequest) -> Boxed<'_, Result<v1::Queue, Failed>> {
         Box::pin(async move {
+            let request = keep_blocked(request);
             let v1::CreateQueueRequest { queue: ref name, share_group, validate_only, .. } = request;
             self.on_queue(Operation::AlterConfigs, name)?;
             if request.topics.is_empty() && !share_group {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::findings::findings;
 use super::limits::DESCRIBE_WAIT;
-use super::owner::push_host;
+use super::owner::{mark_if_blocked, push_host};
 use super::positions::{end_of, partitions_of};
 use crate::errors::{Failed, mismatched_reply};
 use crate::groups::coordinator;
@@ -52,6 +52,9 @@ impl RequestContext {
             let mut description = self.queue_description(&status, &logs);
             description.findings =
                 findings(&status, &description, &logs, |topic| self.topic_id(topic).is_some());
+            if request.with_finished {
+                mark_if_blocked(&mut description);
+            }
             Ok(description)
         })
     }

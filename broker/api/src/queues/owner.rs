@@ -17,6 +17,10 @@ pub const PUSH_ENDPOINT: &str = "pubsub.push.endpoint";
 /// The annotation in which a standby keeps the owner that a failover or a restore will set.
 pub(super) const PARKED_OWNER: &str = "caudal.migrate.owner";
 
+/// Marks a queue whose owner cannot act in the description that backups save, because release 0.3.0 restores annotations but no
+/// owners. Creating a queue consumes it.
+const BLOCKED: &str = "caudal.owner.blocked";
+
 const ANONYMOUS: &str = "(anonymous)";
 const OPERATOR: &str = "(operator)";
 const NOBODY: &str = "(nobody)";
@@ -28,6 +32,22 @@ const NOBODY_ID: UserId = UserId(u64::MAX);
 pub(super) fn sets_destination(request: &v1::AlterQueueRequest) -> bool {
     let destinations = [request.set.get(keys::DEAD_LETTER_TOPIC), request.annotations.get(PUSH_ENDPOINT)];
     destinations.into_iter().flatten().any(|destination| !destination.is_empty())
+}
+
+pub(super) fn mark_if_blocked(description: &mut v1::QueueDescription) {
+    if !description.owner_problem.is_empty()
+        && let Some(queue) = &mut description.queue
+    {
+        queue.annotations.insert(BLOCKED.to_owned(), "true".to_owned());
+    }
+}
+
+/// The copy of a blocked queue gets no owner, unless the request names one.
+pub(super) fn keep_blocked(mut request: v1::CreateQueueRequest) -> v1::CreateQueueRequest {
+    if request.annotations.remove(BLOCKED).is_some() && request.owner.is_empty() {
+        NOBODY.clone_into(&mut request.owner);
+    }
+    request
 }
 
 /// The other parts of the URL often contain a secret.
