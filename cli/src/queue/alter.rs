@@ -1,11 +1,12 @@
 //! `caudal queue alter`.
 
+use caudal_client::{Admin, QueueOwner};
 use serde::Serialize;
 
 use super::document::{Definition, or_dash};
 use super::settings::Settings;
 use crate::confirm::confirm;
-use crate::context::Context;
+use crate::context::{Context, tell};
 use crate::failure::Failure;
 use crate::table::Table;
 use crate::values::{Pair, config_pair};
@@ -86,25 +87,18 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             args.yes,
         )?;
     }
-    let after = Definition::new(&change.apply().await?);
+    let (after, new_owner) = change.apply_with_owner().await?;
+    let after = Definition::new(&after);
 
     let mut changes =
         vec![Change { key: "topics".to_owned(), before: before.topics(), after: after.topics() }];
     for (key, after) in after.settings {
         changes.push(Change { before: before.settings.get(&key).cloned().unwrap_or_default(), key, after });
     }
-    // Setting the dead letter topic also changes the owner.
-    let new_owner = match args.owner {
-        None if !args.dry_run => {
-            admin.describe_queue_with_owner(&args.name, false).await?.1.map(|it| it.name)
-        }
-        named => named,
-    };
-    changes.extend(old_owner.zip(new_owner).map(|(old, after)| Change {
-        key: "owner".to_owned(),
-        before: old.name,
-        after,
-    }));
+    if let Some((old, new)) = old_owner.zip(new_owner) {
+        warn_about_owner(&admin, &args.name, &old, &new, args.dry_run).await;
+        changes.push(Change { key: "owner".to_owned(), before: old.name, after: new });
+    }
     changes.retain(|change| change.before != change.after);
     if context.json {
         return context.print_json(&Document { dry_run: args.dry_run, name: args.name, changes });
@@ -114,4 +108,27 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         table.row([key, before, after].map(or_dash));
     }
     context.print_table(&table)
+}
+
+/// Setting the dead letter topic also changes the owner, who then lends permissions to an endpoint that another user chose.
+async fn warn_about_owner(admin: &Admin, queue: &str, old: &QueueOwner, new: &str, dry_run: bool) {
+    if let Some(host) = old.push_host.as_ref().filter(|_| old.name != new && new != QueueOwner::NOBODY) {
+        let uses = if dry_run { "would use" } else { "now use" };
+        let resumes = if old.problem.is_some() { ", which can resume blocked pushes" } else { "" };
+        tell(&format!(
+            "warning: pushes to {host} {uses} the permissions of {new} instead of {}{resumes}; if you do not trust \
+             that host, set --owner '(nobody)'",
+            old.name
+        ));
+    }
+    if dry_run {
+        return;
+    }
+    let problem = match admin.describe_queue_with_owner(queue, false).await {
+        Ok((_, owner)) => owner.and_then(|owner| owner.problem),
+        Err(error) => Some(format!("cannot check its owner: {error}")),
+    };
+    if let Some(problem) = problem {
+        tell(&format!("warning: queue {queue:?}: {problem}"));
+    }
 }

@@ -239,6 +239,14 @@ impl QueueAlteration {
     /// # Errors
     /// `NotFound` or `Invalid`; `UnknownOutcome` if the broker was lost while it removed a topic.
     pub async fn apply(self) -> Result<Queue, Error> {
+        Ok(self.apply_with_owner().await?.0)
+    }
+
+    /// Also returns the name of the resulting owner; `None` from a broker of release 0.3.0.
+    ///
+    /// # Errors
+    /// As for [`QueueAlteration::apply`].
+    pub async fn apply_with_owner(self) -> Result<(Queue, Option<String>), Error> {
         if !self.request.owner.is_empty() {
             let check = wire::AlterQueueRequest { validate_only: true, ..self.request.clone() };
             check_owners_supported(
@@ -247,6 +255,8 @@ impl QueueAlteration {
         }
         let keeps_topics = self.request.remove_topics.is_empty();
         let call = self.client.call_idempotent_if(keeps_topics, methods::ALTER_QUEUE, self.request);
-        convert::queue(call.await?)
+        let queue = call.await?;
+        let owner = Some(queue.owner.clone()).filter(|name| !name.is_empty());
+        Ok((convert::queue(queue)?, owner))
     }
 }

@@ -162,3 +162,29 @@ async fn a_restore_that_copies_only_annotations_keeps_a_blocked_subscription_sto
         site.run("queue alter shop.billing --owner (operator)");
     }
 }
+
+#[tokio::test]
+async fn alter_shows_a_change_of_owner_and_warns_about_its_effect() {
+    let (site, _) = Site::start().await;
+    let stderr = |line: &str| {
+        let arguments: Vec<_> = line.split(' ').collect();
+        String::from_utf8(site.key.caudal(site.broker.address(), &arguments, b"").unwrap().stderr).unwrap()
+    };
+    site.run("topic create shop.dead");
+    site.run("user create eve --no-password");
+    assert_eq!(stderr("queue alter shop.billing --backoff 1s:2s"), "");
+    assert!(stderr("queue alter shop.billing --owner eve").contains("cannot push records"));
+    site.run("user delete ann --yes");
+    site.run_with("produce shop.orders", "secret\n", 0);
+    let explain = || site.run("queue explain shop.billing").to_string();
+    wait::until("the finding", || explain().contains("No records are being pushed")).await;
+
+    let alter = "queue alter shop.billing --dead-letter-topic shop.dead";
+    let dry_run = format!("{alter} --dry-run");
+    let change = json!({"key": "owner", "before": "eve", "after": "(operator)"});
+    assert!(site.run(&dry_run)["changes"].as_array().unwrap().contains(&change));
+    for line in [dry_run.as_str(), alter] {
+        let (warning, host) = (stderr(line), format!("127.0.0.1:{}", site.webhook.port));
+        assert!(warning.contains(&host) && warning.contains("resume"), "{warning}");
+    }
+}

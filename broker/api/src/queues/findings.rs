@@ -6,6 +6,7 @@ use caudal_display::counted::counted;
 use caudal_proto::v1;
 
 use super::describe::Logs;
+use super::owner::PUSH_ENDPOINT;
 use super::positions::topic_name;
 
 /// From this delivery on, a record counts as failing repeatedly.
@@ -105,6 +106,10 @@ fn activity(status: &Status, lag: Option<i64>) -> v1::QueueFinding {
             false,
             format!("{leased} leased to {holders}, {ready} ready, and {delayed} waiting for a retry."),
         )
+    } else if status.definition.annotations.contains_key(PUSH_ENDPOINT) {
+        let message =
+            "No records are being pushed. Check the queue's owner, its endpoint and the coordinator's log.";
+        finding("no_receivers", true, message.to_owned())
     } else {
         finding("no_receivers", true, "No receiver is requesting records. Start a worker.".to_owned())
     }
