@@ -91,6 +91,24 @@ async fn health_warns_before_new_groups_are_rejected_and_an_existing_group_still
 }
 
 #[tokio::test]
+async fn a_rejection_below_the_threshold_warns_until_the_request_would_fit() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with(directory.path(), 1, &["max_group_bytes=1MiB"]).unwrap();
+    let (broker, names) = (&cluster.brokers[0], neighbours().take(4).collect::<Vec<_>>());
+    done(&cluster, &["topic", "create", "t", "-p", "66"], "");
+    for name in &names[..3] {
+        assert!(commit(broker, name, 66).await, "{name}");
+    }
+    assert!(!warns(&cluster));
+    assert!(!commit(broker, &names[3], 66).await);
+    wait::until("health warns", || warns(&cluster)).await;
+    let (_, _, stderr) = run(&cluster, &["cluster", "health"], "");
+    assert!(stderr.contains("did not fit") && !stderr.contains("format level"), "{stderr}");
+    done(&cluster, &["group", "delete", &names[0], "--yes"], "");
+    wait::until("the warning ends", || !warns(&cluster)).await;
+}
+
+#[tokio::test]
 async fn an_unused_group_expires_after_the_configured_retention() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = Cluster::start_with(directory.path(), 1, &["offset_retention=1s"]).unwrap();

@@ -66,6 +66,7 @@ pub(super) struct Coordinator {
     rounds: Rounds,
     budgets: Budgets,
     admitted: admission::Admitted,
+    rejected: Option<admission::Rejected>,
     sessions: Sessions,
     /// Set when this broker stood still for so long that another one may coordinate: the last entry that it had proposed by
     /// then. When a later entry commits, this broker still coordinates.
@@ -108,6 +109,7 @@ impl Coordinator {
             rounds: Rounds::default(),
             budgets: Budgets::default(),
             admitted: admission::Admitted::default(),
+            rejected: None,
             sessions: Sessions::default(),
             doubts: None,
             answers: Vec::new(),
@@ -418,6 +420,7 @@ impl Coordinator {
 
     /// Called with each tick: proposes what has become due. Returns whether there is something to do.
     pub(super) fn tick(&mut self, context: &GroupsContext<'_>, tick: u64) -> bool {
+        self.age_rejection();
         self.timeouts.start(self.groups.transactions(), tick);
         let Leads::Yes(_) = self.leads else { return false };
         if self.wanted_level <= context.topics.level_in_use() {

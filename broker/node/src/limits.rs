@@ -48,6 +48,9 @@ pub const EARLY_ANSWER_BYTES_MAX: u64 = PARTITION_UNCOMMITTED_BYTES_MAX / 2;
 /// Ticks in a second.
 pub const SECOND_TICKS: u64 = 10;
 
+/// How long a rejection raises the warning of its budget: longer than the usual interval of health checks.
+pub const BUDGET_REJECTION_TICKS: u64 = 600 * SECOND_TICKS;
+
 /// For this long after its start, a broker announces its address and level with every tick, because requests may wait for them.
 pub const EAGER_ANNOUNCEMENT_TICKS: u64 = 5 * SECOND_TICKS;
 

@@ -42,6 +42,8 @@ pub struct ShardStats {
     pub elections: Elections,
     /// The shared budgets of the shard and its partitions.
     pub usage: Vec<Usage>,
+    /// Those that have recently rejected a request.
+    pub rejecting: Vec<Usage>,
 }
 
 /// A partition that this broker leads.

@@ -9,6 +9,9 @@ use parking_lot::Mutex;
 use super::problems::ProblemKind;
 use super::views::Views;
 
+/// A format level, and the part of a budget's advice that applies only below it.
+const LEVEL_NOTE: (u32, &str) = (4, " (which needs format level 4)");
+
 type Source = Box<dyn Fn(&Views) -> Vec<Usage> + Send>;
 
 /// The budgets outside the shards' state machines, which report theirs in [`ShardStats`].
@@ -33,8 +36,20 @@ pub fn measure(views: &Views, stats: &[ShardStats]) -> Vec<Usage> {
             *known = usage;
         }
     }
-    let warnings =
-        fullest.values().filter_map(|usage| Some((usage.budget.name.to_owned(), usage.warning()?)));
+    let rejecting = stats.iter().flat_map(|shard| &shard.rejecting).map(|Usage { budget, used, limit }| {
+        let (unit, advice) = (budget.unit, budget.advice);
+        (
+            budget.name,
+            format!("{used} of {limit} {unit} are in use, and a recent request did not fit: {advice}"),
+        )
+    });
+    let nearly_full = fullest.values().filter_map(|usage| Some((usage.budget.name, usage.warning()?)));
+    let texts: BTreeMap<_, _> = rejecting.chain(nearly_full).collect();
+    let (level, note) = LEVEL_NOTE;
+    let has_level = views.catalog().level_in_use() >= level;
+    let warnings = texts
+        .into_iter()
+        .map(|(name, text)| (name.to_owned(), if has_level { text.replace(note, "") } else { text }));
     views.problems.replace(ProblemKind::BudgetNearlyFull, warnings.collect());
     fullest.into_values().collect()
 }

@@ -10,7 +10,8 @@ use super::Coordinator;
 use super::rounds::PendingRequest;
 use crate::event::Ticket;
 use crate::limits::{
-    COMMAND_BYTES_MAX, GROUP_GATHERED_BYTES_MAX, GROUP_GATHERED_RESERVE_BYTES, GROUP_SMALL_REQUEST_BYTES,
+    BUDGET_REJECTION_TICKS, COMMAND_BYTES_MAX, GROUP_GATHERED_BYTES_MAX, GROUP_GATHERED_RESERVE_BYTES,
+    GROUP_SMALL_REQUEST_BYTES,
 };
 
 #[cfg(test)]
@@ -23,6 +24,12 @@ const BUSY: Refusal = Refusal::Throttled { limit: "the coordinator's budget for 
 pub(super) struct Admitted {
     by_ticket: BTreeMap<Ticket, u64>,
     total: u64,
+}
+
+/// The last request that did not fit into the budget.
+pub(super) struct Rejected {
+    bytes: u64,
+    ticks_left: u64,
 }
 
 impl Admitted {
@@ -38,6 +45,19 @@ impl Coordinator {
 
     pub(crate) fn group_usage(&self) -> [Usage; 2] {
         self.groups.group_usage(self.budgets.group_bytes)
+    }
+
+    /// The budget, if it recently rejected a request that still would not fit. A large one can be rejected at any usage.
+    pub(crate) fn rejecting_budget(&self) -> Option<Usage> {
+        let [usage, _] = self.group_usage();
+        (usage.used + self.rejected.as_ref()?.bytes > usage.limit).then_some(usage)
+    }
+
+    pub(super) fn age_rejection(&mut self) {
+        self.rejected.take_if(|rejected| {
+            rejected.ticks_left -= 1;
+            rejected.ticks_left == 0
+        });
     }
 
     pub(super) fn admit(&mut self, pending: &PendingRequest, ticket: Ticket) -> Result<(), Refusal> {
@@ -57,6 +77,7 @@ impl Coordinator {
         }
         let (after, limit) = (self.groups.used_bytes() + added, self.budgets.group_bytes);
         if after > limit {
+            self.rejected = Some(Rejected { bytes: added, ticks_left: BUDGET_REJECTION_TICKS });
             let what = "this coordinator's space for groups (delete unused ones, or raise max_group_bytes)";
             return Err(GroupRefusal::Full { what, limit }.into());
         }

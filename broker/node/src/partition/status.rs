@@ -171,6 +171,7 @@ impl Partition {
             .min();
         stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.group_usage()));
         stats.usage.extend(live.coordinator.iter().flat_map(|coordinator| coordinator.queue_usage()));
+        stats.rejecting.extend(live.coordinator.iter().filter_map(|it| it.rejecting_budget()));
         let last = live.replica.last_index();
         let followers = live.followers().into_iter().filter_map(|follower| {
             Some(Lag {
