@@ -49,6 +49,7 @@ async fn topics_are_listed_and_invalid_puts_write_nothing() {
         ("orders", vec![record("a"); 501], "Validation", "1 to 500"),
         ("keyed", vec![record("a")], "InvalidArgument", "key"),
         ("__groups", vec![record("a")], "InvalidArgument", "__groups"),
+        ("", vec![record("a")], "Validation", "DeliveryStreamName must not be empty"),
         ("missing", vec![record("a")], "ResourceNotFound", "missing"),
     ] {
         let request = json!({"DeliveryStreamName": stream, "Records": records});

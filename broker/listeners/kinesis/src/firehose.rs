@@ -75,7 +75,11 @@ pub(crate) async fn list(call: Call) -> Result<Reply> {
 }
 
 async fn topic(call: &Call) -> Result<Arc<Topic>> {
-    call.streams.topic(call.request.get("DeliveryStreamName").text()?).await
+    let name = call.request.get("DeliveryStreamName").text()?;
+    if name.is_empty() {
+        return Err(call.request.get("DeliveryStreamName").must(&"not be empty"));
+    }
+    call.streams.topic(name).await
 }
 
 /// Returns the id or the error of each record. Nothing is written unless all records are valid.
