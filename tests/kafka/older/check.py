@@ -6,6 +6,8 @@ run.sh builds the clients in DIRECTORY. Each is a program with two commands:
 
     produce ADDRESS TOPIC CODEC VALUE...
     consume ADDRESS TOPIC LAST    prints each value up to LAST, as a member of the group TOPIC, and commits
+
+sarama also has `transact ADDRESS TOPIC VALUE...`, which commits one transaction.
 """
 
 import contextlib
@@ -85,19 +87,36 @@ def gap(broker, client):
     broker.must("topic", "create", "gap", "-p", "1", "--config", "durability=memory")
     broker.must("produce", "gap", stdin=b"a\nb\nc\n")
     simulate_power_failure(broker)
-    with client.running("consume", "gap", "d") as process:
-        expect(process, "abc")
-        # One fetch may be under way; the next is at the gap, and the third shows what the client made of the response.
-        enough = fetches(broker) + 3
-        while fetches(broker) < enough and process.poll() is None:
-            time.sleep(0.05)
-        broker.must("produce", "gap", stdin=b"d\n")
-        expect(process, "d")
+    read_across_gap(broker, client, "gap")
     offsets = broker.must("consume", "gap", "-o", "start", "-e", "-f", r"%o\n").split()
     if int(offsets[-1]) < 1_000_000:
         raise Broken(f"the topic has no gap: its offsets are {offsets}")
     broker.must("produce", "gap", stdin=b"e\n")
     client.consume("gap", "e")
+
+
+def restored_end(broker, client):
+    """The original ended with a commit marker. The restored topic has no transactions, and a gap in its place."""
+    broker.must("topic", "create", "restored", "-p", "1")
+    with Client(programs(sys.argv[2])["sarama"], client.address).running("transact", "restored", *"abc"):
+        pass
+    broker.wait_until("the marker is written", lambda: broker.must("consume", "restored", "-o", "start", "-e"))
+    backup = f"{broker.data}-backup"
+    broker.must("backup", "create", backup)
+    broker.must("topic", "delete", "restored", "--yes")
+    broker.must("backup", "restore", backup, "--topic", "restored")
+    read_across_gap(broker, client, "restored")
+
+
+def read_across_gap(broker, client, topic):
+    with client.running("consume", topic, "d") as process:
+        expect(process, "abc")
+        # One fetch may be under way; the next is at the gap, and the third shows what the client made of the response.
+        enough = fetches(broker) + 3
+        while fetches(broker) < enough and process.poll() is None:
+            time.sleep(0.05)
+        broker.must("produce", topic, stdin=b"d\n")
+        expect(process, "d")
 
 
 def simulate_power_failure(broker):
@@ -134,7 +153,7 @@ def main():
     binary, directory, *names = sys.argv[1:]
     failed = False
     for name in names or programs(directory):
-        for check in (round_trip, gap):
+        for check in (round_trip, gap, restored_end):
             try:
                 run(check, binary, programs(directory)[name])
                 print(f"{name}, {check.__name__}: ok", flush=True)

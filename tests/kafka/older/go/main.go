@@ -15,6 +15,8 @@ func main() {
 	var err error
 	if command == "produce" {
 		err = produce(address, topic, rest[0], rest[1:])
+	} else if command == "transact" {
+		err = saramaTransact(address, topic, rest)
 	} else {
 		err = consume(address, topic, rest[0])
 	}

@@ -32,6 +32,29 @@ func saramaProduce(address, topic, codec string, values []string) error {
 	return err
 }
 
+func saramaTransact(address, topic string, values []string) error {
+	config := sarama.NewConfig()
+	config.Net.MaxOpenRequests = 1
+	config.Producer.Idempotent = true
+	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Producer.Return.Successes = true
+	config.Producer.Transaction.ID = topic
+	producer, err := sarama.NewSyncProducer([]string{address}, config)
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	if err := producer.BeginTxn(); err != nil {
+		return err
+	}
+	for _, value := range values {
+		if _, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(value)}); err != nil {
+			return err
+		}
+	}
+	return producer.CommitTxn()
+}
+
 type reader struct {
 	last string
 	stop func()
