@@ -87,6 +87,22 @@ fn settings_and_pins_are_validated_and_stored() {
 }
 
 #[test]
+fn a_broker_without_a_replica_describes_the_leader_and_the_offsets() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with(directory.path(), 3, &[]).unwrap();
+    done(&cluster, &["topic", "create", "t", "-r", "1"]);
+    assert!(caudal(&cluster.addresses(), &["produce", "t"], b"a\nb\nc\n").unwrap().status.success());
+    done(&cluster, &["topic", "trim", "t", "-p", "0", "--before-offset", "1", "--yes"]);
+    for broker in &cluster.brokers {
+        until("the broker describes the partition", || {
+            let output = caudal(broker.address(), &["topic", "describe", "t", "--json"], b"").unwrap();
+            let text = String::from_utf8(output.stdout).unwrap().replace(' ', "");
+            text.contains("\"log_start\":1") && text.contains("\"high_watermark\":3")
+        });
+    }
+}
+
+#[test]
 fn changes_are_audited_and_dry_runs_are_not() {
     let directory = tempfile::tempdir().unwrap();
     let key = KeyFile::create(directory.path()).unwrap();

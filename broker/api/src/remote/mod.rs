@@ -79,6 +79,11 @@ impl RequestContext {
         })
     }
 
+    /// Whether another broker has sent this request.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.forwarding.forwarded
+    }
+
     /// Calls a broker once, for a response that the caller can do without. Waits briefly, and not at all for a dead broker.
     pub(crate) async fn query<Q: Message + 'static, R: Message + Default>(
         &self,

@@ -1,5 +1,6 @@
 //! Lists topics, and describes some of them in full.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::PartitionId;
@@ -7,7 +8,7 @@ use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_log::CleanStatus;
 use caudal_broker_state::{ConfigSource, PartitionPlacement, Topic};
-use caudal_proto::v1;
+use caudal_proto::{methods, v1};
 
 use super::locate;
 use crate::RequestContext;
@@ -51,7 +52,34 @@ impl RequestContext {
                 },
             });
         }
+        if !self.is_forwarded() {
+            self.add_remote_offsets(names, &mut topics).await;
+        }
         Ok(v1::DescribeTopicsResponse { topics })
+    }
+
+    /// Asks the leaders for the offsets of the partitions that have no replica here.
+    async fn add_remote_offsets(&self, names: &[String], topics: &mut [v1::TopicDescription]) {
+        let remote_leader =
+            |it: &v1::PartitionDescription| it.leader_node.filter(|_| !it.replicas.contains(&self.node()));
+        let leaders: BTreeSet<i32> =
+            topics.iter().flat_map(|topic| &topic.partitions).filter_map(remote_leader).collect();
+        if leaders.is_empty() {
+            return;
+        }
+        let request = v1::DescribeTopicsRequest { names: names.to_vec() };
+        for (node, response) in
+            self.query_others(methods::DESCRIBE_TOPICS, &request, |it| leaders.contains(&it.id.0)).await
+        {
+            let pairs = topics.iter_mut().zip(response.unwrap_or_default().topics);
+            for (here, there) in pairs.filter(|(here, there)| here.topic_id == there.topic_id) {
+                for (here, there) in here.partitions.iter_mut().zip(there.partitions) {
+                    if remote_leader(here) == Some(node.0) {
+                        (here.log_start, here.high_watermark) = (there.log_start, there.high_watermark);
+                    }
+                }
+            }
+        }
     }
 }
 
@@ -117,7 +145,15 @@ fn describe_partition(
 ) -> v1::PartitionDescription {
     let replicas = placement.replicas.iter().map(|(node, _)| node.0).collect();
     let described = v1::PartitionDescription { partition: id.partition, replicas, ..Default::default() };
-    let Some(view) = context.views.partition(id) else { return described };
+    let Some(view) = context.views.partition(id) else {
+        let (leader, epoch) = context.views.leader(id);
+        return v1::PartitionDescription {
+            leader_node: leader.filter(|node| context.views.is_up(*node)).map(|node| node.0),
+            leader_epoch: locate::epoch(epoch),
+            high_watermark: context.views.status(id).map_or(0, |status| status.high_watermark),
+            ..described
+        };
+    };
     let state = view.state();
     let reader = view.reader();
     let damage = reader.as_ref().map(|reader| reader.damage()).unwrap_or_default();
