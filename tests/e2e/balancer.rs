@@ -126,7 +126,12 @@ fn a_blocked_removal_and_a_blocked_move_are_explained_until_the_broker_is_replac
     cluster.brokers[3].kill().unwrap();
     problem(&cluster, "node-down");
     until("the balancer is idle", || run(&cluster, "balancer status")["state"] == "idle");
+    for line in ["remove 3 --dry-run", "move __groups:0 --to 1,2,4 --dry-run"] {
+        until(line, || attempt(&cluster, line).2.contains("warning: node 4 is down"));
+    }
     run(&cluster, "remove 3 --yes");
+    let (code, _, error) = attempt(&cluster, "remove 4 --yes");
+    assert!(code == 1 && error.contains("remove 3 --cancel"), "{error}");
     assert_ne!(run(&cluster, "balancer status")["state"], "idle");
     let text = problem(&cluster, "no-target");
     assert!(text.contains("node 3") && text.contains("add, start or undrain"), "{text}");

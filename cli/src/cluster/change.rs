@@ -117,6 +117,13 @@ pub(super) async fn run_move(context: &Context, args: MoveArgs) -> Result<(), Fa
     if args.dry_run || !args.yes {
         admin.move_partition(topic, *partition, &args.to, true).await?;
     }
+    // The move itself needs no permission to describe the cluster.
+    let nodes = admin.cluster_state().await.map(|state| state.nodes).unwrap_or_default();
+    for node in nodes.iter().filter(|it| !it.up && args.to.contains(&it.node_id)).map(|it| it.node_id) {
+        context.note(&format!(
+            "warning: node {node} is down: the move waits for it, and gets another broker if it is removed or counts as dead"
+        ));
+    }
     if args.dry_run {
         return say(context, true, format!("{topic}:{partition} can be moved to nodes {to}"));
     }

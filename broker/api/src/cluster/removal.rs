@@ -34,8 +34,13 @@ impl RequestContext {
                 if request.allow_upgrade && !blockers.is_empty() {
                     return Ok(self.remove_blocked(node, &blockers, validate_only).await?);
                 }
-                decide(self, Request::RemoveNode { node, validate_only }).await?;
-                v1::RemoveNodeResponse::default()
+                decide(self, Request::RemoveNode { node, validate_only })
+                    .await
+                    .map_err(|it| self.with_remedy(it))?;
+                v1::RemoveNodeResponse {
+                    warning: self.shortage(node).unwrap_or_default(),
+                    ..Default::default()
+                }
             }
         };
         Ok(v1::RemoveNodeResponse { warning: warning.unwrap_or(response.warning), ..response })
@@ -56,6 +61,34 @@ impl RequestContext {
         Ok(v1::CancelRemovalResponse {
             activates_level: self.change_balancer(change, request.validate_only).await?,
         })
+    }
+
+    /// Names the command that makes another broker available, if there is one.
+    fn with_remedy(&self, refusal: Refusal) -> Refusal {
+        let Refusal::CannotRemove { node, mut why } = refusal else { return refusal };
+        for other in self.brokers().iter().filter(|it| it.id != node && self.is_up(it.id)) {
+            let id = other.id;
+            if other.removing {
+                why += &format!("; or keep node {id} with `caudal cluster remove {id} --cancel`");
+            } else if other.draining {
+                why += &format!("; or let node {id} take replicas again with `caudal cluster undrain {id}`");
+            }
+        }
+        Refusal::CannotRemove { node, why }
+    }
+
+    /// A warning if the removal needs a broker that is down or draining.
+    fn shortage(&self, node: NodeId) -> Option<String> {
+        let catalog = self.views.catalog();
+        let staying = catalog.members().filter(|it| it.id != node && !it.is_leaving());
+        let (able, unable): (Vec<_>, Vec<_>) = staying.partition(|it| !it.draining && self.is_up(it.id));
+        let mut own = catalog.placements_from(None).filter(|(_, it)| it.replica_on(node).is_some());
+        let missing = unable.first().filter(|_| own.any(|(_, it)| it.wanted().len() > able.len()))?;
+        let state = if missing.draining { "draining" } else { "down" };
+        Some(format!(
+            "node {} is {state}, so the removal may wait until it is available, or a broker is added",
+            missing.id
+        ))
     }
 
     fn removal_blockers(&self, node: NodeId) -> BTreeSet<NodeId> {

@@ -110,7 +110,9 @@ impl Progress {
 }
 
 pub(super) async fn run(context: &Context) -> Result<(), Failure> {
-    let document = document(context.connect().await?.admin().balancer_status().await?);
+    let status = context.connect().await?.admin().balancer_status().await;
+    let about = "cannot get the status from the controller (see `caudal cluster health`)";
+    let document = document(status.map_err(|error| Failure::from(error).about(about))?);
     if context.json {
         return context.print_json(&document);
     }

@@ -82,7 +82,7 @@ fn remedy(wait: &Wait) -> String {
         Cause::MassOutage => {
             "start or replace them, or run `caudal cluster remove` for those that will not return".to_owned()
         }
-        Cause::NoTarget(_) => "add, start or undrain a broker, or free disk space".to_owned(),
+        Cause::NoTarget(_) => "add, start or undrain a broker, or free disk space; `caudal cluster remove --cancel` stops a removal".to_owned(),
         Cause::NoTargetForGroups => {
             "they are added once three brokers are up, undrained and not full, unless the balancer is paused"
                 .to_owned()
