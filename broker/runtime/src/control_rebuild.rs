@@ -222,15 +222,23 @@ fn catalog_of<'a>(
         },
         _ => None,
     };
-    let mut catalog = restored.unwrap_or_else(|| Catalog::alone(own));
+    let mut catalog = restored;
     for entry in entries.filter(|entry| entry.kind == Kind::Command) {
-        match Command::decode(&entry.payload) {
-            Ok(command) => drop(catalog.apply(command)),
+        let command = match Command::decode(&entry.payload) {
+            Ok(command) => command,
             Err(CommandError::Level { .. } | CommandError::UnknownKind) => return None,
-            Err(_) => {}
-        }
+            Err(_) => continue,
+        };
+        // The effect of a command depends on the level in use, which founding sets.
+        let catalog = catalog.get_or_insert_with(|| match command {
+            Command::Found { .. } => Catalog::default(),
+            _ => Catalog::alone(own.clone()),
+        });
+        // The command that activated this one's level may be lost.
+        catalog.apply(Command::UseLevel(command.level()));
+        catalog.apply(command);
     }
-    Some(catalog)
+    Some(catalog.unwrap_or_else(|| Catalog::alone(own)))
 }
 
 /// Reports the rebuild as a problem for as long as the note for operators exists.
@@ -262,6 +270,16 @@ mod tests {
             max_timestamp: -1,
             append_time: 0,
             payload: Bytes::copy_from_slice(payload),
+        }
+    }
+
+    #[test]
+    fn commands_are_replayed_at_the_level_that_they_had() {
+        let own = || Identity::alone(uuid::Uuid::from_u128(7), "h:7171".into()).entry();
+        let pin = caudal_broker_state::BalancerCommand::Pin { topic: None, partition: None, pinned: true };
+        for command in [Command::Found { members: vec![own()] }, Command::Balancer(pin)] {
+            let catalog = catalog_of(None, [entry(&command.encode())].iter(), own()).unwrap();
+            assert_eq!((catalog.level_in_use(), catalog.members().len()), (4, 1), "{command:?}");
         }
     }
 

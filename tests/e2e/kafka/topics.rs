@@ -82,6 +82,16 @@ async fn batches_may_be_larger_than_a_segment() {
 }
 
 #[tokio::test]
+async fn a_topic_whose_batches_may_be_larger_than_a_segment_survives_a_restart() {
+    let mut stage = Stage::with(&[]).await;
+    stage.api.create("t", 1, &[(SEGMENT, "1048576")]).await;
+    assert!(caudal(stage.broker.address(), &["produce", "t"], b"a\n").unwrap().status.success());
+    stage.broker.kill().unwrap();
+    stage.broker.restart().unwrap();
+    assert_eq!(caudal(stage.broker.address(), &["consume", "t", "-e"], b"").unwrap().stdout, b"a\n");
+}
+
+#[tokio::test]
 async fn unknown_settings_can_be_removed_and_equivalent_values_are_accepted() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
