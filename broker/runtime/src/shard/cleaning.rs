@@ -251,8 +251,12 @@ impl Shard {
 /// The plan for the clean files of a topic, without anything that depends on the activity.
 pub(super) fn plan(config: &TopicConfig, progress: &CleanProgress) -> CleanPlan {
     let retention_ms = config.retention_ms.filter(|_| config.deletes);
+    // A file ends when the next batch might not fit. On a full disk, the one file in the reserve must still replace a segment.
+    let batch_bytes = config.max_message_bytes as u64;
+    let has_large_batches = batch_bytes > TopicConfig::message_bytes_limit(config.segment_bytes);
     CleanPlan {
-        file_bytes: config.segment_bytes.min(CLEAN_FILE_BYTES),
+        file_bytes: config.segment_bytes.min(CLEAN_FILE_BYTES)
+            + if has_large_batches { batch_bytes } else { 0 },
         file_ms: retention_ms.map_or(i64::MAX, |ms| (ms / CLEAN_FILES_PER_RETENTION).max(1000)),
         clean_to: progress.clean_to,
         tombstones_to: progress.tombstones_to,
