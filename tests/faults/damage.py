@@ -276,7 +276,8 @@ CLEAN_KINDS = (foreign, flip, cut, os.remove, swap_clean, zeros, noise, header)
 def fill_compacted(cluster):
     """Returns the records of a topic that every replica has only in clean files, several for each partition."""
     table = keyed.Table()
-    keyed.create(cluster, "-p", str(PARTITIONS), "-r", "3")
+    # With larger batches, clean files are larger too, and one could hold a whole partition.
+    keyed.create(cluster, "-p", str(PARTITIONS), "-r", "3", max_message_bytes="128KiB")
     keyed.Producer(cluster, table, 3000 * PARTITIONS, hot_share=0.1).finish()
 
     def has_dirty_segments(broker):
@@ -289,6 +290,9 @@ def fill_compacted(cluster):
         raise Broken(f"{table.superseded} superseded records remain after cleaning")
     # This also waits for the removal of replaced clean files.
     cluster.must("cluster", "scrub")
+    counts = [len(keyed.files(broker, "*.clean", partition)) for broker in cluster.brokers for partition in range(PARTITIONS)]
+    if min(counts) < 2:
+        raise Broken(f"the trials need at least two clean files in each replica, but found {counts}")
     return sorted(records)
 
 
