@@ -19,6 +19,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 COPY = ROOT / "target" / "mutants" / "tree"
+LAKE = ["--manifest-path", "lake/Cargo.toml", "--workspace"]
 
 
 def target_and_name(bug):
@@ -31,12 +32,19 @@ def target_and_name(bug):
         return ["-p", "-".join(["caudal-broker", *layer]), "--lib"], [name]
     if path.startswith("transfer/src/"):
         return ["-p", "caudal-transfer", "--lib"], [name]
+    if path.startswith("lake/tests/"):
+        return LAKE, [bug["test"].removeprefix("lake/tests/")]
+    if path.startswith("lake/"):
+        return [*LAKE, "--lib", "--bins"], [name]
     return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
 
 
 def cargo(target, name, *words):
     command = ["cargo", "test", "-q", *words, *target, "--", *name]
-    return subprocess.run(command, cwd=COPY, env={**os.environ, "CAUDAL_LONG": "1"}, capture_output=True, text=True)
+    if target == LAKE:
+        command = ["cargo", "build", "-q", *LAKE] if "--no-run" in words else ["lake/tests/run.sh", *name]
+    # With CAUDAL_LAKE_BIN, the Python tests would run a binary without the bug.
+    return subprocess.run(command, cwd=COPY, env={**os.environ, "CAUDAL_LONG": "1", "CAUDAL_LAKE_BIN": ""}, capture_output=True, text=True)
 
 
 def copy_tree():
@@ -82,7 +90,7 @@ def main():
             found = cargo(*test, "--no-fail-fast")
         finally:
             path.write_text(whole)
-        by = [line.strip() for line in found.stdout.splitlines() if line.startswith("seed ") or "panicked" in line]
+        by = [line.strip() for line in found.stdout.splitlines() if line.startswith(("seed ", "FAILED ")) or "panicked" in line]
         masked = bug.get("masked")
         word = "found " if found.returncode else "masked" if masked else "MISSED"
         print(f"{word}  {bug['bug']}", *(by[:1] or [masked or ""]), sep="  ", flush=True)

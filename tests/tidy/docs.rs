@@ -130,6 +130,9 @@ fn proofs(line: &str) -> Vec<(String, String)> {
 
 /// Whether the file has a function of this name that the test runner runs.
 pub(crate) fn is_test(file: &Source, name: &str) -> bool {
+    if file.path.ends_with(".py") {
+        return name.starts_with("test_") && file.text.contains(&format!("\ndef {name}("));
+    }
     let function = format!("fn {name}(");
     let Some(at) = file.code.find(&function) else { return false };
     // What lies between the function and the end of the one before: its attributes.
