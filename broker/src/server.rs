@@ -32,10 +32,11 @@ pub use self::secured::{KeyMissing, check_secured};
 use crate::api::server::About;
 use crate::config::Config;
 use crate::ids::{PartitionId, TopicId};
-use crate::log::{Fatal, Folder, FolderError, Fs, meta};
+use crate::log::{Fatal, Folder, FolderError, Fs, journal, meta};
 use crate::node::Identity;
 use crate::runtime::catch_up::CatchUpReader;
 use crate::runtime::clock::Clock;
+use crate::runtime::journaling::JournalPermit;
 use crate::runtime::lifecycle::{Failure, Lifecycle, Phase};
 use crate::runtime::listener;
 use crate::runtime::mailbox::Mailbox;
@@ -106,6 +107,9 @@ pub enum ServeError {
     /// The meta log cannot be read: without it no file of the folder can be trusted.
     #[error(transparent)]
     Meta(#[from] meta::Error),
+    /// Acknowledged records cannot be written from the journal to their segments.
+    #[error(transparent)]
+    Journal(#[from] journal::ReplayError),
     /// The control partition's log exists, but cannot be read.
     #[error(
         "cannot read the cluster metadata: {why}; nothing was changed: fix the cause, such as the file's \
@@ -233,6 +237,7 @@ fn run_boxed(
         mailboxes,
         connections: ports.connections_each(files),
         replica_limit: system_limits::replicas(files, system_limits::memory_maps()),
+        journal: JournalPermit::default(),
         config,
         folder,
         fs,
@@ -324,6 +329,7 @@ fn shard_count(config: &Config) -> u32 {
 struct Broker {
     config: Config,
     folder: Folder,
+    journal: JournalPermit,
     fs: Arc<dyn Fs>,
     about: Arc<About>,
     life: Arc<Lifecycle>,
@@ -361,7 +367,8 @@ impl Broker {
         };
         let allowed = secured::check_cluster(&self.config, &self.views.catalog());
         if ready && allowed.is_ok() {
-            let mut format = data_format::DataFormat::new(self.folder.root().to_owned());
+            let mut format =
+                data_format::DataFormat::new(self.folder.root().to_owned(), self.journal.clone());
             format.raise(&self.views).await;
             self.life.serve();
             let node = self.views.node().map_or(0, |node| node.0);

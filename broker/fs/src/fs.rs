@@ -98,6 +98,10 @@ pub trait File: Send + Sync {
     fn links(&self) -> io::Result<u64> {
         Ok(1)
     }
+    /// The device that holds the file, if that is known.
+    fn device(&self) -> Option<u64> {
+        None
+    }
     /// Looks up the path under which the file was opened.
     fn location(&self) -> Location<'_> {
         Location::InPlace

@@ -16,18 +16,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use caudal_broker_base::ids::PartitionId;
 
-use self::parallel::each;
+pub(crate) use self::job::present;
+pub(crate) use self::parallel::each;
 pub use self::removals::{Left, RemovalError, Removals};
 use self::removed::Removed;
 use self::reserve::Reserve;
 use self::restore::Restorer;
-use super::{Fatal, File, Fs, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
+use super::journal::{Checkpointer, Journal, JournalConfig, JournalStats};
+use super::{Fatal, File, Fs, Location, LockFile, MetaChange, MetaLog, Round, RoundDone, SyncFile, paths};
 
 /// The disk of one data folder. One thread owns it.
 pub struct Disk {
     fs: Arc<dyn Fs>,
     root: PathBuf,
     meta: MetaLog,
+    journal: Option<Journal>,
+    checkpointer: Checkpointer,
     reserve: Reserve,
     removed: Removed,
     restorer: Restorer,
@@ -41,7 +45,19 @@ impl Disk {
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, meta: MetaLog) -> Disk {
         let (reserve, removed) = (Reserve::new(&root), Removed::new(&root));
         let restorer = Restorer { lock_file: None, waits: || false };
-        Disk { fs, root, meta, reserve, removed, restorer, freed: Arc::default(), failed: false }
+        let checkpointer = Checkpointer::new(Arc::clone(&fs));
+        Disk {
+            fs,
+            root,
+            meta,
+            journal: None,
+            checkpointer,
+            reserve,
+            removed,
+            restorer,
+            freed: Arc::default(),
+            failed: false,
+        }
     }
 
     /// Runs rounds of any number of shards together: the meta log is synced once, and so is each file.
@@ -53,22 +69,57 @@ impl Disk {
         self.guarded(|disk| disk.rounds(rounds))
     }
 
-    /// Syncs the records of the meta log that could wait for another sync. Called when there is nothing else to do, and at the
-    /// end.
+    /// From now on, small writes go through the journal, which must have been replayed. Without disk space for it nothing
+    /// changes, and the call may be repeated.
+    ///
+    /// # Errors
+    /// As [`Disk::run`].
+    pub fn enable_journal(&mut self, config: JournalConfig) -> Result<(), Fatal> {
+        self.guarded(|disk| {
+            if disk.journal.is_none() {
+                disk.restorer.lock_file.as_ref().map_or(Ok(()), LockFile::check)?;
+                disk.journal =
+                    Journal::open((&disk.fs, &disk.root), config, disk.checkpointer(), disk.restorer.waits)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Begins and ends checkpoints. Call it after each round, and every few seconds without one. Returns whether
+    /// [`Disk::checkpointer`] may have work.
+    ///
+    /// # Errors
+    /// As [`Disk::run`].
+    pub fn maintain_journal(&mut self, now_ms: u64) -> Result<bool, Fatal> {
+        self.guarded(|disk| disk.journal.as_mut().map_or(Ok(false), |journal| journal.maintain(now_ms)))
+    }
+
+    pub fn checkpointer(&self) -> Checkpointer {
+        self.checkpointer.clone()
+    }
+
+    /// `None` unless the journal is enabled.
+    pub fn journal_stats(&self) -> Option<JournalStats> {
+        self.journal.as_ref().map(Journal::stats)
+    }
+
+    /// For a clean stop: empties the journal, and syncs the records of the meta log that could wait for another sync.
     ///
     /// # Errors
     /// As [`Disk::run`].
     pub fn settle(&mut self) -> Result<(), Fatal> {
+        self.check_meta()?;
+        self.guarded(|disk| disk.journal.as_mut().map_or(Ok(()), Journal::drain))?;
         self.guarded(|disk| disk.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e)))?;
         self.check_meta()
     }
 
-    /// Restores the meta log's file if another program has deleted it. Every round does that too.
+    /// Restores the files of the meta log and the journal if another program has deleted them. Every round does that too.
     ///
     /// # Errors
     /// As [`Disk::run`].
     pub fn check_meta(&mut self) -> Result<(), Fatal> {
-        self.guarded(|disk| disk.keep_in_place(disk.meta.file()))
+        self.guarded(|disk| disk.keep_shared_files())
     }
 
     /// From now on, deleted files are restored only while the data directory has this lock file.
@@ -91,7 +142,7 @@ impl Disk {
             // A process that died may not have synced what it removed. After a power cut, a truncated segment could come back
             // and count as the successor of entries that were acknowledged since.
             let removed = paths::removed_dir(&disk.root);
-            job::present(disk.fs.sync_dir(&removed)).map_err(|e| Fatal::file("sync", &removed, e))?;
+            present(disk.fs.sync_dir(&removed)).map_err(|e| Fatal::file("sync", &removed, e))?;
             disk.take_reserve()
         })
     }
@@ -135,16 +186,27 @@ impl Disk {
     }
 
     fn rounds(&mut self, mut rounds: Vec<Round>) -> Result<Vec<RoundDone>, Fatal> {
+        if let Some(journal) = &mut self.journal {
+            journal.release(rounds.iter().flat_map(Round::released).collect())?;
+        }
         let changes: Vec<MetaChange> = rounds.iter_mut().flat_map(|round| round.meta.drain(..)).collect();
         self.meta.append(&changes).map_err(|e| Fatal::new("write", "the meta log", e))?;
-        sync_files(&*self.fs, rounds.iter().flat_map(|round| &round.sync))?;
+        let segments = rounds.iter().flat_map(|round| &round.sync);
+        match &mut self.journal {
+            Some(journal) => journal.sync(segments)?,
+            None => sync_files(&*self.fs, segments)?,
+        }
         if changes.iter().any(|change| change.what.must_sync()) {
             self.meta.sync().map_err(|e| Fatal::new("sync", "the meta log", e))?;
         }
         // After the syncs: a file that is in place now was in place with everything that this round acknowledges.
-        self.keep_in_place(self.meta.file())?;
+        self.keep_shared_files()?;
         for sync in rounds.iter().flat_map(|round| &round.sync) {
-            self.keep_in_place(&*sync.file)?;
+            if matches!(sync.file.location(), Location::Missing(_)) {
+                self.keep_in_place(&*sync.file)?;
+                // A checkpoint may have been told of an error in the restored file.
+                sync.sync()?;
+            }
         }
         if self.freed.swap(false, Ordering::Acquire) {
             self.take_reserve()?;
@@ -156,6 +218,11 @@ impl Disk {
             done.push(RoundDone { number: round.number, jobs });
         }
         Ok(done)
+    }
+
+    fn keep_shared_files(&self) -> Result<(), Fatal> {
+        self.keep_in_place(self.meta.file())?;
+        self.journal.iter().flat_map(Journal::live_files).try_for_each(|file| self.keep_in_place(file))
     }
 
     fn keep_in_place(&self, file: &dyn File) -> Result<(), Fatal> {
@@ -173,15 +240,25 @@ impl Disk {
 /// # Errors
 /// A sync failed.
 pub fn sync_files<'a>(fs: &dyn Fs, files: impl Iterator<Item = &'a SyncFile>) -> Result<(), Fatal> {
-    let mut seen = BTreeSet::new();
-    let files = files.filter(|sync| seen.insert(address(&sync.file))).cloned().collect();
-    each(fs, files, |sync| sync_file(&sync))
+    sync_together(fs, files, None)
 }
 
-fn sync_file(sync: &SyncFile) -> Result<(), Fatal> {
-    sync.file
-        .sync()
-        .map_err(|e| Fatal::new("sync", format_args!("a segment of partition {}", sync.partition), e))
+/// Like [`sync_files`], and syncs a file of the journal at the same time.
+pub(crate) fn sync_together<'a>(
+    fs: &dyn Fs,
+    segments: impl Iterator<Item = &'a SyncFile>,
+    journal: Option<Arc<dyn File>>,
+) -> Result<(), Fatal> {
+    enum Target {
+        Journal(Arc<dyn File>),
+        Segment(SyncFile),
+    }
+    let mut seen = BTreeSet::new();
+    let segments = segments.filter(|sync| seen.insert(address(&sync.file))).cloned().map(Target::Segment);
+    each(fs, journal.map(Target::Journal).into_iter().chain(segments).collect(), |target| match target {
+        Target::Journal(file) => file.sync().map_err(|e| Fatal::new("sync", "the journal", e)),
+        Target::Segment(segment) => segment.sync(),
+    })
 }
 
 /// A number that differs for any two open files.

@@ -189,7 +189,11 @@ pub fn raise_format(root: &Path, format: u32) -> Result<(), FolderError> {
     assert!(format <= identity::FORMAT, "invariant: a release reads the formats that it writes");
     match Identity::read(root)? {
         Some(known) if known.format < format => Identity { format, ..known }.write(root),
-        _ => Ok(()),
+        // An earlier attempt may have failed before its last sync.
+        Some(_) => sync(root),
+        None => {
+            Err(FolderError::Io { file: paths::identity_path(root), source: io::ErrorKind::NotFound.into() })
+        }
     }
 }
 

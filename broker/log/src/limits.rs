@@ -67,6 +67,30 @@ pub const FREQUENT_SYNC_MS: u64 = 5;
 /// After this many small and frequent syncs in a row a log expects more of them.
 pub const SMALL_SYNCS_IN_A_ROW: u32 = 32;
 
+/// A segment with more new bytes in a round is synced directly. Writing them twice would cost more than the sync.
+pub const JOURNAL_WRITE_BYTES_MAX: usize = 32 * 1024;
+
+/// Once a round has journaled this much, it syncs its other segments directly.
+pub const JOURNAL_BLOCK_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// The largest size of each of the journal's two files. Larger ones mean fewer checkpoints, and a longer replay.
+pub const JOURNAL_FILE_BYTES: u64 = 32 * 1024 * 1024;
+
+/// A checkpoint begins when the journal's current file is this old, so that deleted records do not linger in it.
+pub const JOURNAL_AGE_MS: u64 = 60_000;
+
+/// It also begins when nothing has been journaled for this long: an empty journal cannot be damaged.
+pub const JOURNAL_IDLE_MS: u64 = 5000;
+
+/// How often an idle disk thread looks after the journal and the meta log.
+pub const JOURNAL_LOOK_MS: u64 = 1000;
+
+/// A checkpoint spreads its syncs over at most this many steps.
+pub const CHECKPOINT_STEPS_MAX: usize = 500;
+
+/// The pause between two steps of a checkpoint.
+pub const CHECKPOINT_PAUSE_MS: u64 = 10;
+
 /// The size of a block of a clean file, unless it holds one larger batch. Damage costs whole blocks, and a read verifies them.
 pub const CLEAN_BLOCK_BYTES: usize = 64 * 1024;
 

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 
 use super::{File, Fs, MARK_UNKNOWN, MetaChange, MetaField, OpenMode, PartitionMeta, is_no_space, paths};
+pub(crate) use open::open_or_create;
 use record::{Encoder, HEADER_BYTES, Header, HeaderCheck, Scan};
 
 /// A larger file is rewritten, unless most of its records are still current.
@@ -212,9 +213,14 @@ impl MetaLog {
     /// # Errors
     /// From the disk.
     pub fn note_lost_end(&mut self, partition: PartitionId) -> Result<(), Error> {
-        let what = MetaField::Durable { index: Index(MARK_UNKNOWN), term: Term(0) };
-        let noted = self.append(&[MetaChange { partition, what }]).and_then(|()| self.sync());
-        noted.map_err(|source| Error::Io { file: self.root.clone(), source })
+        self.note_lost_ends(&[partition]).map_err(|source| Error::Io { file: self.root.clone(), source })
+    }
+
+    pub(crate) fn note_lost_ends(&mut self, partitions: &[PartitionId]) -> io::Result<()> {
+        let what = || MetaField::Durable { index: Index(MARK_UNKNOWN), term: Term(0) };
+        let changes: Vec<_> =
+            partitions.iter().map(|&partition| MetaChange { partition, what: what() }).collect();
+        self.append(&changes).and_then(|()| self.sync())
     }
 
     /// Makes all records durable.
@@ -277,7 +283,7 @@ impl MetaLog {
         for (partition, meta) in &self.partitions {
             encoder.push(&mut content, *partition, meta);
         }
-        let file = open::open_or_create(&*self.fs, &paths::meta_path(&self.root, sequence))?;
+        let file = open_or_create(&*self.fs, &paths::meta_path(&self.root, sequence))?;
         let end = content.len() as u64;
         let wanted = self.rewrite_bytes.max(end) + ROOM_AHEAD;
         let room = with_room(self.waits, || open::take_room(&*file, wanted, end))?;
@@ -303,7 +309,7 @@ impl MetaLog {
 
 /// Writes to reserved space. On a full disk whose file system copies on write, there may be no space even so. Then this waits
 /// for some, and so does everything that needs the disk. The broker stays up, and reads continue.
-fn with_room<T>(waits: fn() -> bool, write: impl Fn() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn with_room<T>(waits: fn() -> bool, write: impl Fn() -> io::Result<T>) -> io::Result<T> {
     loop {
         match write() {
             Err(error) if is_no_space(&error) && waits() => {}

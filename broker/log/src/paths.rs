@@ -5,6 +5,8 @@
 //! <root>/identity  identity.copy               the node that the folder belongs to, twice
 //! <root>/meta.a  meta.b                        the meta log
 //! <root>/meta.seen                             how far it was synced
+//! <root>/journal.a  journal.b                  the journal
+//! <root>/meta.journal                          how far that was synced
 //! <root>/reserve                               disk space that is taken in advance
 //! <root>/reserve.clean                         the same for one clean file
 //! <root>/rebuilt.txt                           a note for people: the list of topics was rebuilt
@@ -39,6 +41,16 @@ pub fn identity_copy_path(root: &Path) -> PathBuf {
 /// The file of the meta log with this sequence number: `meta.a` if it is odd, `meta.b` if it is even.
 pub fn meta_path(root: &Path, sequence: u64) -> PathBuf {
     root.join(if sequence % 2 == 1 { "meta.a" } else { "meta.b" })
+}
+
+/// The journal's two files.
+pub fn journal_paths(root: &Path) -> [PathBuf; 2] {
+    ["journal.a", "journal.b"].map(|name| root.join(name))
+}
+
+/// How far the journal was synced. Its name keeps it out of `rm journal*`.
+pub fn journal_mark_path(root: &Path) -> PathBuf {
+    root.join("meta.journal")
 }
 
 /// The reserve: disk space that is taken in advance.

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::fold::Fold;
-pub(super) use self::strays::is_misplaced;
+pub(super) use self::strays::{is_misplaced, may_be_segment};
 use self::survey::{SegmentFile, Survey, survey};
 use super::aside::set_aside;
 use super::clean::{CleanStore, CloseOnDrop};
@@ -359,6 +359,8 @@ fn assemble(
         producers_before: None,
         recent: Default::default(),
         small_syncs: Default::default(),
+        uses_journal: false,
+        journaled: Default::default(),
         gather: Default::default(),
         lost_end: fold.lost_end,
         future_dated: Default::default(),

@@ -4,24 +4,29 @@
 //! shards, appends to the one meta log, syncs, and reports the results. While it syncs one round, the shard collects the next:
 //! that is the group commit. The order within a round keeps the files consistent after a crash (`docs/internals/on-disk-format.md`):
 //!
-//! 1. meta changes are appended to the meta log, in the order of the round;
-//! 2. the segment files are synced;
-//! 3. the meta log is synced, if one of the changes must be durable;
-//! 4. the jobs run, in order.
+//! 1. the journal releases partitions;
+//! 2. meta changes are appended to the meta log, in the order of the round;
+//! 3. the segment files are synced, or the journal in their place;
+//! 4. the meta log is synced, if one of the changes must be durable;
+//! 5. the jobs run, in order.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+use parking_lot::Mutex;
 
-use super::{File, MetaChange, ProducerFrame};
+use super::{Fatal, File, MetaChange, ProducerFrame, SegmentHeader};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
 pub struct Round {
     /// Rises by one with each round of the shard.
     pub number: u64,
+    /// Partitions whose earlier journal records must never be replayed.
+    pub releases: Vec<PartitionId>,
     /// Changes of the meta log, in order.
     pub meta: Vec<MetaChange>,
     /// Files whose bytes must become durable. They were written before the round was sent.
@@ -33,7 +38,14 @@ pub struct Round {
 impl Round {
     /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
-        self.meta.is_empty() && self.sync.is_empty() && self.jobs.is_empty()
+        self.meta.is_empty() && self.sync.is_empty() && self.jobs.is_empty() && self.releases.is_empty()
+    }
+
+    /// [`Round::releases`], and the partitions whose logs a job removes or replaces.
+    pub(crate) fn released(&self) -> impl Iterator<Item = PartitionId> {
+        let replaces =
+            |job: &&Job| matches!(job, Job::Create { .. } | Job::RemoveLog { .. } | Job::SetAside { .. });
+        self.releases.iter().copied().chain(self.jobs.iter().filter(replaces).map(Job::partition))
     }
 }
 
@@ -44,6 +56,35 @@ pub struct SyncFile {
     pub partition: PartitionId,
     /// The file.
     pub file: Arc<dyn File>,
+    /// Everything that has changed in the file since its last round. The journal may store this instead of a sync.
+    pub(crate) copy: Option<SegmentWrite>,
+    /// Whether a sync has failed. Locked during each: the kernel reports an error once, and a checkpoint also syncs the file.
+    pub(crate) failed: Arc<Mutex<bool>>,
+}
+
+impl SyncFile {
+    pub(crate) fn new(partition: PartitionId, file: Arc<dyn File>) -> SyncFile {
+        SyncFile { partition, file, copy: None, failed: Arc::default() }
+    }
+
+    pub(crate) fn without_copy(&self) -> SyncFile {
+        SyncFile { copy: None, ..self.clone() }
+    }
+
+    pub(crate) fn sync(&self) -> Result<(), Fatal> {
+        let mut failed = self.failed.lock();
+        let synced = if *failed { Err(io::Error::other("an earlier sync failed")) } else { self.file.sync() };
+        *failed = synced.is_err();
+        synced.map_err(|e| Fatal::new("sync", format_args!("a segment of partition {}", self.partition), e))
+    }
+}
+
+/// Whole frames that were written to a segment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SegmentWrite {
+    pub segment: SegmentHeader,
+    pub position: u64,
+    pub bytes: Bytes,
 }
 
 /// Work that need not be fast. Each job may be repeated after a crash.

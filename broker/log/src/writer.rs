@@ -3,9 +3,10 @@
 //! Entries wait in memory until a round of the disk has fulfilled the condition:
 //! * a full segment must be synced and sealed before the first frame of the next one is written;
 //! * the next segment must exist, durably, before it is used;
-//! * before a truncation overwrites entries, no durable mark may cover them any more.
+//! * before a truncation overwrites entries, no durable mark or journal record may cover them any more.
 
 mod cut;
+mod journaling;
 mod plan;
 mod roll;
 mod room;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::cut::Cut;
+use self::journaling::Journaled;
 use self::plan::Planned;
 use self::small_syncs::SmallSyncs;
 use super::clean::CloseOnDrop;
@@ -82,6 +84,8 @@ pub struct Log {
     pub(super) producers_before: Option<ProducersBefore>,
     pub(super) recent: Recent,
     pub(super) small_syncs: SmallSyncs,
+    pub(super) uses_journal: bool,
+    pub(super) journaled: Journaled,
     pub(super) gather: Gather,
     pub(super) lost_end: bool,
     pub(super) future_dated: FutureDated,

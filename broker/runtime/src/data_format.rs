@@ -7,24 +7,29 @@ use std::time::Duration;
 use caudal_broker_log::raise_format;
 use tokio::time::sleep;
 
+use super::journaling::JournalPermit;
 use super::views::Views;
 use crate::limits::{SECOND_TICKS, TICK_MS};
 
 /// The levels that change the format of the data directory, each with that format.
-const FORMATS: [(u32, u32); 2] = [(3, 2), (4, 3)];
+const FORMATS: [(u32, u32); 2] = [(3, 2), (4, JOURNAL_FORMAT)];
+
+/// Every release that accepts this format replays the journal.
+const JOURNAL_FORMAT: u32 = 3;
 
 /// The format of a running broker's data directory.
 #[derive(Debug)]
 pub struct DataFormat {
     root: PathBuf,
     written: u32,
+    journal: JournalPermit,
     is_failure_logged: bool,
 }
 
 impl DataFormat {
     /// For the data directory `root`.
-    pub fn new(root: PathBuf) -> DataFormat {
-        DataFormat { root, written: 0, is_failure_logged: false }
+    pub fn new(root: PathBuf, journal: JournalPermit) -> DataFormat {
+        DataFormat { root, written: 0, journal, is_failure_logged: false }
     }
 
     /// Writes the format of the level in use, unless that has been done.
@@ -41,6 +46,9 @@ impl DataFormat {
             }
             Ok(Ok(())) => self.written = format,
             _ => {}
+        }
+        if self.written >= JOURNAL_FORMAT {
+            self.journal.give();
         }
     }
 

@@ -13,10 +13,11 @@ use caudal_broker_log::{Disk, Round, RoundDone};
 use tokio::sync::mpsc;
 
 use super::clock::Clock;
+use super::journaling::{JournalPermit, Journaling};
 use super::lifecycle::Lifecycle;
 use super::meters::Meters;
 use super::removals::Remover;
-use crate::limits::{FILES_LOOK_MS, REMOVAL_STEP_BYTES, ROOM_WAIT_MS};
+use crate::limits::{JOURNAL_LOOK_MS, REMOVAL_STEP_BYTES, ROOM_WAIT_MS};
 
 /// Where the shards send their rounds. Each has at most one at the disk, so there is always room.
 #[derive(Clone)]
@@ -29,15 +30,15 @@ impl Rounds {
     }
 }
 
-/// Starts the disk thread, and the one that removes files. They end when every [`Rounds`] is dropped, or with the first
-/// failure.
+/// Starts the disk thread, and those that remove files and run checkpoints. They end when every [`Rounds`] is dropped, or with
+/// the first failure.
 ///
 /// `done` has one sender for each shard, in order, with room for one completion. The meters get the duration of each round.
 ///
 /// # Errors
 /// The thread cannot be started.
 pub fn start(
-    mut disk: Disk,
+    (mut disk, permit): (Disk, JournalPermit),
     done: Vec<mpsc::Sender<RoundDone>>,
     life: Arc<Lifecycle>,
     (meters, clock): (Arc<Meters>, Clock),
@@ -47,19 +48,21 @@ pub fn start(
     // Before any shard writes: until the sweep has synced them, a power cut can undo the removals of an earlier process.
     let swept = disk.sweep();
     let remover = Remover::start(disk.removals(REMOVAL_STEP_BYTES), &life, clock)?;
+    let mut journaling = Journaling::start(&disk, permit, &life)?;
     let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(move || {
         let _needed = needed;
         match swept {
-            Ok(()) => serve(disk, (&waiting, &remover), &done, &life, (&meters, clock)),
+            Ok(()) => serve((disk, &mut journaling), (&waiting, &remover), &done, &life, (&meters, clock)),
             Err(fatal) => life.fail(fatal),
         }
+        journaling.stop();
         remover.stop();
     })?;
     Ok((Rounds(rounds), thread))
 }
 
 fn serve(
-    mut disk: Disk,
+    (mut disk, journaling): (Disk, &mut Journaling),
     (waiting, remover): (&Receiver<(ShardId, Round)>, &Remover),
     done: &[mpsc::Sender<RoundDone>],
     life: &Lifecycle,
@@ -70,7 +73,11 @@ fn serve(
         if disk.has_removed() {
             remover.wake();
         }
-        let first = match waiting.recv_timeout(Duration::from_millis(FILES_LOOK_MS)) {
+        let now_ms = clock.micros() / 1000;
+        if let Err(fatal) = meters.disk_progress.during(|| journaling.maintain(&mut disk, now_ms, meters)) {
+            return life.fail(fatal);
+        }
+        let first = match waiting.recv_timeout(Duration::from_millis(JOURNAL_LOOK_MS)) {
             Ok(first) => first,
             Err(RecvTimeoutError::Disconnected) => break,
             Err(RecvTimeoutError::Timeout) => match meters.disk_progress.during(|| disk.check_meta()) {

@@ -34,6 +34,7 @@ pub mod elections;
 pub mod event_loop;
 pub mod handle;
 pub mod isolation;
+pub mod journaling;
 pub mod lifecycle;
 pub mod limits;
 pub mod listener;

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use caudal_broker_log::journal::JournalStats;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -32,6 +33,8 @@ pub struct Meters {
     pub rounds: Histogram,
     /// Whether the disk thread gets through its round.
     pub disk_progress: Progress,
+    /// `None` while the journal is not in use.
+    pub journal: Mutex<Option<JournalStats>>,
     /// The consumer groups that this broker coordinates.
     pub groups: Arc<GroupsMeter>,
 }
@@ -78,6 +81,7 @@ impl Meters {
             shards: (0..shards).map(|_| Arc::new(shard())).collect(),
             rounds: Histogram::default(),
             disk_progress: Progress::default(),
+            journal: Mutex::default(),
             groups: Arc::default(),
         }
     }

@@ -18,7 +18,7 @@ use super::{rebuild, recovery};
 use crate::config::Config;
 use crate::ids::{PartitionId, ReplicaId};
 use crate::limits::{FILES_BESIDE_LOGS_MIN, FILES_RESERVED};
-use crate::log::{DiskFs, Folder, Fs, Home, MetaLog};
+use crate::log::{DiskFs, Folder, Fs, Home, MetaLog, journal};
 use crate::runtime::clock::Clock;
 use crate::runtime::control_rebuild::{Alone, Logs, why_lost};
 use crate::runtime::lifecycle::Lifecycle;
@@ -71,7 +71,9 @@ impl Begin<'_> {
         }
         self.life.wait_for("recovering logs".to_owned());
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
-        let meta = self.open_meta(folder, &mut home, &fs).await?;
+        let replayed = journal::replay(&fs, folder.root())?;
+        let mut meta = self.open_meta(folder, &mut home, &fs).await?;
+        replayed.finish(&mut meta)?;
         rebuild::check_complete(folder.root(), &home, &meta)?;
         prepare_files(&meta)?;
         let logs = recovery::open_logs(&fs, folder.root(), &meta, shards).map_err(ServeError::Thread)?;

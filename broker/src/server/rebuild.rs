@@ -12,7 +12,7 @@ use super::recovery;
 use crate::ids::{Index, NodeId, PartitionId, Term};
 use crate::log::{
     DiskFs, Fatal, Folder, FolderError, Fs, Home, Identity, Kind, Log, MetaLog, PartitionMeta, Recovered,
-    Voters, meta,
+    Voters, journal, meta,
 };
 use crate::node::limits::CONTROL_VOTERS;
 use crate::runtime::control_rebuild::Generation;
@@ -37,6 +37,8 @@ pub enum RebuildError {
     MetaLost { root: PathBuf },
     #[error(transparent)]
     Meta(#[from] meta::Error),
+    #[error(transparent)]
+    Journal(#[from] journal::ReplayError),
     #[error("cannot read the cluster metadata: {why}")]
     Unreadable { why: String },
     #[error(
@@ -177,10 +179,12 @@ impl Directory {
         })?;
         let home = folder.identity().home.clone().ok_or_else(no_member)?;
         let fs: Arc<dyn Fs> = Arc::new(DiskFs);
-        let meta = MetaLog::open(Arc::clone(&fs), root).map_err(|error| match error.is_lost() {
+        let replayed = journal::replay(&fs, root)?;
+        let mut meta = MetaLog::open(Arc::clone(&fs), root).map_err(|error| match error.is_lost() {
             true => RebuildError::MetaLost { root: root.to_owned() },
             false => error.into(),
         })?;
+        replayed.finish(&mut meta)?;
         Ok(Directory { fs, folder, home, meta })
     }
 

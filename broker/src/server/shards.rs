@@ -75,9 +75,13 @@ impl Shards {
         let rate = (broker.clock, broker.config.compaction_bytes_per_second);
         let cleaner = CleanerThread::start(&broker.views, Arc::clone(&broker.mailboxes), &life, rate)
             .map_err(ServeError::Thread)?;
-        let (rounds, thread) =
-            disk::start(disk, done, Arc::clone(&life), (Arc::clone(&broker.meters), broker.clock))
-                .map_err(ServeError::Thread)?;
+        let (rounds, thread) = disk::start(
+            (disk, broker.journal.clone()),
+            done,
+            Arc::clone(&life),
+            (Arc::clone(&broker.meters), broker.clock),
+        )
+        .map_err(ServeError::Thread)?;
         let mut shards = Shards { threads: vec![thread], rounds, peers, cleaner, life };
         let handle = Handle::new(inboxes.clone());
         let contexts = broker.contexts(handle.clone());

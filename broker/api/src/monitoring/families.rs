@@ -66,6 +66,10 @@ families! {
     BATCHES Counter "caudal_batches_total" "Batches produced through requests and streams, by outcome: OK or the error reason";
     COMMIT_SECONDS Histogram "caudal_commit_duration_seconds" "Time from the arrival of an acks=all batch at its partition's shard to its acknowledgement";
     ROUND_SECONDS Histogram "caudal_disk_round_duration_seconds" "Duration of one round of disk work: writes, syncs, and file creation and deletion";
+    JOURNAL_ENABLED Gauge "caudal_journal_enabled" "1 if small writes to several partitions share one sync; this requires format level 4";
+    JOURNAL_BYTES Gauge "caudal_journal_bytes" "Bytes that a start after a crash would replay";
+    JOURNAL_WRITES Counter "caudal_journal_writes_total" "Segment syncs that the journal has replaced";
+    JOURNAL_OVERFLOWS Counter "caudal_journal_overflows_total" "Small writes that needed a sync of their own, because the journal or the disk was full";
     KAFKA_SECONDS Histogram "caudal_kafka_request_duration_seconds" "Latency of Kafka requests, including the waits that clients requested";
     KAFKA_CONNECTIONS Gauge "caudal_kafka_connections" "Connections of Kafka clients, by the client software that they report";
     OPEN_REQUESTS Gauge "caudal_open_requests" "Open requests and streams";

@@ -85,6 +85,10 @@ impl File for MirroredFile {
         self.original.links()
     }
 
+    fn device(&self) -> Option<u64> {
+        self.id.get_or_init(|| id_of(&self.original)).map(|(device, _)| device)
+    }
+
     fn location(&self) -> Location<'_> {
         let (id, found) = match self.mirror() {
             Some(mirror) => (id_of(&mirror), Location::Mirrored),

@@ -21,7 +21,7 @@ pub(super) fn create(fs: &Arc<dyn Fs>, root: &Path, logs: &[NewLog]) -> Result<V
     for log in logs {
         match log.make(fs, root) {
             Ok(file) => {
-                files.push(SyncFile { partition: log.partition, file });
+                files.push(SyncFile::new(log.partition, file));
                 // As plain bytes: paths are compared part by part, which is slow.
                 folders.extend(log.folders(root).map(PathBuf::into_os_string));
                 done.push(JobDone::Done);

@@ -216,7 +216,7 @@ pub(super) fn remove_if_empty(fs: &dyn Fs, folder: &Path) -> io::Result<()> {
 }
 
 /// Ignores the error that says that the file was already gone.
-pub(super) fn present(removed: io::Result<()>) -> io::Result<()> {
+pub(crate) fn present(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -28,7 +28,7 @@ thread_local! {
 ///
 /// # Errors
 /// The first failure.
-pub(super) fn each<T: Send + 'static>(
+pub(crate) fn each<T: Send + 'static>(
     fs: &dyn Fs,
     items: Vec<T>,
     sync: impl Fn(T) -> Result<(), Fatal> + Send + Sync + 'static,

@@ -137,7 +137,7 @@ impl Setup {
 
     fn segment(&self, name: &str) -> SyncFile {
         let file = self.fs.open(&self.dir.path().join(name), OpenMode::CreateNew).unwrap();
-        SyncFile { partition: partition(0), file }
+        SyncFile::new(partition(0), file)
     }
 
     fn steps(&self) -> Vec<String> {
@@ -178,7 +178,7 @@ fn create(number: i32) -> Round {
 fn meta_then_files_then_meta_sync_then_jobs() {
     let mut setup = Setup::new(1);
     let shared = setup.segment("shared");
-    let again = SyncFile { partition: partition(0), file: Arc::clone(&shared.file) };
+    let again = shared.clone();
     let rounds = vec![
         Round {
             number: 5,

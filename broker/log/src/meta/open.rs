@@ -320,7 +320,7 @@ pub(super) fn take_room(file: &dyn File, wanted: u64, needed: u64) -> io::Result
     }
 }
 
-pub(super) fn open_or_create(fs: &dyn Fs, path: &Path) -> io::Result<Arc<dyn File>> {
+pub(crate) fn open_or_create(fs: &dyn Fs, path: &Path) -> io::Result<Arc<dyn File>> {
     match fs.open(path, OpenMode::ReadWrite) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => fs.open(path, OpenMode::CreateNew),
         opened => opened,

@@ -29,6 +29,11 @@ pub(super) fn is_usual(name: &str) -> bool {
     paths::segment_sequence(name).is_some() || is_aside(name) || USUAL.iter().any(|end| name.ends_with(end))
 }
 
+/// Whether recovery looks for a segment's header in a file with this name.
+pub(crate) fn may_be_segment(name: &str) -> bool {
+    paths::segment_sequence(name).is_some() || !is_usual(name)
+}
+
 /// Gives segment files the names that their headers say. Returns files with a segment's header but another kind of name.
 ///
 /// # Errors
@@ -79,7 +84,7 @@ pub(super) fn sort_out(fs: &dyn Fs, dir: &Path, log: &SegmentHeader) -> Result<V
 pub(crate) fn is_misplaced(fs: &dyn Fs, dir: &Path, segment: &SegmentHeader) -> io::Result<bool> {
     let own = paths::segment_path(dir, segment.sequence);
     let names = fs.list(dir)?.into_iter();
-    let mut files = names.filter(|name| paths::segment_sequence(name).is_some() || !is_usual(name));
+    let mut files = names.filter(|name| may_be_segment(name));
     Ok(files.any(|name| {
         let path = dir.join(name);
         header_of(fs, &path).is_some_and(|found| (found == *segment) != (path == own))

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset};
+use parking_lot::Mutex;
 
 use super::SegmentFacts;
 use crate::contents::{Contents, Indexes};
 use crate::gather::Gather;
-use crate::limits::{SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
+use crate::limits::{JOURNAL_WRITE_BYTES_MAX, SEGMENT_FIRST_BYTES, ZEROS_AHEAD_BYTES};
 use crate::pages::{From, Pages};
 use crate::producers::ProducerFold;
 use crate::scan::{ScanError, scan};
@@ -84,6 +86,10 @@ pub(crate) struct Active {
     /// How many writes there were, and how many of them a completed sync covers.
     writes: u64,
     synced_writes: u64,
+    /// The frames that were written since the last sync was planned. `None` if they are too large for the journal, or if the
+    /// file may have changed in any other way.
+    copy: Option<Vec<u8>>,
+    pub(crate) sync_failed: Arc<Mutex<bool>>,
     /// The last write found the disk full, although space may have been reserved.
     pub(crate) full: bool,
 }
@@ -119,6 +125,8 @@ impl Active {
             zeros_end: 0,
             writes: 0,
             synced_writes: 0,
+            copy: None,
+            sync_failed: Arc::default(),
             full: false,
         })
     }
@@ -153,6 +161,8 @@ impl Active {
             Err(error) => return Err(error),
         };
         self.allocated = taken;
+        // A replay must not need disk space.
+        self.copy = None;
         Ok(())
     }
 
@@ -182,7 +192,16 @@ impl Active {
             // Old bytes follow. There must be no old frame header where the next header will be.
             gather.push_zeros((self.written_end - end).min(FRAME_HEADER_BYTES as u64) as usize);
         }
-        let written = self.file.write_at(&gather.slices(), start);
+        let slices = gather.slices();
+        let written = self.file.write_at(&slices, start);
+        let (bytes, only_appends) = (gather.bytes() as usize, written.is_ok() && self.written_end <= start);
+        match &mut self.copy {
+            Some(copy) if only_appends && copy.len() + bytes <= JOURNAL_WRITE_BYTES_MAX => {
+                copy.reserve(bytes);
+                slices.iter().for_each(|slice| copy.extend_from_slice(slice));
+            }
+            _ => self.copy = None,
+        }
         self.written_end = self.written_end.max(end);
         written?;
         self.writes += 1;
@@ -222,6 +241,7 @@ impl Active {
     /// others.
     pub(crate) fn cut(&mut self, contents: Contents) {
         self.contents = contents;
+        self.copy = None;
         self.live = live((self.sequence, &self.file), self.live.map.clone(), &self.contents);
     }
 
@@ -235,6 +255,7 @@ impl Active {
         while self.written_end > end {
             let length = (self.written_end - end).min(ZEROS.len() as u64);
             let from = self.written_end - length;
+            self.copy = None;
             match self.file.write_at(&[IoSlice::new(&ZEROS[..length as usize])], from) {
                 Ok(()) => self.writes += 1,
                 Err(error) if is_no_space(&error) => return Ok(()),
@@ -248,6 +269,13 @@ impl Active {
     /// Makes the segment need a sync, as a write does.
     pub(crate) fn mark_dirty(&mut self) {
         self.writes += 1;
+        self.copy = None;
+    }
+
+    /// For a sync that is being planned: the copy of the new frames, and their position. `copies_next` begins another.
+    pub(crate) fn take_copy(&mut self, copies_next: bool) -> Option<(u64, Bytes)> {
+        let copy = std::mem::replace(&mut self.copy, copies_next.then(Vec::new))?;
+        Some((self.contents.end - copy.len() as u64, copy.into()))
     }
 
     /// The number of writes so far, for [`Active::synced`].

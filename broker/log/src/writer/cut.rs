@@ -1,6 +1,7 @@
 //! Truncation: removes the last entries of a log, before a new leader overwrites them.
 //!
-//! First the durable mark is lowered, durably. Then the segments after the cut are removed, the newest first, and the `.idx`
+//! First the journal releases the log, and the durable mark is lowered, durably.
+//! Then the segments after the cut are removed, the newest first, and the `.idx`
 //! file of the segment that is cut. Then the rest is overwritten. Until that, the old entries are there, all of them or fewer,
 //! but never a mixture.
 
@@ -70,7 +71,7 @@ impl Log {
             Target::Active(contents) => contents.tip,
             Target::Sealed(reopened) => reopened.contents.tip,
         };
-        let waits = self.mark.recorded >= from || !cut.files.is_empty();
+        let waits = self.mark.recorded >= from || !cut.files.is_empty() || self.is_journaled();
         self.cut = Some(cut);
         if waits { Ok(()) } else { self.carry_out_cut() }
     }

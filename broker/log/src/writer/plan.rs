@@ -3,11 +3,12 @@
 use caudal_broker_base::ids::Index;
 
 use super::Log;
+use super::journaling::Journaled;
 use super::roll::Next;
 use crate::limits::{DURABLE_MARK_LAG_MS, PREPARE_RETRY_MS, SEGMENT_EMPTY_BYTES, SEGMENT_FIRST_BYTES};
 use crate::producers::ProducerFold;
 use crate::segment::SEGMENT_HEADER_BYTES;
-use crate::{Fatal, Job, JobDone, MetaChange, MetaField, Round, SyncFile, footer};
+use crate::{Fatal, Job, JobDone, MetaChange, MetaField, Round, footer};
 
 /// The durable mark, as it is in the meta log or will be after the round in flight.
 pub(crate) struct Mark {
@@ -33,6 +34,8 @@ pub(crate) struct Planned {
     sync: Option<(u64, u64, Index)>,
     /// The truncation for which the round lowers the mark and removes segments.
     cut: Option<Index>,
+    /// The journal releases the log.
+    releases: bool,
     /// The jobs, in order.
     jobs: Vec<PlannedJob>,
     /// When the round was planned, in ms.
@@ -78,7 +81,7 @@ impl Log {
 
     /// Adds this log's work to the next round. [`Log::round_done`] must be called before the next plan.
     pub fn plan(&mut self, now_ms: i64, round: &mut Round) {
-        let mut planned = Planned { now_ms, ..Planned::default() };
+        let mut planned = Planned { now_ms, releases: self.plan_release(round), ..Planned::default() };
         self.plan_mark(now_ms, round);
         if let Some(before) = &self.producers_before {
             if !before.refused_ms.is_some_and(|at_ms| is_too_soon(at_ms, now_ms)) {
@@ -94,7 +97,7 @@ impl Log {
         if !self.active.is_clean() || self.wants_seal() {
             planned.sync = Some((self.active.sequence, self.active.writes(), self.written()));
             self.small_syncs.planned(now_ms);
-            round.sync.push(SyncFile { partition: self.partition, file: self.active.file.clone() });
+            self.plan_sync(round);
         }
         self.plan_cut(round, &mut planned);
         if !self.removals.is_empty() && self.producers_before.is_none() {
@@ -117,6 +120,9 @@ impl Log {
         let planned = self.planned.take().unwrap_or_default();
         if planned.jobs.len() != jobs.len() {
             return Err(self.broken("a round is done that was not planned"));
+        }
+        if planned.releases {
+            self.journaled = Journaled::No;
         }
         if let Some((sequence, writes, synced)) = planned.sync {
             if sequence == self.active.sequence {
@@ -153,7 +159,7 @@ impl Log {
         self.mark.due = true;
         self.plan_mark(self.mark.last_ms, round);
         if self.is_file_missing() {
-            round.sync.push(SyncFile { partition: self.partition, file: self.active.file.clone() });
+            round.sync.push(self.sync_file());
         }
         let contents = &self.active.contents;
         let whole = !self.lost_end && self.cut.is_none() && contents.tip.index <= self.synced;
@@ -173,7 +179,7 @@ impl Log {
     }
 
     /// Whether the active segment can be sealed as soon as the round is done.
-    fn wants_seal(&self) -> bool {
+    pub(super) fn wants_seal(&self) -> bool {
         self.roll && self.next.is_ready() && !self.active.contents.is_empty() && self.cut.is_none()
     }
 

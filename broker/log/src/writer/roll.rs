@@ -167,7 +167,7 @@ impl Log {
             // truncated.
             self.active.clear_rest().map_err(|error| Fatal::file("write", &self.active.path, error))?;
         }
-        if !self.active.is_clean() || !self.next.is_ready() {
+        if !self.active.is_clean() || self.is_journaled() || !self.next.is_ready() {
             return Ok(false);
         }
         let Next::Ready(next) = std::mem::replace(&mut self.next, Next::None) else { return Ok(false) };

@@ -34,6 +34,7 @@ type OpenLogBy =
 
 impl Shard {
     pub(super) fn carry_out(&mut self, now: Now, output: Output) -> Result<(), Fatal> {
+        self.sync_before_recovery(&output)?;
         match output {
             Output::Persist { partition, incarnation, ready, entries, hard_state } => {
                 self.persist(now, partition, incarnation, ready, &entries, hard_state)?;
@@ -68,6 +69,7 @@ impl Shard {
             Output::Configure { partition, config } => {
                 if let Some(open) = self.logs.get_mut(&partition) {
                     open.log.set_config(log_config(&config));
+                    open.log.use_journal(!config.is_paced());
                     open.config = Arc::clone(&config);
                     self.look_at_segments(now, partition);
                 }
@@ -87,6 +89,18 @@ impl Shard {
             Output::DiskStalled(is_stalled) => log_stall(is_stalled),
         }
         Ok(())
+    }
+
+    /// These outputs close a log, and may open it again from the disk.
+    fn sync_before_recovery(&self, output: &Output) -> Result<(), Fatal> {
+        match output {
+            Output::Reopen { partition }
+            | Output::RestartLog { partition, .. }
+            | Output::Open { partition, .. } => {
+                self.logs.get(partition).map_or(Ok(()), |open| open.log.sync_journaled())
+            }
+            _ => Ok(()),
+        }
     }
 
     fn pass_on(&mut self, effect: Effect) {
@@ -296,6 +310,9 @@ impl Shard {
         topic: Arc<str>,
     ) {
         self.open_by(Log::open, now, partition, meta, config, topic);
+        if let Some(open) = self.logs.get_mut(&partition) {
+            open.log.note_reopened();
+        }
     }
 
     fn open_by(
@@ -345,6 +362,7 @@ impl Shard {
             tracing::warn!(%partition, %topic, "unsynced records may have been lost on this broker: the next leader may skip offsets");
         }
         recovered.log.set_config(log_config_of(partition, &config));
+        recovered.log.use_journal(!config.is_paced());
         let mut replica_start = match replica_start(partition, &meta, &mut recovered, snapshot) {
             Ok(replica_start) => Box::new(replica_start),
             Err(why) => return self.log_event(now, partition, LogEvent::OpenFailed(why)),

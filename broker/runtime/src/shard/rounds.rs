@@ -45,6 +45,7 @@ impl Shard {
                     continue;
                 }
                 Stage::Synced(rest) => {
+                    round.releases.append(&mut rest.releases);
                     round.meta.append(&mut rest.meta);
                     round.sync.append(&mut rest.sync);
                     round.jobs.append(&mut rest.jobs);

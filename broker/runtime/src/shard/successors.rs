@@ -108,6 +108,7 @@ impl Shard {
                 recovered_groups::write_snapshot((&*self.fs, &self.root), log, &inherited, now.wall_ms);
             changes.push(written.map_err(|error| error.to_string())?);
         }
+        self.gathering.releases.push(partition);
         // The changes of one round become one record.
         for change in changes.into_iter().map(|what| MetaChange { partition, what }) {
             taking_over.meta = PartitionMeta::after(Some(taking_over.meta.clone()), &change)

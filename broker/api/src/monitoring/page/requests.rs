@@ -39,6 +39,12 @@ pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     meters.shards.iter().for_each(|shard| commits.add(&shard.commits.read()));
     writer.family(&f::COMMIT_SECONDS, |samples| samples.add_histogram(&NONE, &commits))?;
     writer.family(&f::ROUND_SECONDS, |samples| samples.add_histogram(&NONE, &meters.rounds.read()))?;
+    let journal = *meters.journal.lock();
+    let stats = journal.unwrap_or_default();
+    writer.one(&f::JOURNAL_ENABLED, f64::from(journal.is_some()))?;
+    writer.one(&f::JOURNAL_BYTES, stats.live_bytes as f64)?;
+    writer.one(&f::JOURNAL_WRITES, stats.writes as f64)?;
+    writer.one(&f::JOURNAL_OVERFLOWS, stats.overflows as f64)?;
     write_kafka(meters, writer)?;
     let sum = |read: &dyn Fn(&ShardMeter) -> f64| meters.shards.iter().map(|shard| read(shard)).sum::<f64>();
     writer.one(&f::OPEN_REQUESTS, sum(&|shard| shard.open_requests.load(Relaxed) as f64))?;
