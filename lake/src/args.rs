@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use caudal_lake_decode::{Column, Mode};
+use caudal_lake_table::PartitionBy;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::Deserialize;
 
 use crate::duration::parse_duration;
+use crate::settings::RestCatalog;
 
 const EXAMPLES: &str = "Examples:
   caudal-lake run sales
@@ -54,6 +56,8 @@ pub(crate) enum Command {
     Run(RunArgs),
     /// Show the size, errors and lag of tables, and how to query them
     Status(StatusArgs),
+    /// Move tables from their destination into a REST catalog, without copying their files
+    Register(Selection),
 }
 
 /// Which tables a command is about.
@@ -68,6 +72,8 @@ pub(crate) struct Selection {
     /// The destination: a directory, or an s3://, gs:// or az:// URL [default: ./caudal-lake]
     #[arg(long, value_name = "DIR|URL")]
     pub(crate) to: Option<String>,
+    #[command(flatten)]
+    pub(crate) rest_catalog: RestCatalog,
 }
 
 #[derive(Debug, Args)]
@@ -86,12 +92,18 @@ pub(crate) struct RunArgs {
     /// A Confluent-compatible schema registry, for Avro, Protobuf and JSON Schema [env: CAUDAL_LAKE_REGISTRY]
     #[arg(long, value_name = "URL")]
     pub(crate) registry: Option<String>,
-    /// How often new rows are committed [default: 10s in a directory, 60s in an object store]
+    /// How often new rows are committed [default: 10s in a directory, otherwise 60s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) commit_interval: Option<Duration>,
     /// Continue although records are missing from a table, and record the gap in the table
     #[arg(long)]
     pub(crate) accept_gap: bool,
+    /// Partition new rows by a date or a timestamp: COLUMN for its day, or hour(COLUMN), month(COLUMN) or year(COLUMN)
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) partition_by: Option<PartitionBy>,
+    /// Leave merging files, expiring snapshots and removing orphans to the catalog or to another engine
+    #[arg(long)]
+    pub(crate) no_maintenance: bool,
     /// Serve a read-only Iceberg REST catalog, without authentication
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) catalog: Option<String>,

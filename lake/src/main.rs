@@ -11,6 +11,7 @@ mod failure;
 mod http;
 mod metrics;
 mod progress;
+mod register;
 mod run;
 mod service;
 mod settings;
@@ -42,6 +43,7 @@ fn execute(Cli { global, command }: Cli) -> Result<(), Failure> {
         .map_err(|error| Failure::failed(format!("cannot start threads: {error}")))?;
     let outcome = match command {
         Command::Run(args) => runtime.block_on(service::run(&global, args, &screen)),
+        Command::Register(selection) => runtime.block_on(register::register(&selection)),
         Command::Status(args) => runtime.block_on(status::show(&global, args)),
     };
     // After a second signal, the process must not wait for a store that does not respond.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use caudal_client::Client;
 use caudal_lake_decode::{Decoder, Mode};
-use caudal_lake_table::{Lake, Retention};
+use caudal_lake_table::{Lake, PartitionBy, Retention};
 use tokio::sync::watch;
 use tracing::Instrument;
 
@@ -44,6 +44,8 @@ pub(crate) struct TableOptions {
     pub(crate) accept_gap: bool,
     pub(crate) exit_at_end: bool,
     pub(crate) retention: Retention,
+    pub(crate) maintenance: bool,
+    pub(crate) partition_by: Option<PartitionBy>,
     /// The number of tables in this process, which share the memory for buffers.
     pub(crate) tables: usize,
 }

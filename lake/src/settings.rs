@@ -1,6 +1,7 @@
 //! Combines the command line, the configuration file and the defaults.
 
 mod file;
+mod rest_catalog;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use crate::args::{RunArgs, Selection};
 use crate::failure::Failure;
 use crate::run::TableOptions;
 use file::Section;
+pub(crate) use rest_catalog::RestCatalog;
 
 const DEFAULT_DESTINATION: &str = "caudal-lake";
 
@@ -43,8 +45,13 @@ impl Settings {
                 tables.push(Section { topic: Some(topic.clone()), ..Section::default() });
             }
         }
-        let to = selection.to.as_deref().or(file.to.as_deref()).unwrap_or(DEFAULT_DESTINATION);
-        Ok(Settings { lake: Lake::open(to).map_err(Failure::usage)?, file, tables })
+        let to = selection.to.as_deref().or(file.to.as_deref());
+        let mut lake = Lake::open(to.unwrap_or(DEFAULT_DESTINATION)).map_err(Failure::usage)?;
+        let catalog = selection.rest_catalog.clone().or(file.rest_catalog.clone().unwrap_or_default());
+        if let Some(options) = catalog.options(to.is_none(), |name| std::env::var(name).ok())? {
+            lake = lake.with_catalog(options).map_err(Failure::usage)?;
+        }
+        Ok(Settings { lake, file, tables })
     }
 
     pub(crate) fn table_names(&self) -> Vec<String> {
@@ -59,6 +66,7 @@ impl Settings {
     ) -> Result<Vec<TableSettings>, Failure> {
         let names = self.table_names();
         check_names(&names)?;
+        rest_catalog::check_served(args.catalog.as_deref().or(self.file.catalog.as_deref()), &self.lake)?;
         let mut declared = HashSet::new();
         if let Some(column) = args.columns.iter().find(|column| !declared.insert(column.name())) {
             return Err(Failure::usage(format!("column {:?} is declared twice", column.name())));
@@ -68,6 +76,8 @@ impl Settings {
             columns: args.columns.clone(),
             registry: args.registry.clone(),
             commit_interval: args.commit_interval,
+            partition_by: args.partition_by.clone(),
+            maintenance: args.no_maintenance.then_some(false),
             ..Section::default()
         };
         let mut registries = HashMap::new();
@@ -77,6 +87,8 @@ impl Settings {
             let mode = section.mode.map(Into::into).unwrap_or_default();
             let options = TableOptions {
                 retention: retention(&section),
+                maintenance: section.maintenance.unwrap_or(true),
+                partition_by: section.partition_by,
                 topic: section.topic.unwrap_or_default(),
                 table,
                 mode,

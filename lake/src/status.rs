@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write};
 
 use caudal_client::{Admin, Isolation};
-use caudal_lake_table::{Lake, Version, errors_table};
+use caudal_lake_table::{CatalogOptions, Lake, Version, errors_table};
 use chrono::{DateTime, SecondsFormat};
 use indicatif::{HumanBytes, HumanCount};
 use serde::Serialize;
@@ -20,6 +20,9 @@ struct TableStatus {
     topic: String,
     group: String,
     location: String,
+    /// The URL of the REST catalog.
+    catalog: Option<String>,
+    partitioning: Vec<String>,
     rows: u64,
     /// The rows of the error table.
     errors: u64,
@@ -41,6 +44,19 @@ struct Queries {
 }
 
 impl Queries {
+    /// For engines in which the catalog is configured as `lake`. The names contain no quotes.
+    fn in_catalog(CatalogOptions { namespace, .. }: &CatalogOptions, table: &str) -> Queries {
+        let levels: Vec<&str> = namespace.split('.').chain([table]).collect();
+        Queries {
+            duckdb: format!(r#"SELECT * FROM lake."{namespace}"."{table}";"#),
+            pyiceberg: format!(
+                r#"load_catalog("lake").load_table(("{}")).scan().to_arrow()"#,
+                levels.join(r#"", ""#)
+            ),
+            spark: format!(r#"spark.table("lake.`{}`")"#, levels.join("`.`")),
+        }
+    }
+
     fn new(location: &str) -> Queries {
         // A JSON string is also a string in Python and in Scala.
         let quoted = json!(location);
@@ -67,8 +83,9 @@ pub(crate) async fn show(global: &Global, args: StatusArgs) -> Result<(), Failur
         }
     }
     if found.is_empty() {
+        let option = if lake.catalog().is_some() { "--namespace" } else { "--to" };
         let hint =
-            format!("no tables in {}: pass --to, or create one with `caudal-lake run TOPIC`", lake.url());
+            format!("no tables in {}: pass {option}, or create one with `caudal-lake run TOPIC`", lake.url());
         return Err(Failure::failed(if problems.is_empty() { hint } else { problems.join("; ") }));
     }
     match connection::connect(global).await {
@@ -110,6 +127,8 @@ async fn describe(lake: &Lake, name: &str) -> Result<Option<(TableStatus, Versio
         topic: topic.to_owned(),
         group: version.group(),
         location: location.to_owned(),
+        catalog: lake.catalog().map(|catalog| catalog.url.clone()),
+        partitioning: version.partitioning(),
         rows: totals.rows,
         errors: errors.map_or(0, |errors| errors.totals().rows),
         lag: None,
@@ -118,7 +137,9 @@ async fn describe(lake: &Lake, name: &str) -> Result<Option<(TableStatus, Versio
         bytes: totals.bytes,
         last_commit: committed.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true)),
         gaps: version.gaps(),
-        queries: Queries::new(location),
+        queries: lake
+            .catalog()
+            .map_or_else(|| Queries::new(location), |catalog| Queries::in_catalog(catalog, name)),
     };
     Ok(Some((status, version)))
 }
@@ -156,11 +177,13 @@ fn text(status: &TableStatus) -> String {
         ("errors", errors),
         ("lag", status.lag.map_or_else(|| "unknown".to_owned(), |lag| HumanCount(lag).to_string())),
         ("files", format!("{data_files} data, {delete_files} delete, {}", HumanBytes(status.bytes))),
+        ("partitioning", status.partitioning.join(", ")),
         ("last commit", status.last_commit.as_deref().unwrap_or("never").to_owned()),
     ];
+    let facts = facts.into_iter().chain(status.catalog.clone().map(|url| ("catalog", url)));
     let gaps = status.gaps.iter().map(|gap| ("gap", gap.clone()));
     let queries = [("DuckDB", &queries.duckdb), ("PyIceberg", &queries.pyiceberg), ("Spark", &queries.spark)];
-    let lines = facts.into_iter().chain(gaps).chain(queries.map(|(engine, query)| (engine, query.clone())));
+    let lines = facts.chain(gaps).chain(queries.map(|(engine, query)| (engine, query.clone())));
     lines.fold(format!("{table}\n"), |text, (label, value)| {
         format!("{text}  {label:<13}{}\n", one_line(&value))
     })

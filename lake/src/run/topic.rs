@@ -77,6 +77,8 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         mode: options.mode,
         start: Progress { topic_id: topic.id.clone(), offsets: offsets(starts)?, rewrites: 0 },
         retention: options.retention,
+        maintenance: options.maintenance,
+        partition_by: options.partition_by.clone(),
     };
     let mut writer = Writer::open(&job.lake, definition).await?;
     while let Err(gap) =

@@ -6,10 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use caudal_lake_decode::Column;
+use caudal_lake_table::PartitionBy;
 use caudal_proto::text::{decode, locate};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
+use super::RestCatalog;
 use crate::args::ModeName;
 use crate::duration::parse_duration;
 use crate::failure::Failure;
@@ -24,6 +26,7 @@ pub(crate) struct Section {
     pub(crate) to: Option<String>,
     pub(crate) catalog: Option<String>,
     pub(crate) metrics: Option<String>,
+    pub(super) rest_catalog: Option<RestCatalog>,
     pub(super) table: Vec<Section>,
 
     pub(super) topic: Option<String>,
@@ -41,6 +44,8 @@ pub(crate) struct Section {
     pub(super) snapshot_age_min: Option<Duration>,
     #[serde(deserialize_with = "duration")]
     pub(super) snapshot_age_max: Option<Duration>,
+    pub(super) maintenance: Option<bool>,
+    pub(super) partition_by: Option<PartitionBy>,
     pub(super) snapshots_max: Option<usize>,
     #[serde(deserialize_with = "duration")]
     pub(super) orphan_age: Option<Duration>,
@@ -60,7 +65,7 @@ fn columns<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Column>, D:
 }
 
 impl Section {
-    /// Reads a file. A relative `to` in it is relative to the file's directory.
+    /// Reads a file. A relative path in it is relative to the file's directory.
     pub(super) fn read(path: &Path) -> Result<Section, Failure> {
         let mut bytes = Vec::new();
         std::fs::File::open(path)
@@ -70,6 +75,9 @@ impl Section {
             Section::parse(&bytes).map_err(|error| Failure::usage(error).about(&path.to_string_lossy()))?;
         if let Some(to) = file.to.as_mut().filter(|to| !to.contains("://")) {
             *to = path.parent().unwrap_or(path).join(&to).to_string_lossy().into_owned();
+        }
+        if let Some(catalog) = &mut file.rest_catalog {
+            catalog.resolve_paths(path.parent().unwrap_or(path));
         }
         Ok(file)
     }
@@ -89,11 +97,13 @@ impl Section {
         for table in &file.table {
             if table.to.is_some()
                 || table.catalog.is_some()
+                || table.rest_catalog.is_some()
                 || table.metrics.is_some()
                 || !table.table.is_empty()
             {
                 return Err(
-                    "`to`, `catalog` and `metrics` belong before the first [[table]] section".to_owned()
+                    "`to`, `catalog`, `rest_catalog` and `metrics` belong before the first [[table]] section"
+                        .to_owned(),
                 );
             }
             if table.topic.is_none() {
@@ -117,6 +127,8 @@ impl Section {
             session_timeout: self.session_timeout.or(defaults.session_timeout),
             snapshot_age_min: self.snapshot_age_min.or(defaults.snapshot_age_min),
             snapshot_age_max: self.snapshot_age_max.or(defaults.snapshot_age_max),
+            maintenance: self.maintenance.or(defaults.maintenance),
+            partition_by: self.partition_by.or_else(|| defaults.partition_by.clone()),
             snapshots_max: self.snapshots_max.or(defaults.snapshots_max),
             orphan_age: self.orphan_age.or(defaults.orphan_age),
             ..self

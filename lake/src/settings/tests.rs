@@ -99,3 +99,32 @@ fn invalid_settings_are_usage_errors_that_name_the_cause() {
         assert!(!failure.message.contains("secret"));
     }
 }
+
+#[test]
+fn a_catalog_the_partitioning_and_the_maintenance_can_be_set_in_both_places() {
+    let file = "partition_by = 'month(at)'\n[rest_catalog]\nurl = 'http://127.0.0.1:1/'\nnamespace = 'a'";
+    let (to, tables) = resolve(file, &["t", "--namespace", "b.c", "--no-maintenance"]).unwrap();
+    assert_eq!(to, "namespace b.c of the catalog http://127.0.0.1:1");
+    assert_eq!(tables[0].options.partition_by, Some("month(at)".parse().unwrap()));
+    assert!(!tables[0].options.maintenance);
+}
+
+#[test]
+fn invalid_catalog_settings_are_rejected_without_showing_secrets() {
+    let catalog = "[rest_catalog]\nurl = 'http://127.0.0.1:1'";
+    let cases: [(&str, &[&str], &str); 8] = [
+        ("", &["a", "--rest-catalog", "http://user:hunter2@127.0.0.1:1"], "without credentials"),
+        ("", &["a", "--namespace", "n"], "need --rest-catalog"),
+        ("", &["a", "--catalog", "http://127.0.0.1:1"], "pass --rest-catalog"),
+        (catalog, &["a", "--catalog", "127.0.0.1:1"], "cannot be combined"),
+        (catalog, &["a", "--namespace", "a/.."], "not a valid namespace"),
+        (catalog, &["a", "--catalog-ca", "/dev/null"], "no certificate"),
+        ("[rest_catalog]\ntoken = 'hunter2'", &["a"], "unknown field `token`"),
+        ("partition_by = 'week(at)'", &["a"], "month(COLUMN)"),
+    ];
+    for (file, words, expected) in cases {
+        let failure = resolve(file, words).err().unwrap();
+        assert!(failure.code == 2 && failure.message.contains(expected), "{failure:?}");
+        assert!(!failure.message.contains("hunter2"));
+    }
+}

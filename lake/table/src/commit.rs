@@ -48,10 +48,14 @@ impl Update {
     }
 }
 
+pub(crate) fn new_snapshot_id() -> i64 {
+    let (high, low) = Uuid::new_v4().as_u64_pair();
+    ((high ^ low) >> 1) as i64
+}
+
 impl Draft {
     pub(crate) fn new(table: &Table) -> Result<Draft, Error> {
-        let (high, low) = Uuid::new_v4().as_u64_pair();
-        let (snapshot_id, sweeps) = (((high ^ low) >> 1) as i64, table.version.property(SWEEPS)?);
+        let (snapshot_id, sweeps) = (new_snapshot_id(), table.version.property(SWEEPS)?);
         let base = table.metadata().current_snapshot_id();
         Ok(Draft {
             snapshot_id,

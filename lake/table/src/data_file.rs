@@ -11,7 +11,6 @@ use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
-use uuid::Uuid;
 
 use crate::commit::NewFile;
 use crate::conform::{Replaced, conform};
@@ -118,7 +117,7 @@ impl FileWriter {
         self.take_output(&mut writer);
         let content: PutPayload = self.chunks.drain(..).collect();
         let suffix = if self.content == DataContentType::Data { "" } else { "-deletes" };
-        let url = self.store.file(&format!("data/{}{suffix}.parquet", Uuid::new_v4()));
+        let url = self.store.file(&format!("data/{}{suffix}.parquet", self.store.unique_name()));
         let mut file = DataFileBuilder::default();
         file.content(self.content)
             .file_path(url.clone())

@@ -1,5 +1,8 @@
 //! The errors of this crate.
 
+use crate::rest::CatalogError;
+use crate::table::Seal;
+
 /// Why a destination or a table cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the cases")]
@@ -16,15 +19,48 @@ pub enum Error {
          store that supports them"
     )]
     UnconditionalStore { url: String },
+    #[error("invalid settings for the REST catalog: {reason}")]
+    CatalogOptions { reason: String },
+    #[error("cannot {action} {catalog}: {source}")]
+    Catalog { action: String, catalog: String, source: Box<CatalogError> },
+    #[error(
+        "the table at {url} is not in the catalog; move it there with `caudal-lake register`, or choose another --to to \
+         load the topic again"
+    )]
+    Unregistered { url: String },
+    #[error(
+        "{table} in {catalog} was registered by another program, and does not follow the table in its destination; drop it \
+         from the catalog without purging its files, and run `caudal-lake register`"
+    )]
+    RegisteredByHand { table: String, catalog: String },
+    #[error(
+        "{catalog} already has another table named {table}; drop or rename it, or choose another --namespace"
+    )]
+    NameTaken { table: String, catalog: String },
+    #[error("there is no table at {url}; pass its destination with --to")]
+    NoTable { url: String },
+    #[error("{source}; the table cannot be loaded until `caudal-lake register` is run again")]
+    MoveInterrupted { source: Box<Error> },
+    #[error(
+        "the table at {url} has moved to {}; {}use `caudal-lake run` and `status` with that --rest-catalog",
+        .seal.moved_to,
+        if .seal.pending.is_some() { "let `caudal-lake register` finish or run it again, and then " } else { "" }
+    )]
+    Sealed { url: String, seal: Seal },
     #[error("{name:?} is not a valid table name: use 1 to 255 letters, digits, '.', '_' and '-'")]
     TableName { name: String },
+    #[error(
+        "cannot partition by {column:?}: {reason}; name another column, or declare its type, as in --column \
+         {column}=timestamptz or --column {column}=epoch_ms"
+    )]
+    PartitionColumn { column: String, reason: String },
     #[error(
         "the table at {found} was created at {expected}, and Iceberg's paths are absolute; move it back, or delete it to \
          load the topic again"
     )]
     Moved { expected: String, found: String },
     #[error(
-        "the table at {url} was deleted while it was in use; start again to load the topic from the beginning"
+        "the table at {url} was deleted, renamed or replaced while it was in use; start again to load the topic from the beginning"
     )]
     Deleted { url: String },
     #[error(
@@ -65,6 +101,7 @@ impl Error {
             Error::Store { source, .. } => {
                 matches!(**source, Generic { .. } | JoinError { .. }) || self.is_not_found()
             }
+            Error::Catalog { source, .. } => source.is_retriable(),
             Error::Clock { .. } => true,
             _ => false,
         }

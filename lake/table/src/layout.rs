@@ -1,10 +1,23 @@
 //! How tables are partitioned.
 
+mod split;
+mod time;
+
 use caudal_lake_decode::field;
-use iceberg::spec::{Literal, PartitionSpec, PrimitiveLiteral, Struct, Transform, UnboundPartitionSpec};
+use iceberg::spec::{
+    Literal, PartitionSpec, PrimitiveLiteral, Struct, TableMetadata, Transform, UnboundPartitionField,
+    UnboundPartitionSpec,
+};
 
 use crate::error::Error;
 use crate::table::Table;
+use crate::version::Version;
+pub(crate) use split::Split;
+pub use time::PartitionBy;
+use time::Unit;
+
+/// Iceberg numbers partition fields from here.
+const FIRST_FIELD_ID: i32 = 1000;
 
 /// A partition spec of caudal-lake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,6 +27,12 @@ pub(crate) enum Layout {
     Day,
     /// By the partition of the topic. Other engines then also keep the rows of different owners in separate files.
     Source,
+    /// By a column that the user has chosen; in an upsert table, within each partition of the topic.
+    Time {
+        by_source: bool,
+        column: i32,
+        unit: Unit,
+    },
 }
 
 /// One partition of a table.
@@ -29,38 +48,95 @@ impl Partition {
         Partition { spec_id, values: value.map(|value| Some(Literal::int(value))).into_iter().collect() }
     }
 
+    /// The first value, which in an upsert table is the partition of the topic.
     pub(crate) fn value(&self) -> Option<i32> {
         match self.values.fields() {
-            [Some(Literal::Primitive(PrimitiveLiteral::Int(value)))] => Some(*value),
+            [Some(Literal::Primitive(PrimitiveLiteral::Int(value))), ..] => Some(*value),
             _ => None,
         }
     }
 }
 
 impl Layout {
-    /// The source column, the name and the transform of the partition field.
-    fn field(self) -> Option<(i32, &'static str, Transform)> {
+    /// The source column and the transform of each partition field.
+    fn fields(self) -> Vec<(i32, Transform)> {
+        let source = (field::PARTITION, Transform::Identity);
         match self {
-            Layout::Unpartitioned => None,
-            Layout::Day => Some((field::TIME, "_src_time_day", Transform::Day)),
-            Layout::Source => Some((field::PARTITION, "_src_partition", Transform::Identity)),
+            Layout::Unpartitioned => Vec::new(),
+            Layout::Day => vec![(field::TIME, Transform::Day)],
+            Layout::Source => vec![source],
+            Layout::Time { by_source: false, column, unit } => vec![(column, unit.transform())],
+            Layout::Time { by_source: true, column, unit } => vec![source, (column, unit.transform())],
         }
     }
 
-    pub(crate) fn new_spec(self) -> Result<UnboundPartitionSpec, Error> {
-        let Some((source, name, transform)) = self.field() else {
-            return Ok(UnboundPartitionSpec::builder().build());
-        };
-        Ok(UnboundPartitionSpec::builder().add_partition_field(source, name, transform)?.build())
+    fn matches(self, spec: &PartitionSpec) -> bool {
+        spec.fields().iter().map(|field| (field.source_id, field.transform)).eq(self.fields())
+    }
+
+    /// The layout for new rows: the table's default spec, if caudal-lake can write it.
+    pub(crate) fn of(table: &Table, by_source: bool) -> Layout {
+        let spec = table.metadata().default_partition_spec();
+        let standard = if by_source { Layout::Source } else { Layout::Day };
+        let Some(column) = spec.fields().last().map(|field| field.source_id) else { return standard };
+        let mut layouts =
+            [standard].into_iter().chain(Unit::ALL.map(|unit| Layout::Time { by_source, column, unit }));
+        layouts.find(|layout| layout.matches(spec)).unwrap_or(standard)
+    }
+
+    /// The column and the unit, if this layout partitions by time.
+    fn time(self) -> Option<(i32, Unit)> {
+        match self {
+            Layout::Unpartitioned | Layout::Source => None,
+            Layout::Day => Some((field::TIME, Unit::Day)),
+            Layout::Time { column, unit, .. } => Some((column, unit)),
+        }
+    }
+
+    /// The layout for rows whose partitions in this one would be too many.
+    pub(crate) fn coarser(self) -> Option<Layout> {
+        match self {
+            Layout::Unpartitioned | Layout::Source => None,
+            Layout::Day => Some(Layout::Unpartitioned),
+            Layout::Time { by_source, column, unit } => Some(match unit.coarser() {
+                Some(unit) => Layout::Time { by_source, column, unit },
+                None if by_source => Layout::Source,
+                None => Layout::Unpartitioned,
+            }),
+        }
+    }
+
+    /// The spec for a new table, or for an existing one. Its fields have ids, since a catalog would reuse those of other specs.
+    pub(crate) fn new_spec(self, table: Option<&TableMetadata>) -> Result<UnboundPartitionSpec, Error> {
+        let mut last_id = table.map_or(FIRST_FIELD_ID - 1, TableMetadata::last_partition_id);
+        let fields = self.fields().into_iter().map(|(source_id, transform)| {
+            let specs = table.into_iter().flat_map(|table| table.partition_specs_iter());
+            let mut known = specs.flat_map(|spec| spec.fields());
+            if let Some(known) =
+                known.find(|known| (known.source_id, known.transform) == (source_id, transform))
+            {
+                return known.clone().into_unbound();
+            }
+            last_id += 1;
+            let name = match (source_id, transform) {
+                (field::PARTITION, _) => "_src_partition".to_owned(),
+                (field::TIME, Transform::Day) => "_src_time_day".to_owned(),
+                // The usual `COLUMN_day` could collide with a field of a later record, or be invalid in Avro.
+                _ => format!("_partition_{transform}_{last_id}"),
+            };
+            UnboundPartitionField { source_id, field_id: Some(last_id), name, transform }
+        });
+        Ok(UnboundPartitionSpec::builder().add_partition_fields(fields)?.build())
     }
 
     /// The id of this spec, if the table has it.
     pub(crate) fn find(self, table: &Table) -> Option<i32> {
-        let wanted = self.field().map(|(source, _, transform)| (source, transform));
-        let matches = |spec: &PartitionSpec| {
-            spec.fields().iter().map(|field| (field.source_id, field.transform)).eq(wanted)
-        };
-        table.metadata().partition_specs_iter().filter(|spec| matches(spec)).map(|spec| spec.spec_id()).min()
+        table
+            .metadata()
+            .partition_specs_iter()
+            .filter(|spec| self.matches(spec))
+            .map(|spec| spec.spec_id())
+            .min()
     }
 
     /// The id of this spec. It is added to the table if necessary, without becoming the default.
@@ -69,7 +145,32 @@ impl Layout {
             if let Some(id) = self.find(table) {
                 return Ok(id);
             }
-            table.alter(table.next_metadata().add_partition_spec(self.new_spec()?)?).await?;
+            let spec = self.new_spec(Some(table.metadata()))?;
+            table.alter(table.next_metadata().add_partition_spec(spec)?).await?;
         }
+    }
+
+    /// Makes all writers use this layout for new rows. Existing files keep theirs.
+    pub(crate) async fn make_default(self, table: &mut Table) -> Result<(), Error> {
+        while !self.matches(table.metadata().default_partition_spec()) {
+            let id = self.ensure(table).await?;
+            table.alter(table.next_metadata().set_default_partition_spec(id)?).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Version {
+    /// The fields of the default partition spec, such as `day(_src_time)`.
+    pub fn partitioning(&self) -> Vec<String> {
+        let fields = self.metadata.default_partition_spec().fields().iter().map(|field| {
+            let column =
+                self.metadata.current_schema().name_by_field_id(field.source_id).unwrap_or(&field.name);
+            match field.transform {
+                Transform::Identity => column.to_owned(),
+                transform => format!("{transform}({column})"),
+            }
+        });
+        fields.collect()
     }
 }

@@ -21,8 +21,8 @@ pub(crate) const BATCH_ROWS: usize = 4096;
 /// Concurrent requests to the store.
 pub(crate) const REQUESTS: usize = 8;
 
-/// A commit has separate files for this many days, so that arbitrary timestamps do not create a file for each row.
-pub(crate) const DAYS_MAX: usize = 64;
+/// A commit has separate files for this many periods of each unit, so that arbitrary times do not create a file for each row.
+pub(crate) const PERIODS_MAX: usize = 64;
 /// The indexes of upsert tables that a process caches have this many rows in total, of 16 bytes each.
 pub(crate) const CACHED_KEYS_MAX: usize = 10_000_000;
 /// A change of the schema may rewrite a table up to this size.
@@ -55,7 +55,7 @@ pub(crate) const SWEEP_INTERVAL: (Duration, Duration) = (Duration::from_secs(1),
 /// The table's properties describe this many gaps.
 pub(crate) const GAPS_MAX: usize = 100;
 
-/// How often the same metadata file is sent while the outcome is unknown.
+/// How often the same metadata file, or the same request to a catalog, is sent while the outcome is unknown.
 pub(crate) const CREATE_ATTEMPTS: usize = 4;
 /// A writer that is further behind lists the versions instead of trying each.
 pub(crate) const VERSION_PROBES_MAX: u64 = 8;
@@ -67,3 +67,22 @@ pub(crate) const CLOCK_SKEW_MS: i64 = 60_000;
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request to an object store is retried this often.
 pub(crate) const RETRIES: usize = 5;
+/// From this size on, the timeout of a transfer depends on its size. Smaller ones have the 30 s of `object_store`.
+pub(crate) const BULK_BYTES: u64 = 256 * 1024;
+/// Such a transfer may take this long, in addition to the time for its bytes.
+pub(crate) const BULK_TIMEOUT: Duration = Duration::from_secs(60);
+/// The slowest transfer that does not time out: 256 kbit/s.
+pub(crate) const BULK_BYTES_PER_SECOND: u64 = 32_000;
+
+/// A request to a catalog fails when nothing has arrived for this long.
+pub(crate) const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause before a request to a catalog is repeated, which is multiplied by the square of the attempt.
+pub(crate) const CATALOG_PAUSE: Duration = Duration::from_millis(50);
+/// A catalog's response holds the metadata of a table, with about 1 KiB for each snapshot.
+pub(crate) const CATALOG_RESPONSE_BYTES_MAX: usize = 256 * MIB as usize;
+/// This much of a catalog's error message is shown.
+pub(crate) const CATALOG_MESSAGE_CHARS: usize = 500;
+/// Servers accept no longer header.
+pub(crate) const TOKEN_BYTES_MAX: u64 = 64 * 1024;
+/// An OAuth2 token is renewed after this part of its lifetime.
+pub(crate) const TOKEN_LIFETIME_PERMILLE: i64 = 800;

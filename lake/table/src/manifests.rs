@@ -10,7 +10,6 @@ use iceberg::spec::{
     ManifestListWriter, ManifestStatus, ManifestWriterBuilder, PartitionSpec, SchemaRef, Snapshot,
     TableMetadata,
 };
-use uuid::Uuid;
 
 use crate::error::Error;
 use crate::layout::Partition;
@@ -115,7 +114,7 @@ impl NewSnapshot<'_> {
         spec: &PartitionSpec,
         entries: &[ManifestEntry],
     ) -> Result<LiveManifest, Error> {
-        let url = self.store.file(&format!("metadata/{}-m0.avro", Uuid::new_v4()));
+        let url = self.store.file(&format!("metadata/{}-m0.avro", self.store.unique_name()));
         let memory = FileIO::new_with_memory();
         let builder = ManifestWriterBuilder::new(
             memory.new_output(&url)?,
@@ -156,7 +155,7 @@ impl NewSnapshot<'_> {
         parent: Option<&Snapshot>,
         manifests: &[LiveManifest],
     ) -> Result<String, Error> {
-        let url = self.store.file(&format!("metadata/snap-{}-{}.avro", self.id, Uuid::new_v4()));
+        let url = self.store.file(&format!("metadata/snap-{}-{}.avro", self.id, self.store.unique_name()));
         let memory = FileIO::new_with_memory();
         let output = memory.new_output(&url)?.writer().await?;
         let mut writer =

@@ -1,22 +1,33 @@
 //! A directory in a store. Iceberg names its files by absolute URLs, and `object_store` by paths.
 
+pub(crate) mod open;
+
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload};
+use uuid::Uuid;
 
 use crate::error::Error;
-use crate::limits::REQUESTS;
+use crate::limits::{BULK_BYTES, BULK_BYTES_PER_SECOND, BULK_TIMEOUT, REQUESTS};
+
+/// Precedes the table's UUID in the names of the files of a table in a catalog.
+const OWNER_MARK: &str = "-of-";
 
 /// A directory in a store.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
+    /// A client for large transfers. The timeout of the other one does not depend on the size.
+    bulk: Option<Arc<dyn ObjectStore>>,
     prefix: Path,
     url: String,
+    /// The table whose files are written, if it is in a catalog.
+    owner: Option<Uuid>,
 }
 
 /// A file in a listing.
@@ -27,12 +38,45 @@ pub(crate) struct Listed {
 
 impl Store {
     pub(crate) fn new(objects: Arc<dyn ObjectStore>, prefix: Path, url: &str) -> Store {
-        Store { objects, prefix, url: url.trim_end_matches('/').to_owned() }
+        Store { objects, bulk: None, owner: None, prefix, url: url.trim_end_matches('/').to_owned() }
     }
 
     /// A subdirectory, whose name needs no escaping.
     pub(crate) fn child(&self, name: &str) -> Store {
-        Store { objects: self.objects.clone(), prefix: self.prefix.clone().join(name), url: self.file(name) }
+        Store { prefix: self.prefix.clone().join(name), url: self.file(name), ..self.clone() }
+    }
+
+    /// Marks new files as those of one table. A catalog may give a new table the location of one that has been renamed.
+    pub(crate) fn owned_by(self, table: Uuid) -> Store {
+        Store { owner: Some(table), ..self }
+    }
+
+    /// The unique part of the name of a new file.
+    pub(crate) fn unique_name(&self) -> String {
+        let unique = Uuid::new_v4();
+        self.owner
+            .map_or_else(|| unique.to_string(), |owner| format!("{unique}{OWNER_MARK}{}", owner.simple()))
+    }
+
+    /// Whether a file in this directory belongs to this table, and not to another one with the same location.
+    pub(crate) fn owns(&self, url: &str) -> bool {
+        match (file_name(url).split_once(OWNER_MARK), self.owner) {
+            (Some((_, rest)), Some(owner)) => rest.starts_with(&owner.simple().to_string()),
+            (mark, owner) => mark.is_none() && owner.is_none(),
+        }
+    }
+
+    /// A table that was created with `az://` URLs keeps them, because its readers are configured for those.
+    pub(crate) fn spelled_as(self, location: &str) -> Store {
+        if location.starts_with("az://") {
+            Store { url: location.trim_end_matches('/').to_owned(), ..self }
+        } else {
+            self
+        }
+    }
+
+    pub(crate) fn is_local(&self) -> bool {
+        !self.url.contains("://")
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -45,7 +89,16 @@ impl Store {
     }
 
     pub(crate) fn is_at(&self, url: &str) -> bool {
-        without_scheme(url.trim_end_matches('/')) == without_scheme(&self.url)
+        self.relative(url.trim_end_matches('/')) == Some("")
+    }
+
+    /// What follows this directory in a URL. In Azure, the URL may omit the host after the container.
+    fn relative<'a>(&self, url: &'a str) -> Option<&'a str> {
+        let (url, own) = (without_scheme(url), without_scheme(&self.url));
+        url.strip_prefix(own).or_else(|| {
+            let (container, host_and_path) = self.url.strip_prefix("abfss://")?.split_once('@')?;
+            url.strip_prefix(container)?.strip_prefix(host_and_path.trim_start_matches(|c| c != '/'))
+        })
     }
 
     pub(crate) fn contains(&self, url: &str) -> bool {
@@ -53,8 +106,7 @@ impl Store {
     }
 
     fn path(&self, url: &str) -> Result<Path, Error> {
-        let relative = without_scheme(url).strip_prefix(without_scheme(&self.url));
-        let relative = relative.filter(|relative| relative.starts_with('/'));
+        let relative = self.relative(url).filter(|relative| relative.starts_with('/'));
         let path = relative.and_then(|relative| Path::parse(format!("{}{relative}", self.prefix)).ok());
         path.ok_or_else(|| Error::Unsupported {
             url: url.to_owned(),
@@ -68,7 +120,16 @@ impl Store {
     }
 
     pub(crate) async fn get_ranges(&self, url: &str, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, Error> {
-        self.objects.get_ranges(&self.path(url)?, ranges).await.map_err(failed("read", url))
+        let (objects, timeout) = self.client(ranges.iter().map(|range| range.end - range.start).sum());
+        within(timeout, objects.get_ranges(&self.path(url)?, ranges)).await.map_err(failed("read", url))
+    }
+
+    /// The client for a transfer of this size, and the timeout unless the client has its own.
+    fn client(&self, bytes: u64) -> (&Arc<dyn ObjectStore>, Option<Duration>) {
+        match self.bulk.as_ref().filter(|_| bytes >= BULK_BYTES) {
+            Some(bulk) => (bulk, Some(BULK_TIMEOUT + Duration::from_secs(bytes / BULK_BYTES_PER_SECOND))),
+            None => (&self.objects, None),
+        }
     }
 
     /// The size of a file; `None` if it does not exist.
@@ -78,12 +139,17 @@ impl Store {
     }
 
     pub(crate) async fn put(&self, url: &str, content: impl Into<PutPayload>) -> Result<(), Error> {
-        self.objects.put(&self.path(url)?, content.into()).await.map(drop).map_err(failed("write", url))
+        let content: PutPayload = content.into();
+        let (objects, timeout) = self.client(content.content_length() as u64);
+        within(timeout, objects.put(&self.path(url)?, content)).await.map(drop).map_err(failed("write", url))
     }
 
     /// Writes a file unless it exists. Returns whether the store has confirmed the write.
     pub(crate) async fn create(&self, url: &str, content: Bytes) -> Result<bool, Error> {
-        match self.objects.put_opts(&self.path(url)?, content.into(), PutMode::Create.into()).await {
+        let (objects, timeout) = self.client(content.len() as u64);
+        match within(timeout, objects.put_opts(&self.path(url)?, content.into(), PutMode::Create.into()))
+            .await
+        {
             Ok(_) => Ok(true),
             Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(failed("write", url)(error)),
@@ -126,6 +192,17 @@ impl Store {
         let prefixes = listing.map_err(failed("list", &self.url))?.common_prefixes;
         Ok(prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
+}
+
+async fn within<T>(
+    timeout: Option<Duration>,
+    request: impl Future<Output = object_store::Result<T>>,
+) -> object_store::Result<T> {
+    let Some(timeout) = timeout else { return request.await };
+    tokio::time::timeout(timeout, request).await.unwrap_or_else(|_| {
+        let source = format!("the transfer did not finish within {} s", timeout.as_secs()).into();
+        Err(object_store::Error::Generic { store: "timeout", source })
+    })
 }
 
 /// Turns the error for a missing file into `None`.

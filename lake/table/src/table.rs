@@ -1,27 +1,51 @@
 //! A table as one writer sees it, and the atomic step from one version to the next.
-//!
-//! A version is created only if its file is absent. Old versions are deleted in ascending order, so as long as version N exists,
-//! no higher one has been deleted. That is how a writer that was paused for any time recognizes that its base is obsolete.
+
+mod catalog;
+mod directory;
+mod register;
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use iceberg::spec::{FormatVersion, Schema, SchemaRef, SortOrder, TableMetadata, TableMetadataBuilder};
 use uuid::Uuid;
 
 use crate::error::Error;
 use crate::layout::Layout;
-use crate::limits::{CLOCK_SKEW_MS, CONFLICT_PAUSE_MS, CREATE_ATTEMPTS, VERSION_PROBES_MAX, VERSIONS_KEPT};
+use crate::limits::{CONFLICT_PAUSE_MS, VERSIONS_KEPT};
 use crate::manifests::{LiveFile, LiveManifest, load_manifests};
-use crate::store::{Store, found};
-use crate::version::{CONTENT, Progress, Version, url_of};
+use crate::store::Store;
+use crate::version::{CONTENT, Progress, Version};
+pub(crate) use catalog::Entry;
+pub(crate) use register::Seal;
 
-const HINT: &str = "metadata/version-hint.text";
+/// Where to look for a table.
+pub(crate) struct Address {
+    /// Its directory in the destination. A table in a catalog may be elsewhere.
+    pub(crate) store: Store,
+    pub(crate) entry: Option<Entry>,
+}
+
+impl From<Store> for Address {
+    fn from(store: Store) -> Address {
+        Address { store, entry: None }
+    }
+}
+
+impl Address {
+    /// The current version, if the table exists.
+    pub(crate) async fn load(&self) -> Result<Option<Version>, Error> {
+        match &self.entry {
+            Some(entry) => entry.load().await,
+            None => Version::latest(&self.store).await,
+        }
+    }
+}
 
 /// A table at the newest version that this writer has seen.
 pub(crate) struct Table {
     pub(crate) store: Store,
+    entry: Option<Entry>,
     pub(crate) version: Version,
     pub(crate) progress: Progress,
     /// The manifests of the current snapshot.
@@ -34,7 +58,7 @@ pub(crate) enum Attempt {
     Won,
     /// Another writer has created it.
     Lost,
-    /// The base version was deleted in the meantime, so the new one may or may not be part of the table's history.
+    /// The new version may or may not be part of the table's history.
     Unknown,
 }
 
@@ -49,28 +73,32 @@ pub(crate) struct NewTable {
 
 impl Table {
     /// Opens the table, and creates it if it does not exist.
-    pub(crate) async fn open(store: Store, new: NewTable) -> Result<Table, Error> {
-        let wanted = new.content.clone();
-        let version = match Version::latest(&store).await? {
-            Some(version) => version,
-            None => {
-                let content = serde_json::to_vec(&first_metadata(&store, new)?)?;
-                create_version(&store, 1, content.into()).await?;
-                Version::latest(&store)
-                    .await?
-                    .ok_or_else(|| Error::Deleted { url: store.url().to_owned() })?
-            }
+    pub(crate) async fn open(address: impl Into<Address>, new: NewTable) -> Result<Table, Error> {
+        let (address, wanted): (Address, _) = (address.into(), new.content.clone());
+        let (store, version) = match &address.entry {
+            Some(entry) => entry.open(&address, new).await?,
+            None => (address.store.clone(), directory::open(&address.store, new).await?),
         };
+        let store = store.spelled_as(version.metadata.location());
         let holds =
             version.metadata.properties().get(CONTENT).map_or("the data of another program", String::as_str);
         if holds != wanted {
             return Err(Error::Occupied { url: store.url().to_owned(), holds: holds.to_owned(), wanted });
         }
-        let mut table =
-            Table { store, version: version.clone(), progress: Progress::default(), manifests: Vec::new() };
+        let mut table = Table {
+            store,
+            entry: address.entry,
+            version: version.clone(),
+            progress: Progress::default(),
+            manifests: Vec::new(),
+        };
         table.follow(version).await?;
         table.repair_hint().await?;
         Ok(table)
+    }
+
+    pub(crate) fn is_in_catalog(&self) -> bool {
+        self.entry.is_some()
     }
 
     pub(crate) fn metadata(&self) -> &TableMetadata {
@@ -93,7 +121,12 @@ impl Table {
 
     /// Moves to the highest version.
     pub(crate) async fn refresh(&mut self) -> Result<(), Error> {
-        match self.newer().await? {
+        let newer = if self.is_in_catalog() {
+            self.successor(&self.version).await?
+        } else {
+            self.newer_file().await?
+        };
+        match newer {
             Some(version) => self.follow(version).await,
             None => Ok(()),
         }
@@ -109,50 +142,42 @@ impl Table {
         if self.version.number > number { Ok(()) } else { Err(error) }
     }
 
-    /// The highest version, unless it is the one that this writer has.
-    async fn newer(&self) -> Result<Option<Version>, Error> {
-        let known = self.version.number;
-        for number in known..known + VERSION_PROBES_MAX {
-            if self.store.size(&url_of(self.store.url(), number + 1)).await?.is_some() {
-                continue;
-            }
-            if !self.base_exists().await? {
-                break;
-            }
-            if number == known {
-                return Ok(None);
-            }
-            match found(Version::read(&self.store, number).await)? {
-                Some(version) => return Ok(Some(version)),
-                None => break,
-            }
-        }
-        Version::latest(&self.store).await?.map(Some).ok_or_else(|| self.deleted())
+    /// The current version, unless it is `known`. Fails if the table no longer exists.
+    async fn successor(&self, known: &Version) -> Result<Option<Version>, Error> {
+        let Some(entry) = &self.entry else {
+            let latest = Version::latest(&self.store).await?.ok_or_else(|| self.deleted())?;
+            return Ok(Some(latest).filter(|latest| latest.number > known.number));
+        };
+        let latest = entry.load().await?.ok_or_else(|| self.deleted())?;
+        self.check(&latest)?;
+        Ok((latest.url != known.url).then_some(Version { number: known.number + 1, ..latest }))
     }
 
-    async fn base_exists(&self) -> Result<bool, Error> {
-        let stored = found(self.store.get(&self.version.metadata_url()).await)?;
-        Ok(stored.is_some_and(|stored| stored == self.version.content))
+    /// Fails if this writer cannot continue with a version.
+    fn check(&self, version: &Version) -> Result<(), Error> {
+        let unsupported = |feature| Err(Error::Unsupported { url: self.store.url().to_owned(), feature });
+        if version.metadata.uuid() != self.metadata().uuid() {
+            Err(self.deleted())
+        } else if version.metadata.format_version() != FormatVersion::V2 {
+            unsupported("has a format version other than 2")
+        } else if !self.store.is_at(version.metadata.location()) {
+            unsupported("has been given another location")
+        } else {
+            Ok(())
+        }
     }
 
     /// Moves to a version; or to a later one, if the manifests of this one have expired in the meantime.
     async fn follow(&mut self, mut version: Version) -> Result<(), Error> {
         loop {
-            if version.metadata.uuid() != self.metadata().uuid() {
-                return Err(self.deleted());
-            }
-            if version.metadata.format_version() != FormatVersion::V2 {
-                let url = self.store.url().to_owned();
-                return Err(Error::Unsupported { url, feature: "has a format version other than 2" });
-            }
+            self.check(&version)?;
             match load_manifests(&self.store, &version.metadata, &self.manifests).await {
                 Ok(manifests) => {
                     (self.progress, self.version, self.manifests) = (version.progress()?, version, manifests);
                     return Ok(());
                 }
                 Err(error) if error.is_not_found() => {
-                    let latest = Version::latest(&self.store).await?.ok_or_else(|| self.deleted())?;
-                    version = Some(latest).filter(|latest| latest.number > version.number).ok_or(error)?;
+                    version = self.successor(&version).await?.ok_or(error)?
                 }
                 Err(error) => return Err(error),
             }
@@ -175,34 +200,13 @@ impl Table {
         metadata: TableMetadataBuilder,
         manifests: Vec<LiveManifest>,
     ) -> Result<Attempt, Error> {
-        let metadata = metadata.build()?.metadata;
-        let skew = self.metadata().last_updated_ms() - metadata.last_updated_ms();
-        if skew > CLOCK_SKEW_MS {
-            return Err(Error::Clock { url: self.store.url().to_owned(), seconds: skew / 1000 });
+        match self.entry.clone() {
+            Some(entry) => self.advance_in_catalog(&entry, metadata, manifests).await,
+            None => self.advance_in_directory(metadata, manifests).await,
         }
-        let content = Bytes::from(serde_json::to_vec(&metadata)?);
-        let version = Version { number: self.version.number + 1, metadata, content: content.clone() };
-        let progress = version.progress()?;
-        let is_ours = create_version(&self.store, version.number, content).await?;
-        let attempt = match (is_ours, self.base_exists().await?) {
-            (true, true) => {
-                (self.version, self.progress, self.manifests) = (version, progress, manifests);
-                return Ok(Attempt::Won);
-            }
-            (false, true) => Attempt::Lost,
-            (true, false) => {
-                // Either the file has filled the place of a deleted version, or it is old enough to be deleted itself.
-                self.store.delete(&version.metadata_url()).await?;
-                Attempt::Unknown
-            }
-            (false, false) => Attempt::Unknown,
-        };
-        tokio::time::sleep(Duration::from_millis(Uuid::new_v4().as_u128() as u64 % CONFLICT_PAUSE_MS)).await;
-        self.refresh().await?;
-        Ok(attempt)
     }
 
-    /// Tries to commit a change of the metadata that keeps the current snapshot. Returns whether that certainly succeeded.
+    /// Tries to commit a change of the metadata that keeps the current files. Returns whether that certainly succeeded.
     pub(crate) async fn alter(&mut self, metadata: TableMetadataBuilder) -> Result<bool, Error> {
         let won = self.advance(metadata, self.manifests.clone()).await? == Attempt::Won;
         if won {
@@ -210,60 +214,19 @@ impl Table {
         }
         Ok(won)
     }
-
-    /// Writes the hint by which other engines find the current version. If another writer has committed in the meantime, this
-    /// write may have replaced a newer hint, so it is repeated.
-    pub(crate) async fn write_hint(&mut self) -> Result<(), Error> {
-        for _ in 0..CREATE_ATTEMPTS {
-            let number = self.version.number;
-            self.store.put(&self.store.file(HINT), number.to_string()).await?;
-            self.refresh().await?;
-            if self.version.number == number {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Moves to the highest version, and corrects the hint if a writer has crashed before it was written.
-    pub(crate) async fn repair_hint(&mut self) -> Result<(), Error> {
-        let hint = found(self.store.get(&self.store.file(HINT)).await)?;
-        self.refresh().await?;
-        if hint.is_some_and(|hint| hint == self.version.number.to_string()) {
-            Ok(())
-        } else {
-            self.write_hint().await
-        }
-    }
 }
 
-fn first_metadata(store: &Store, new: NewTable) -> Result<TableMetadata, Error> {
+async fn pause_after_conflict() {
+    tokio::time::sleep(Duration::from_millis(Uuid::new_v4().as_u128() as u64 % CONFLICT_PAUSE_MS)).await;
+}
+
+fn first_metadata(location: &str, new: NewTable) -> Result<TableMetadata, Error> {
     let NewTable { schema, layout, progress, content, mut properties } = new;
     properties.extend(progress.to_properties()?);
     properties.insert(CONTENT.to_owned(), content);
     properties.insert("write.metadata.previous-versions-max".to_owned(), VERSIONS_KEPT.to_string());
-    let (spec, order, location) = (layout.new_spec()?, SortOrder::unsorted_order(), store.url().to_owned());
+    let (spec, order, location) = (layout.new_spec(None)?, SortOrder::unsorted_order(), location.to_owned());
     Ok(TableMetadataBuilder::new(schema, spec, order, location, FormatVersion::V2, properties)?
         .build()?
         .metadata)
-}
-
-/// Creates a metadata file unless it exists. Returns whether the file has this content.
-///
-/// Only the file itself tells: "already exists" may be the response to a retry of our own request, and a request that has failed
-/// may still arrive. So the same content is sent again until some file is there.
-async fn create_version(store: &Store, number: u64, content: Bytes) -> Result<bool, Error> {
-    let url = url_of(store.url(), number);
-    let mut attempts = 1;
-    loop {
-        let created = store.create(&url, content.clone()).await;
-        if matches!(created, Ok(true)) {
-            return Ok(true);
-        }
-        match store.get(&url).await {
-            Ok(stored) => return Ok(stored == content),
-            Err(error) if attempts == CREATE_ATTEMPTS => return Err(created.err().unwrap_or(error)),
-            Err(_) => attempts += 1,
-        }
-    }
 }

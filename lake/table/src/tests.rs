@@ -1,11 +1,17 @@
 //! Writers against a store in memory that fails and pauses. The `iceberg` crate's own reader checks the tables.
 
+mod catalog;
+mod credentials;
 mod destination;
 mod engines;
 mod faulty;
 mod maintenance;
+mod mock_catalog;
 mod model;
+mod partitions;
 mod races;
+mod register;
 mod releases;
 mod rows;
+mod stores;
 mod world;

@@ -26,11 +26,12 @@ const REWRITES: &str = "caudal.rewrites";
 /// One version of a table.
 #[derive(Debug, Clone)]
 pub struct Version {
-    /// The number in the name of the metadata file.
+    /// The number in the name of the metadata file. In a catalog, it counts the versions that a writer has seen.
     pub number: u64,
     /// The content of the file.
     pub metadata: TableMetadata,
-    /// The file as it is stored, which tells it from another one with the same number.
+    pub(crate) url: String,
+    /// The file as it is stored, which tells it from another one with the same number. Empty in a catalog.
     pub(crate) content: Bytes,
 }
 
@@ -105,19 +106,22 @@ impl Version {
         let url = url_of(store.url(), number);
         let content = store.get(&url).await?;
         let metadata: TableMetadata =
-            serde_json::from_slice(&content).map_err(|error| Error::damaged(&url, error))?;
+            serde_json::from_slice(&content).map_err(|error| match serde_json::from_slice(&content) {
+                Ok(seal) => Error::Sealed { url: store.url().to_owned(), seal },
+                Err(_) => Error::damaged(&url, error),
+            })?;
         if !store.is_at(metadata.location()) {
             return Err(Error::Moved {
                 expected: metadata.location().to_owned(),
                 found: store.url().to_owned(),
             });
         }
-        Ok(Version { number, metadata, content })
+        Ok(Version { number, url: url_of(metadata.location(), number), metadata, content })
     }
 
     /// The URL of the metadata file.
     pub fn metadata_url(&self) -> String {
-        url_of(self.metadata.location(), self.number)
+        self.url.clone()
     }
 
     /// The topic; `None` for an error table, and for a table of another program.
@@ -127,7 +131,7 @@ impl Version {
 
     /// The consumer group of the table's writers. Tables with the same name in two destinations have different groups.
     pub fn group(&self) -> String {
-        let name = file_name(self.metadata.location());
+        let name = file_name(self.metadata.location().trim_end_matches('/'));
         format!("caudal-lake-{name:.200}-{:08x}", self.metadata.uuid().as_u128() as u32)
     }
 
@@ -149,7 +153,10 @@ impl Version {
                 None => oldest = snapshot.sequence_number(),
             }
         }
-        if oldest > self.property(SEQUENCE_NUMBER)? {
+        // `REPLACE TABLE` keeps the properties and the old snapshots, but begins a new history.
+        let is_replaced = self.ancestors().last().is_some_and(|first| first.parent_snapshot_id().is_none())
+            && self.metadata.snapshots().any(has_progress);
+        if !is_replaced && oldest > self.property(SEQUENCE_NUMBER)? {
             Ok(latest)
         } else {
             Err(rolled_back("whose offsets are unknown"))

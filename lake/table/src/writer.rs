@@ -17,7 +17,7 @@ use crate::deletes::DeleteCache;
 use crate::error::Error;
 use crate::keys::{KeyCache, KeyHash};
 use crate::lake::Lake;
-use crate::layout::{Layout, Partition};
+use crate::layout::{Layout, Partition, PartitionBy};
 use crate::maintenance::{Cleaner, Retention, merge};
 use crate::table::{NewTable, Table};
 use crate::version::{Progress, TOPIC, Version};
@@ -38,6 +38,10 @@ pub struct Definition {
     pub start: Progress,
     /// How long snapshots and orphans are kept.
     pub retention: Retention,
+    /// Whether [`Writer::maintain`] does anything.
+    pub maintenance: bool,
+    /// How new rows are partitioned. `None` keeps the table's partitioning.
+    pub partition_by: Option<PartitionBy>,
 }
 
 /// The result of a commit.
@@ -113,6 +117,9 @@ pub struct Writer {
     inexact: BTreeSet<i32>,
     has_warned_of_size: bool,
     cleaners: [Cleaner; 2],
+    maintenance: bool,
+    /// The partitioning that the table receives before its next rows.
+    partition_by: Option<PartitionBy>,
     activity: Activity,
 }
 
@@ -122,7 +129,7 @@ impl Writer {
     /// # Errors
     /// [`Error::Occupied`] if one of them holds something else; errors of loading a table.
     pub async fn open(lake: &Lake, definition: Definition) -> Result<Writer, Error> {
-        let Definition { table: name, topic, mode, start, retention } = definition;
+        let Definition { table: name, topic, mode, start, retention, maintenance, partition_by } = definition;
         let (layout, mode) = match mode {
             Mode::Append => (Layout::Day, "append"),
             Mode::Upsert => (Layout::Source, "upsert"),
@@ -145,6 +152,8 @@ impl Writer {
             inexact: BTreeSet::new(),
             has_warned_of_size: false,
             cleaners: [Cleaner::new(retention), Cleaner::new(retention)],
+            maintenance,
+            partition_by,
             activity: Activity::default(),
         })
     }
@@ -262,6 +271,9 @@ impl Writer {
     /// # Errors
     /// Errors of the store, and files that cannot be read. Rows can still be committed.
     pub async fn maintain(&mut self, leader: bool) -> Result<bool, Error> {
+        if !self.maintenance {
+            return Ok(false);
+        }
         let owned: BTreeSet<i32> = self.buffers.keys().copied().collect();
         let is_keyed = self.is_keyed;
         let is_mine = move |partition: &Partition| {

@@ -33,7 +33,7 @@ pub(super) async fn expire(table: &mut Table, retention: &Retention) -> Result<(
             let lists = expired.iter().map(|snapshot| snapshot.manifest_list().to_owned()).collect();
             let unreachable = Reachable::of(table).await?.add(table, lists).await?;
             table.store.discard(unreachable).await;
-            return delete_versions(table, retention).await;
+            return if table.is_in_catalog() { Ok(()) } else { delete_versions(table, retention).await };
         }
     }
     Ok(())

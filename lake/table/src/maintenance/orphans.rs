@@ -18,7 +18,8 @@ pub(super) async fn sweep(table: &mut Table, age: Duration) -> Result<(), Error>
     let before_ms = now_ms() - millis(age);
     remove_partial_files(table, before_ms).await;
     let old = table.store.list().await?.into_iter().filter(|file| file.modified_ms <= before_ms);
-    let mut orphans: Vec<String> = old.map(|file| file.url).filter(|url| is_table_file(url)).collect();
+    let mut orphans: Vec<String> =
+        old.map(|file| file.url).filter(|url| is_table_file(url) && table.store.owns(url)).collect();
     table.refresh().await?;
     retain_unreachable(table, &mut orphans).await?;
     if orphans.is_empty() {
@@ -56,7 +57,7 @@ async fn retain_unreachable(table: &Table, urls: &mut Vec<String>) -> Result<(),
 
 /// In a directory, `object_store` first writes to `NAME#1`. It neither lists nor removes such a file after a crash.
 async fn remove_partial_files(table: &Table, before_ms: i64) {
-    if table.store.url().contains("://") {
+    if !table.store.is_local() {
         return;
     }
     for directory in ["data", "metadata", &format!("{STAGING}/data")] {

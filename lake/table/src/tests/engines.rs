@@ -14,7 +14,7 @@ use crate::table::{NewTable, Table};
 use crate::version::CONTENT;
 use crate::{Error, Outcome, Progress, Writer};
 
-fn make_current(metadata: &mut Value, id: i64) {
+pub(super) fn make_current(metadata: &mut Value, id: i64) {
     let entry = json!({"snapshot-id": id, "timestamp-ms": metadata["last-updated-ms"]});
     metadata["snapshot-log"].as_array_mut().unwrap().push(entry);
     metadata["current-snapshot-id"] = id.into();
@@ -22,7 +22,7 @@ fn make_current(metadata: &mut Value, id: i64) {
 }
 
 /// Adds a snapshot with the same files and no offsets. Its id is its sequence number.
-fn compact(metadata: &mut Value) {
+pub(super) fn compact(metadata: &mut Value) {
     let (current, number) =
         (metadata["current-snapshot-id"].clone(), metadata["last-sequence-number"].as_i64().unwrap() + 1);
     let snapshots = metadata["snapshots"].as_array_mut().unwrap();
@@ -36,7 +36,7 @@ fn compact(metadata: &mut Value) {
     make_current(metadata, number);
 }
 
-fn expire_all_but_current(metadata: &mut Value) {
+pub(super) fn expire_all_but_current(metadata: &mut Value) {
     let current = metadata["current-snapshot-id"].clone();
     for list in ["snapshots", "snapshot-log"] {
         metadata[list].as_array_mut().unwrap().retain(|entry| entry["snapshot-id"] == current);

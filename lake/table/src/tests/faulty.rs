@@ -111,7 +111,7 @@ impl Faulty {
     }
 
     /// Fails if the request does not arrive. Otherwise returns its fault.
-    async fn begin(&self, method: &str, path: &Path) -> Result<Option<Fault>> {
+    pub(super) async fn begin(&self, method: &str, path: &Path) -> Result<Option<Fault>> {
         let action = {
             let mut script = self.script.lock().unwrap();
             if script.has_crashed {

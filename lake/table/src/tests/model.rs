@@ -62,6 +62,9 @@ pub(super) async fn finish(world: &World, member: &mut Member) {
         world.select("t_errors", &["_src_partition", "_src_offset", "value"]).await,
         ["0 2 7b", "1 2 7b"]
     );
+    if world.has_catalog {
+        return;
+    }
     let store = world.store("t");
     assert_eq!(
         store.get(&store.file("metadata/version-hint.text")).await.unwrap(),
@@ -71,14 +74,17 @@ pub(super) async fn finish(world: &World, member: &mut Member) {
 
 /// A table with the first `length` records of each partition, and an orphan.
 pub(super) async fn world_at(mode: Mode, length: i64) -> World {
-    let world = World::new(mode);
+    fill(World::new(mode), length).await
+}
+
+pub(super) async fn fill(world: World, length: i64) -> World {
     world.member(&[0, 1]).await.load(&topic(length)).await.unwrap();
     world.store("t").put(&world.store("t").file("data/orphan.parquet"), "").await.unwrap();
     world
 }
 
 /// A rewrite, a commit with dead letters, and all maintenance.
-async fn work(member: &mut Member) -> Result<(), Error> {
+pub(super) async fn work(member: &mut Member) -> Result<(), Error> {
     member.load(&topic(4)).await?;
     member.maintain().await
 }

@@ -28,7 +28,7 @@ async fn pause_at_every_write<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-async fn load(world: World, partitions: &[i32], length: i64) {
+pub(super) async fn load(world: World, partitions: &[i32], length: i64) {
     let mut member = world.member(partitions).await;
     member.writer.refresh().await.unwrap();
     member.load(&topic(length)).await.unwrap();

@@ -90,3 +90,12 @@ async fn tables_of_a_release_are_read_continued_and_maintained() {
         }
     }
 }
+
+#[tokio::test]
+async fn tables_of_a_release_move_into_a_catalog() {
+    for archive in archives() {
+        let world = open(&archive, Mode::Upsert).await.in_catalog();
+        world.connect().0.register("t").await.unwrap();
+        continue_table(world).await;
+    }
+}

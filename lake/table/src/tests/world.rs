@@ -19,6 +19,7 @@ use object_store::path::Path;
 use serde_json::Value;
 
 use super::faulty::Faulty;
+use super::mock_catalog::MockCatalog;
 use crate::manifests::{LiveManifest, read_list};
 use crate::store::Store;
 use crate::version::url_of;
@@ -44,6 +45,10 @@ pub(super) struct World {
     objects: Arc<InMemory>,
     pub(super) mode: Mode,
     pub(super) retention: Retention,
+    pub(super) maintenance: bool,
+    pub(super) partition_by: Option<&'static str>,
+    /// Whether members commit through a catalog, which keeps its state in the same store.
+    pub(super) has_catalog: bool,
 }
 
 /// A writer with its decoder.
@@ -74,7 +79,15 @@ impl World {
     }
 
     pub(super) fn at(url: &str, objects: InMemory, mode: Mode) -> World {
-        World { url: url.to_owned(), objects: Arc::new(objects), mode, retention: Retention::default() }
+        World {
+            url: url.to_owned(),
+            objects: Arc::new(objects),
+            mode,
+            retention: Retention::default(),
+            maintenance: true,
+            partition_by: None,
+            has_catalog: false,
+        }
     }
 
     /// An independent copy.
@@ -89,11 +102,28 @@ impl World {
 
     pub(super) fn connect(&self) -> (Lake, Faulty) {
         let connection = Faulty::new(self.objects.clone());
-        (Lake::at(Store::new(Arc::new(connection.clone()), Path::default(), &self.url)), connection)
+        let lake = Lake::at(Store::new(Arc::new(connection.clone()), Path::default(), &self.url));
+        if !self.has_catalog {
+            return (lake, connection);
+        }
+        (lake.with_catalog(self.catalog().serve(connection.clone())).unwrap(), connection)
+    }
+
+    /// The same store, for members that use its catalog.
+    pub(super) fn in_catalog(&self) -> World {
+        World { has_catalog: true, ..self.clone() }
+    }
+
+    pub(super) fn catalog(&self) -> MockCatalog {
+        MockCatalog::new(self.root())
+    }
+
+    fn root(&self) -> Store {
+        Store::new(self.objects.clone(), Path::default(), &self.url)
     }
 
     pub(super) fn store(&self, table: &str) -> Store {
-        self.connect().0.table(table).unwrap()
+        self.root().child("caudal").child(table)
     }
 
     pub(super) fn definition(&self, table: &str) -> Definition {
@@ -104,6 +134,8 @@ impl World {
             mode: self.mode,
             start,
             retention: self.retention,
+            maintenance: self.maintenance,
+            partition_by: self.partition_by.map(|text| text.parse().unwrap()),
         }
     }
 
@@ -124,6 +156,9 @@ impl World {
     }
 
     pub(super) async fn version(&self, table: &str) -> Version {
+        if self.has_catalog {
+            return self.catalog().get(table).await.unwrap();
+        }
         Version::latest(&self.store(table)).await.unwrap().unwrap()
     }
 
@@ -138,6 +173,9 @@ impl World {
         let (store, version) = (self.store("t"), self.version("t").await);
         let mut metadata = serde_json::to_value(&version.metadata).unwrap();
         change(&mut metadata);
+        if self.has_catalog {
+            return drop(self.catalog().put("t", metadata).await);
+        }
         assert!(
             store
                 .create(&url_of(store.url(), version.number + 1), metadata.to_string().into())

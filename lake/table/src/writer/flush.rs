@@ -31,6 +31,7 @@ impl Writer {
             if !self.has_progress() {
                 return Ok(Outcome::Committed);
             }
+            self.repartition().await?;
             let mut draft = Draft::new(&self.table)?;
             let mut written = Written::default();
             match self.write_files(&mut draft, &mut written).await {
@@ -53,13 +54,24 @@ impl Writer {
         Ok(Outcome::Committed)
     }
 
+    /// Applies the requested partitioning as soon as there are rows, whose records have created its column.
+    async fn repartition(&mut self) -> Result<(), Error> {
+        let has_rows =
+            self.buffers.values().flat_map(|buffer| &buffer.chunks).any(|chunk| chunk.batch.num_rows() > 0);
+        if let Some(partition_by) = self.partition_by.as_ref().filter(|_| has_rows) {
+            partition_by.layout(self.table.schema(), self.is_keyed)?.make_default(&mut self.table).await?;
+            self.partition_by = None;
+        }
+        Ok(())
+    }
+
     async fn write_files(&mut self, draft: &mut Draft, written: &mut Written) -> Result<(), Error> {
         if self.is_keyed {
             self.trim_caches();
             written.targets = self.write_upserts(draft).await?;
         } else {
             let chunks = self.buffers.values().flat_map(|buffer| &buffer.chunks);
-            let batches: Vec<_> = chunks.map(|chunk| &chunk.batch).collect();
+            let batches: Vec<_> = chunks.map(|chunk| chunk.batch.clone()).collect();
             append::write(&mut self.table, &batches, draft).await?;
         }
         let letters = self.buffers.values().flat_map(|buffer| buffer.dead_letters.iter().cloned()).collect();
