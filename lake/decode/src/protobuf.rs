@@ -21,6 +21,10 @@ enum WellKnown {
     Timestamp,
     Decimal,
     Wrapper,
+    /// `Struct` and `ListValue`, whose only field is a JSON object or array.
+    JsonContainer,
+    /// `Value`, which has a field for each type of JSON.
+    JsonValue,
 }
 
 #[derive(Debug)]
@@ -30,6 +34,8 @@ struct Message {
     fields: Vec<(Arc<Name>, FieldDescriptor)>,
     /// The position in `fields` of each field number.
     positions: HashMap<u32, usize>,
+    /// For each field, the position of the first member of its `oneof`, if it is in one.
+    oneofs: Vec<Option<usize>>,
     well_known: Option<WellKnown>,
     shape: OnceLock<Shape>,
 }
@@ -44,14 +50,22 @@ impl Message {
         let fields: Vec<_> = descriptor.fields().map(|field| (Arc::new(name(&field)), field)).collect();
         let well_known = match descriptor.full_name() {
             "google.protobuf.Timestamp" => Some(WellKnown::Timestamp),
+            "google.protobuf.Struct" | "google.protobuf.ListValue" => Some(WellKnown::JsonContainer),
+            "google.protobuf.Value" => Some(WellKnown::JsonValue),
             "confluent.type.Decimal" => Some(WellKnown::Decimal),
             _ if descriptor.parent_file().name() == "google/protobuf/wrappers.proto" => {
                 Some(WellKnown::Wrapper)
             }
             _ => None,
         };
-        let positions = fields.iter().enumerate().map(|(at, (_, field))| (field.number(), at)).collect();
-        Message { id, fields, positions, well_known, shape: OnceLock::new() }
+        let positions: HashMap<_, _> =
+            fields.iter().enumerate().map(|(at, (_, field))| (field.number(), at)).collect();
+        let oneof = |field: &FieldDescriptor| {
+            let first = field.containing_oneof()?.fields().next()?;
+            positions.get(&first.number()).copied()
+        };
+        let oneofs = fields.iter().map(|(_, field)| oneof(field)).collect();
+        Message { id, fields, positions, oneofs, well_known, shape: OnceLock::new() }
     }
 }
 
@@ -116,6 +130,7 @@ impl Protobuf {
         match (message.well_known, &message.fields[..]) {
             (Some(WellKnown::Timestamp), _) => Shape::Primitive(PrimitiveType::Timestamptz),
             (Some(WellKnown::Decimal), _) => Shape::VariableDecimal,
+            (Some(WellKnown::JsonContainer | WellKnown::JsonValue), _) => Shape::Json,
             (Some(WellKnown::Wrapper), [(_, only)]) => self.item_shape(only, expansion),
             _ => expansion.of_struct(message.id, &message.fields, |field, expansion| match field.kind() {
                 Kind::Message(entry)

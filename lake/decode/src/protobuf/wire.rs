@@ -2,6 +2,8 @@
 //!
 //! `DynamicMessage` is not used, because it can take hundreds of times the size of a record before any limit applies.
 
+use std::collections::BTreeMap;
+
 use prost::encoding::WireType;
 use prost_reflect::{FieldDescriptor, Kind};
 
@@ -31,22 +33,29 @@ impl Decoder<'_> {
         parts: &[Reader],
         depth: usize,
     ) -> Result<Value, Undecodable> {
-        let mut occurrences = vec![Vec::new(); message.fields.len()];
+        let mut occurrences = vec![Vec::<Reader>::new(); message.fields.len()];
         let mut unknown = Vec::new();
+        // The member of each `oneof` that has occurred last. It replaces the others.
+        let mut chosen = BTreeMap::new();
         for mut part in parts.iter().copied() {
             while !part.rest.is_empty() {
                 let start = part.rest;
                 let (number, wire_type) = key(&mut part)?;
                 let content = self.content(&mut part, wire_type, depth)?;
-                match message.positions.get(&number).map(|&at| (&message.fields[at].1, &mut occurrences[at]))
-                {
-                    Some((field, found)) if wire_type == wire_type_of(field) => found.push(content),
-                    Some((field, found))
+                match message.positions.get(&number).map(|&at| (&message.fields[at].1, at)) {
+                    Some((field, at)) if wire_type == wire_type_of(field) => {
+                        let previous = message.oneofs[at].and_then(|oneof| chosen.insert(oneof, at));
+                        if let Some(other) = previous.filter(|other| *other != at) {
+                            occurrences[other].clear();
+                        }
+                        occurrences[at].push(content);
+                    }
+                    Some((field, at))
                         if wire_type == WireType::LengthDelimited && field.is_list() && !field.is_group() =>
                     {
                         let mut packed = content;
                         while !packed.rest.is_empty() {
-                            found.push(self.content(&mut packed, wire_type_of(field), depth)?);
+                            occurrences[at].push(self.content(&mut packed, wire_type_of(field), depth)?);
                         }
                     }
                     _ => unknown.extend_from_slice(&start[..start.len() - part.rest.len()]),
@@ -64,7 +73,13 @@ impl Decoder<'_> {
             return Ok(Value::Object(members));
         }
         let single = match (message.well_known, &mut members[..]) {
-            (Some(WellKnown::Wrapper), [(_, only)]) => Some(std::mem::replace(only, Value::Null)),
+            (Some(WellKnown::Wrapper | WellKnown::JsonContainer), [(_, only)]) => {
+                Some(std::mem::replace(only, Value::Null))
+            }
+            (Some(WellKnown::JsonValue), [_null, kinds @ ..]) => {
+                let set = kinds.iter_mut().map(|(_, value)| value).find(|value| **value != Value::Null);
+                Some(set.map_or(Value::Null, |value| json_value(std::mem::replace(value, Value::Null))))
+            }
             (Some(WellKnown::Timestamp), [(_, Value::Long(seconds)), (_, Value::Long(nanos))]) => {
                 let nanos = i128::from(*seconds) * i128::from(SECOND) + i128::from(*nanos);
                 Temporal::from_nanos(TimeKind::Timestamptz, nanos).map(Value::Temporal)
@@ -111,7 +126,7 @@ impl Decoder<'_> {
             // The key and the value of a map entry always have a default.
             let is_absent =
                 found.is_empty() && field.supports_presence() && !field.parent_message().is_map_entry();
-            return if is_absent { Ok(Value::Null) } else { self.item(field, found, depth) };
+            return if is_absent { self.absent(field) } else { self.item(field, found, depth) };
         }
         let items = found.chunks(1).map(|one| self.item(field, one, depth + 1));
         if field.is_list() {
@@ -128,6 +143,29 @@ impl Decoder<'_> {
         entries.collect::<Result<_, _>>().map(Value::Object)
     }
 
+    /// The default that a proto2 field declares, or else null. In a `oneof`, a default would hide which member is set.
+    fn absent(&mut self, field: &FieldDescriptor) -> Result<Value, Undecodable> {
+        use prost_reflect::Value as Declared;
+        let declared = field.field_descriptor_proto().default_value.as_deref();
+        let Some(text) = declared.filter(|_| field.containing_oneof().is_none()) else {
+            return Ok(Value::Null);
+        };
+        self.budget.spend(text.len())?;
+        Ok(match field.default_value() {
+            Declared::Bool(value) => Value::Bool(value),
+            Declared::I32(value) => Value::Long(value.into()),
+            Declared::I64(value) => Value::Long(value),
+            Declared::U32(value) => Value::Long(value.into()),
+            Declared::U64(value) => unsigned(value),
+            Declared::F32(value) => Value::Float(value),
+            Declared::F64(value) => Value::Double(value),
+            Declared::String(value) => Value::Text(value.into()),
+            Declared::Bytes(value) => Value::Binary(value[..].into()),
+            Declared::EnumNumber(_) => Value::Text(text.into()),
+            Declared::Message(_) | Declared::List(_) | Declared::Map(_) => Value::Null,
+        })
+    }
+
     /// Decodes a single value. As Protobuf specifies, the last occurrence of a scalar counts.
     fn item(
         &mut self,
@@ -137,8 +175,6 @@ impl Decoder<'_> {
     ) -> Result<Value, Undecodable> {
         let default = if wire_type_of(field) == WireType::LengthDelimited { &[] } else { &ZEROS[..] };
         let mut last = found.last().copied().unwrap_or(Reader::new(default));
-        let unsigned =
-            |n: u64| i64::try_from(n).map_or_else(|_| Value::Number(n.to_string().into()), Value::Long);
         Ok(match field.kind() {
             Kind::Message(message) => self.message(self.schema.message(&message), found, depth)?,
             Kind::Enum(symbols) => {
@@ -167,6 +203,20 @@ impl Decoder<'_> {
             Kind::String => Value::Text(last.text()?.into()),
             Kind::Bytes => Value::Binary(last.rest.into()),
         })
+    }
+}
+
+fn unsigned(number: u64) -> Value {
+    i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Long)
+}
+
+/// A `Struct` stores all numbers as doubles. As in Protobuf's JSON format, an integer has no fraction.
+fn json_value(value: Value) -> Value {
+    match value {
+        Value::Double(number) if number.fract() == 0.0 && number.abs() <= 2f64.powi(53) => {
+            Value::Long(number as i64)
+        }
+        other => other,
     }
 }
 

@@ -219,3 +219,49 @@ fn deep_schemas_and_deep_or_expanding_records_are_dead_letters() {
         "missing bytes",
     ]);
 }
+
+/// The rows of some messages of the first type in `schema`.
+fn rows_of(schema: &str, messages: &[&[u8]]) -> Value {
+    let mock = Mock::start();
+    let frame = mock.protobuf(schema);
+    let records: Vec<_> = messages.iter().map(|message| frame(&[&[0], *message].concat())).collect();
+    let loaded = mock.table(Mode::Append).load(&records);
+    loaded.assert_reasons(&[]);
+    loaded.payload()
+}
+
+#[test]
+fn the_last_member_of_a_oneof_wins() {
+    let schema = "syntax = 'proto3';
+        message A { oneof o { int32 a = 1; B b = 2; } oneof p { int32 c = 3; } } message B { int32 x = 1; int32 y = 2; }";
+    let messages: [&[u8]; 3] =
+        [&[18, 0, 24, 3, 8, 1], &[18, 2, 8, 1, 18, 2, 16, 2], &[18, 2, 8, 1, 8, 5, 18, 2, 16, 2]];
+    let expected = json!([{"a": 1, "c": 3}, {"b": {"x": 1, "y": 2}}, {"b": {"x": 0, "y": 2}}]);
+    assert_eq!(rows_of(schema, &messages), expected);
+}
+
+#[test]
+fn an_absent_proto2_field_has_its_declared_default() {
+    let schema = r"syntax = 'proto2'; enum E { ONE = 1; TWO = 2; }
+        message A {
+            optional int32 a = 1 [default = -7]; optional string b = 2 [default = 'EUR']; optional E c = 3 [default = TWO];
+            optional bytes d = 4 [default = '\xff']; optional double e = 5 [default = 0.5]; optional bool f = 6 [default = true];
+            optional int32 plain = 7; oneof o { int32 member = 8 [default = 1]; }
+        }";
+    let row = |a: i32| json!({"a": a, "b": "EUR", "c": "TWO", "d": "ff", "e": 0.5, "f": true});
+    assert_eq!(rows_of(schema, &[&[], &[8, 0]]), json!([row(-7), row(0)]));
+}
+
+#[test]
+fn a_struct_is_json() {
+    let schema = "syntax = 'proto3'; import 'google/protobuf/struct.proto';
+        message A { google.protobuf.Struct s = 1; google.protobuf.Value v = 2; google.protobuf.ListValue l = 3; }";
+    let field = |number: u8, content: &[u8]| [&[8 * number + 2, content.len() as u8][..], content].concat();
+    let number = |number: f64| [&[17][..], &number.to_le_bytes()[..]].concat();
+    let values = [vec![8, 0], number(2.0), number(0.5), field(3, b"x"), vec![32, 0], field(5, &[])];
+    let list = values.map(|value| field(1, &value)).concat();
+    let object = field(1, &[field(1, b"k"), field(2, &field(6, &list))].concat());
+    let message = [field(1, &object), field(2, &field(3, b"y")), field(3, &[])].concat();
+    let expected = json!([{"s": r#"{"k":[null,2,0.5,"x",false,{}]}"#, "v": r#""y""#, "l": "[]"}]);
+    assert_eq!(rows_of(schema, &[&message]), expected);
+}
