@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use caudal_lake_decode::{Column, Mode};
 use caudal_lake_table::PartitionBy;
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Arg, Args, Parser, Subcommand, ValueEnum};
 use serde::Deserialize;
 
 use crate::duration::parse_duration;
@@ -54,10 +54,21 @@ pub(crate) struct Global {
 pub(crate) enum Command {
     /// Load topics into tables, and keep the tables up to date
     Run(RunArgs),
+    /// Move the records that can now be decoded from the error tables to their tables
+    #[command(mut_args = hide_if_only_for_run)]
+    RetryErrors(RunArgs),
     /// Show the size, errors and lag of tables, and how to query them
     Status(StatusArgs),
     /// Move tables from their destination into a REST catalog, without copying their files
     Register(Selection),
+}
+
+/// `retry-errors` accepts all options of `run`, so that the same command line works for both.
+fn hide_if_only_for_run(arg: Arg) -> Arg {
+    let only_for_run =
+        ["exit_at_end", "commit_interval", "max_errors", "accept_errors", "catalog", "metrics"];
+    let is_hidden = only_for_run.contains(&arg.get_id().as_str());
+    arg.hide(is_hidden)
 }
 
 /// Which tables a command is about.
@@ -104,6 +115,15 @@ pub(crate) struct RunArgs {
     /// Leave merging files, expiring snapshots and removing orphans to the catalog or to another engine
     #[arg(long)]
     pub(crate) no_maintenance: bool,
+    /// Stop a table instead of adding more than this many records to its error table [default: no limit]
+    #[arg(long, value_name = "N")]
+    pub(crate) max_errors: Option<u64>,
+    /// Add records to the error table even if they indicate an incorrect setup
+    #[arg(long)]
+    pub(crate) accept_errors: bool,
+    /// Whether the command is `retry-errors`.
+    #[arg(skip)]
+    pub(crate) retry_errors: bool,
     /// Serve a read-only Iceberg REST catalog, without authentication
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) catalog: Option<String>,

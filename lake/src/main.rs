@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use chrono::DateTime;
 use clap::{CommandFactory, FromArgMatches};
 
-use args::{Cli, Command};
+use args::{Cli, Command, RunArgs};
 use failure::Failure;
 use progress::Screen;
 
@@ -44,6 +44,10 @@ fn execute(Cli { global, command }: Cli) -> Result<(), Failure> {
     let outcome = match command {
         Command::Run(args) => runtime.block_on(service::run(&global, args, &screen)),
         Command::Register(selection) => runtime.block_on(register::register(&selection)),
+        Command::RetryErrors(args) => {
+            let args = RunArgs { retry_errors: true, exit_at_end: true, ..args };
+            runtime.block_on(service::run(&global, args, &screen))
+        }
         Command::Status(args) => runtime.block_on(status::show(&global, args)),
     };
     // After a second signal, the process must not wait for a store that does not respond.

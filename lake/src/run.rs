@@ -4,7 +4,11 @@ mod counters;
 mod error;
 mod gaps;
 mod member;
+mod ranges;
+mod restored;
+mod retry;
 mod topic;
+mod triage;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -42,6 +46,11 @@ pub(crate) struct TableOptions {
     /// The session timeout of the consumer group; `None` selects the SDK's default.
     pub(crate) session_timeout: Option<Duration>,
     pub(crate) accept_gap: bool,
+    /// The dead letters that this process may commit.
+    pub(crate) max_errors: Option<u64>,
+    pub(crate) accept_errors: bool,
+    /// Load the error table instead of the topic.
+    pub(crate) retry_errors: bool,
     pub(crate) exit_at_end: bool,
     pub(crate) retention: Retention,
     pub(crate) maintenance: bool,
@@ -91,9 +100,14 @@ impl Job {
         let (mut failures, mut ends) = (0, None);
         loop {
             let commits = self.counters.commits.load(Ordering::Relaxed);
-            let Err(error) = member::run(self, &mut ends).await else { return Ok(()) };
+            let result = if self.options.retry_errors {
+                retry::run(self).await
+            } else {
+                member::run(self, &mut ends).await
+            };
+            let Err(error) = result else { return Ok(()) };
             failures = if self.counters.commits.load(Ordering::Relaxed) > commits { 1 } else { failures + 1 };
-            let is_accepted = self.options.accept_gap && error.is_topic_change();
+            let is_accepted = error.needs_new_start(self.options.accept_gap);
             if !(is_accepted || error.is_retriable())
                 || (self.options.exit_at_end && failures >= BATCH_FAILURES_MAX)
             {

@@ -37,8 +37,10 @@ pub(crate) async fn run(global: &Global, args: RunArgs, screen: &Screen) -> Resu
     let state = |name| TableState { name, ..TableState::default() };
     let states: Arc<[TableState]> = settings.table_names().into_iter().map(state).collect();
     let Settings { lake, file, .. } = settings;
-    let catalog = http::bind("the catalog", args.catalog.or(file.catalog)).await?;
-    let metrics = http::bind("metrics", args.metrics.or(file.metrics)).await?;
+    // `retry-errors` leaves these ports to a `run` with the same file.
+    let catalog =
+        http::bind("the catalog", args.catalog.or(file.catalog).filter(|_| !args.retry_errors)).await?;
+    let metrics = http::bind("metrics", args.metrics.or(file.metrics).filter(|_| !args.retry_errors)).await?;
     let client = connection::connect(global).await?;
     lake.prepare().await?;
     if let Some(listener) = catalog {

@@ -78,6 +78,7 @@ impl Settings {
             commit_interval: args.commit_interval,
             partition_by: args.partition_by.clone(),
             maintenance: args.no_maintenance.then_some(false),
+            max_errors: args.max_errors,
             ..Section::default()
         };
         let mut registries = HashMap::new();
@@ -95,6 +96,9 @@ impl Settings {
                 commit_interval: section.commit_interval,
                 session_timeout: section.session_timeout,
                 accept_gap: args.accept_gap,
+                max_errors: section.max_errors,
+                accept_errors: args.accept_errors,
+                retry_errors: args.retry_errors,
                 exit_at_end: args.exit_at_end,
                 tables: self.tables.len(),
             };

@@ -151,7 +151,8 @@ async fn lag(admin: &Admin, topic: &str, version: &Version) -> Result<u64, Failu
         let description = description?;
         if description.id.to_string() != progress.topic_id {
             return Err(Failure::failed(format!(
-                "topic {topic:?} was created again, or belongs to another cluster"
+                "topic {topic:?} was restored or created again, or belongs to another cluster; `caudal-lake run` checks \
+                 whether it continues the table"
             )));
         }
         partitions.extend(description.partitions.iter().map(|partition| partition.partition));

@@ -12,7 +12,7 @@ use crate::debezium::{self, Event};
 use crate::json::JsonParser;
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX};
 use crate::names::Name;
-use crate::parsed::{Change, DeadLetter, Parsed, Row};
+use crate::parsed::{Change, Parsed, Row};
 use crate::registry::{Frame, Registry, SchemaId, WriterSchema};
 use crate::shape::{Decoded, Shape};
 use crate::source::Source;
@@ -82,10 +82,7 @@ impl Decoder {
         };
         for record in records {
             if let Err(reason) = chunk.add(record).await {
-                chunk
-                    .parsed
-                    .dead_letters
-                    .push(DeadLetter { record: record.clone(), reason: reason.to_string() });
+                chunk.parsed.dead_letters.push(reason.into_dead_letter(record));
             }
             if chunk.parsed.truncated_at.is_some() {
                 break;

@@ -34,3 +34,4 @@ pub use evolve::{Evolution, Rewrite};
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};
 pub use source::{field, initial_schema};
+pub use undecodable::Cause;

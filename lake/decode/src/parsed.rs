@@ -12,6 +12,7 @@ use crate::evolve::{self, Evolution};
 use crate::names::Name;
 use crate::shape::Shape;
 use crate::source::Source;
+use crate::undecodable::Cause;
 use crate::value::Members;
 
 /// A record that cannot be decoded.
@@ -21,6 +22,8 @@ pub struct DeadLetter {
     pub record: Record,
     /// What is wrong with it.
     pub reason: String,
+    /// Whether the setup may be at fault.
+    pub cause: Cause,
 }
 
 /// What one record does to an upsert table.

@@ -1,6 +1,9 @@
 //! Why a table has stopped.
 
 use caudal_client::ErrorKind;
+use caudal_lake_decode::DeadLetter;
+
+use crate::failure::PARTLY_DONE;
 
 /// Why a table has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +26,42 @@ pub(crate) enum Error {
          same cluster"
     )]
     FormerTopic { id: String },
+    #[error("the topic was replaced while it was being read; start again")]
+    Replaced,
+    #[error(
+        "the topic is still being restored or copied, and is behind the table; finish the restore or the failover"
+    )]
+    Importing,
+    #[error(
+        "cannot decode {0}; this is not a stray record, so the table has stopped before it: correct the setup, or pass \
+         --accept-errors to store such records in the error table"
+    )]
+    Setup(BadRecord),
+    #[error(
+        "--max-errors {limit} is exceeded by {record}; the table has stopped before it: correct the cause, or raise the limit"
+    )]
+    TooManyErrors { limit: u64, record: BadRecord },
+    #[error("records loaded: {loaded}; still in the error table: {count}, beginning with {first}")]
+    ErrorsRemain { loaded: u64, count: u64, first: BadRecord },
+    #[error("other writers keep changing the table; stop `caudal-lake run`, and try again")]
+    Overtaken,
+    #[error("the destination has no such table; check the name and --to")]
+    NoTable,
+}
+
+/// A record that cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+#[error("offset {offset} of partition {partition} ({reason})")]
+pub(crate) struct BadRecord {
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+    pub(super) reason: String,
+}
+
+impl From<&DeadLetter> for BadRecord {
+    fn from(DeadLetter { record, reason, .. }: &DeadLetter) -> BadRecord {
+        BadRecord { partition: record.partition, offset: record.offset, reason: reason.clone() }
+    }
 }
 
 /// A reason why the table cannot be an exact copy of the topic. The text is also what `--accept-gap` records.
@@ -40,6 +79,11 @@ pub(crate) enum Gap {
     Truncated { partition: i32, offset: i64 },
     #[error("the topic was deleted and created again (its id was {old}, and is now {new})")]
     Recreated { old: String, new: String },
+    #[error(
+        "the table is ahead of the restored topic, or differs from it: it reflects records that the topic no longer has, in \
+         {partitions}"
+    )]
+    Restored { partitions: String },
     #[error("the topic has grown from {old} to {new} partitions, so a key may now have a row in two of them")]
     Repartitioned { old: usize, new: usize },
     #[error(
@@ -55,13 +99,15 @@ impl Error {
         match self {
             Error::Broker(error) => error.is_retriable() || error.kind() == ErrorKind::Fenced,
             Error::Table(error) => error.is_retriable(),
-            Error::Gap(_) | Error::Ahead { .. } | Error::FormerTopic { .. } => false,
+            Error::Importing => true,
+            _ => false,
         }
     }
 
-    /// Whether this is a gap that only a new start can accept.
-    pub(super) fn is_topic_change(&self) -> bool {
-        matches!(self, Error::Gap(Gap::Recreated { .. } | Gap::Repartitioned { .. }))
+    /// Whether this is a change of the topic that only a new start can examine or accept.
+    pub(super) fn needs_new_start(&self, accept_gap: bool) -> bool {
+        matches!(self, Error::Replaced)
+            || (accept_gap && matches!(self, Error::Gap(Gap::Repartitioned { .. })))
     }
 
     /// The exit code, with the same meaning as for `caudal`.
@@ -70,6 +116,7 @@ impl Error {
         match self {
             Error::Broker(error) if matches!(error.kind(), ErrorKind::Unreachable | ErrorKind::TimedOut) => 3,
             Error::Table(Destination { .. } | TableName { .. }) => 2,
+            Error::ErrorsRemain { .. } => PARTLY_DONE,
             _ => 1,
         }
     }

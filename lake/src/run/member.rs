@@ -17,6 +17,7 @@ use super::Job;
 use super::error::{Error, Gap};
 use super::gaps::lost_records;
 use super::topic::{self, Offsets};
+use super::triage::Triage;
 
 const MIB: usize = 1 << 20;
 /// The decoded rows of all tables. A table commits early when its share is full.
@@ -45,6 +46,7 @@ struct Member<'a> {
     partitions: usize,
     writer: Writer,
     consumer: Consumer,
+    triage: Triage,
     /// With `--exit-at-end`: the offsets that the table must reach.
     ends: Option<Offsets>,
     /// The records that are not decoded yet.
@@ -78,6 +80,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
         partitions: topic.partitions.len(),
         writer,
         consumer: consumer.buffer_bytes(share(job, FETCH_BYTES)).build().await?,
+        triage: Triage::default(),
         ends: ends.clone(),
         records: BTreeMap::new(),
         record_bytes: 0,
@@ -213,6 +216,7 @@ impl Member<'_> {
     /// Reads a partition from the table's offset.
     async fn claim(&mut self, partition: i32) {
         self.records.remove(&partition);
+        self.triage.forget(partition);
         let offset = self.writer.claim(partition);
         self.seek(partition, offset).await;
     }
@@ -227,6 +231,7 @@ impl Member<'_> {
     fn release(&mut self, partitions: &[(Arc<str>, i32)]) {
         for (_, partition) in partitions {
             self.records.remove(partition);
+            self.triage.forget(*partition);
             self.positions.remove(partition);
             self.writer.release(*partition);
         }

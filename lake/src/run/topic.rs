@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{EachPartition, Isolation, ListedOffset, OffsetSpec, PartitionCompaction};
+use caudal_client::{EachPartition, IMPORT_SOURCE, Isolation, ListedOffset, OffsetSpec, PartitionCompaction};
 use caudal_lake_table::{Definition, Progress, Writer};
 
-use super::Job;
 use super::error::{Error, Gap};
+use super::ranges::Ranges;
+use super::{Job, restored};
+
+/// The description of a gap is stored in every version of the table.
+const NAMED_PARTITIONS_MAX: usize = 10;
 
 /// An offset for each partition.
 pub(super) type Offsets = BTreeMap<i32, i64>;
@@ -15,6 +19,8 @@ pub(super) type Offsets = BTreeMap<i32, i64>;
 pub(super) struct Topic {
     pub(super) id: String,
     pub(super) partitions: Vec<i32>,
+    pub(super) is_compacted: bool,
+    is_importing: bool,
     compaction: BTreeMap<i32, PartitionCompaction>,
     delete_retention_ms: Option<i64>,
 }
@@ -24,12 +30,20 @@ impl Topic {
         let mut topics = job.client.admin().topic_details(&[&job.options.topic]).await?;
         let details = topics.pop().expect("invariant: one result for each topic").1?;
         let topic = details.description;
-        let retention = topic.configs.iter().find(|setting| setting.key == "delete.retention.ms");
+        let setting = |key: &str| {
+            topic
+                .configs
+                .iter()
+                .find(|setting| setting.key == key)
+                .map_or("", |setting| setting.value.as_str())
+        };
         Ok(Topic {
             id: topic.id.to_string(),
             partitions: topic.partitions.iter().map(|of| of.partition).collect(),
             compaction: details.compaction,
-            delete_retention_ms: retention.and_then(|setting| setting.value.parse().ok()),
+            delete_retention_ms: setting("delete.retention.ms").parse().ok(),
+            is_compacted: setting("cleanup.policy").contains("compact"),
+            is_importing: !setting(IMPORT_SOURCE).is_empty(),
         })
     }
 
@@ -52,20 +66,14 @@ impl Topic {
         Ok(())
     }
 
-    /// Fails if this is not the topic with that id, or if the keys of an upsert table may have moved.
-    pub(super) fn check(&self, id: &str, writer: &Writer) -> Result<(), Gap> {
+    /// Fails if the keys of an upsert table may have moved.
+    pub(super) fn check_partitions(&self, writer: &Writer) -> Result<(), Gap> {
         let (old, new) = (writer.progress().offsets.len(), self.partitions.len());
-        if self.id != id {
-            Err(Gap::Recreated { old: id.to_owned(), new: self.id.clone() })
-        } else if writer.is_keyed() && new > old {
-            Err(Gap::Repartitioned { old, new })
-        } else {
-            Ok(())
-        }
+        if writer.is_keyed() && new > old { Err(Gap::Repartitioned { old, new }) } else { Ok(()) }
     }
 }
 
-/// Opens or creates the table. With `--accept-gap`, it is adapted to a topic that has changed.
+/// Opens or creates the table. It follows a restored topic and, with `--accept-gap`, one that has changed.
 pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
     let options = &job.options;
     let topic = Topic::describe(job).await?;
@@ -81,24 +89,86 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         partition_by: options.partition_by.clone(),
     };
     let mut writer = Writer::open(&job.lake, definition).await?;
-    while let Err(gap) =
-        topic.check(&writer.progress().topic_id, &writer).and_then(|()| topic.check_tombstones(&writer))
-    {
-        if writer.version().gaps().iter().any(|gap| gap.contains(&format!("was {}", topic.id))) {
-            return Err(Error::FormerTopic { id: topic.id });
-        }
-        if !options.accept_gap {
-            return Err(Error::Gap(gap));
-        }
-        tracing::warn!("{gap}");
+    loop {
+        writer.refresh().await?;
+        let logs = logs(job, &topic.partitions).await?;
         let old = writer.progress();
-        let offset = |partition| if old.topic_id == topic.id { old.offset(partition) } else { 0 };
-        let offsets = topic.partitions.iter().map(|&partition| (partition, offset(partition))).collect();
-        writer
-            .adopt(Progress { topic_id: topic.id.clone(), offsets, ..old.clone() }, gap.to_string())
-            .await?;
+        let (offsets, gap) =
+            if old.topic_id != topic.id || restored::is_overwritten(job, &writer, &logs).await? {
+                continuation(job, &writer, &topic, &logs).await?
+            } else if let Err(gap) =
+                topic.check_partitions(&writer).and_then(|()| topic.check_tombstones(&writer))
+            {
+                (
+                    topic.partitions.iter().map(|&partition| (partition, old.offset(partition))).collect(),
+                    Some(gap),
+                )
+            } else {
+                return Ok((writer, topic));
+            };
+        if Topic::describe(job).await?.id != topic.id {
+            return Err(Error::Replaced);
+        }
+        match gap {
+            Some(gap) if !options.accept_gap => return Err(Error::Gap(gap)),
+            Some(ref gap) => tracing::warn!("{gap}"),
+            None => tracing::info!("the topic has a new id, and its records match the table; continuing"),
+        }
+        let progress = Progress { topic_id: topic.id.clone(), offsets, ..old.clone() };
+        writer.adopt(progress, gap.map(|gap| gap.to_string())).await?;
     }
-    Ok((writer, topic))
+}
+
+/// The offsets at which the table continues in a topic that has been replaced, and the gap that this leaves.
+async fn continuation(
+    job: &Job,
+    writer: &Writer,
+    topic: &Topic,
+    logs: &Ranges,
+) -> Result<(Offsets, Option<Gap>), Error> {
+    let old = writer.progress();
+    if writer.version().gaps().iter().any(|gap| gap.contains(&format!("was {}", topic.id))) {
+        return Err(Error::FormerTopic { id: topic.id.clone() });
+    }
+    if topic.is_importing && logs.iter().any(|(&partition, log)| log.end < old.offset(partition)) {
+        return Err(Error::Importing);
+    }
+    let compared = restored::compare(job, writer, topic, logs).await?;
+    let (mut offsets, mut ahead) = (Offsets::new(), Vec::new());
+    for (&partition, comparison) in &compared {
+        // The table's own offset can be beyond transaction markers, whose offsets a restored topic gives to new records.
+        let start = logs.get(&partition).map(|log| log.start.min(old.offset(partition)));
+        let next = comparison.common.map(|common| common + 1).or(start);
+        offsets.extend(next.map(|next| (partition, next)));
+        if comparison.is_ahead {
+            let (offset, next) = (old.offset(partition), next.unwrap_or(0));
+            ahead.push(format!(
+                "partition {partition} (the table is at offset {offset}; the common records end at {next})"
+            ));
+        }
+    }
+    if ahead.is_empty() {
+        return Ok((offsets, None));
+    }
+    if old.topic_id != topic.id && compared.values().all(|comparison| comparison.common.is_none()) {
+        let gap = Gap::Recreated { old: old.topic_id.clone(), new: topic.id.clone() };
+        return Ok((topic.partitions.iter().map(|&partition| (partition, 0)).collect(), Some(gap)));
+    }
+    let more = ahead.split_off(ahead.len().min(NAMED_PARTITIONS_MAX)).len();
+    ahead.extend((more > 0).then(|| format!("and {more} more")));
+    Ok((offsets, Some(Gap::Restored { partitions: ahead.join(", ") })))
+}
+
+/// The offsets at which committed records can be read now.
+pub(super) async fn logs(job: &Job, partitions: &[i32]) -> Result<Ranges, Error> {
+    let starts =
+        offsets(job.client.admin().list_offsets(&job.options.topic, partitions, OffsetSpec::Start).await?)?;
+    let ends = ends(job, partitions).await?;
+    Ok(starts
+        .into_iter()
+        .zip(ends.into_values())
+        .map(|((partition, start), end)| (partition, start..end))
+        .collect())
 }
 
 /// The offsets up to which committed records can be read now.

@@ -36,6 +36,7 @@ pub(crate) struct Section {
     #[serde(deserialize_with = "columns")]
     pub(super) columns: Vec<Column>,
     pub(super) registry: Option<String>,
+    pub(super) max_errors: Option<u64>,
     #[serde(deserialize_with = "duration")]
     pub(super) commit_interval: Option<Duration>,
     #[serde(deserialize_with = "duration")]
@@ -123,6 +124,7 @@ impl Section {
             name: self.name.or_else(|| defaults.name.clone()),
             mode: self.mode.or(defaults.mode),
             registry: self.registry.or_else(|| defaults.registry.clone()),
+            max_errors: self.max_errors.or(defaults.max_errors),
             commit_interval: self.commit_interval.or(defaults.commit_interval),
             session_timeout: self.session_timeout.or(defaults.session_timeout),
             snapshot_age_min: self.snapshot_age_min.or(defaults.snapshot_age_min),

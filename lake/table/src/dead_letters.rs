@@ -3,6 +3,8 @@
 //! Two tables cannot be committed atomically. So dead letters are first staged in a file that the commit of the main table names.
 //! Any writer then copies that file to the error table, whose only offset counts the main table's sequence numbers.
 
+mod retried;
+
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, LazyLock};
@@ -13,7 +15,7 @@ use arrow_array::{
 };
 use arrow_buffer::OffsetBuffer;
 use arrow_schema::DataType;
-use caudal_lake_decode::DeadLetter;
+use caudal_client::Record;
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{ListType, NestedField, PrimitiveType, Schema, SchemaRef, StructType, Type};
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,7 @@ use crate::reader::{FileReader, Selection};
 use crate::store::found;
 use crate::table::{NewTable, Table};
 use crate::version::Progress;
+pub(crate) use retried::{retried, retried_property};
 
 /// The property of the main table that lists the staged files.
 const STAGED: &str = "caudal.dead-letters";
@@ -71,6 +74,17 @@ pub(crate) struct Staged {
     bytes: u64,
 }
 
+impl Staged {
+    /// For the next commit of the main table.
+    fn new(main: &Table, new: &NewFile) -> Staged {
+        Staged {
+            sequence_number: main.metadata().next_sequence_number(),
+            url: new.file.file_path().to_owned(),
+            bytes: new.file.file_size_in_bytes(),
+        }
+    }
+}
+
 pub(crate) fn staged(main: &Table) -> Result<Vec<Staged>, Error> {
     main.version.property(STAGED)
 }
@@ -113,15 +127,11 @@ impl ErrorTable {
     /// The property for the next commit of the main table, which adds the file `new`.
     pub(crate) fn property(&self, main: &Table, new: Option<&NewFile>) -> Result<(String, String), Error> {
         let mut files = self.undelivered(main)?;
-        files.extend(new.map(|new| Staged {
-            sequence_number: main.metadata().next_sequence_number(),
-            url: new.file.file_path().to_owned(),
-            bytes: new.file.file_size_in_bytes(),
-        }));
+        files.extend(new.map(|new| Staged::new(main, new)));
         Ok((STAGED.to_owned(), serde_json::to_string(&files)?))
     }
 
-    /// Appends the staged files that no writer has appended yet.
+    /// Appends the staged files that no writer has appended yet, and deletes the records that a retry has loaded.
     pub(crate) async fn deliver(&mut self, main: &Table) -> Result<(), Error> {
         while let Some(file) = self.undelivered(main)?.into_iter().next() {
             let before = self.table.progress.clone();
@@ -149,7 +159,7 @@ impl ErrorTable {
                 }
             }
         }
-        Ok(())
+        self.delete_retried(main).await
     }
 
     async fn copy(&mut self, main: &Table, file: &Staged) -> Result<Vec<NewFile>, Error> {
@@ -163,10 +173,20 @@ impl ErrorTable {
     }
 }
 
-/// The rows of the error table for these records.
-pub(crate) fn to_batch(letters: &[DeadLetter]) -> Result<RecordBatch, Error> {
-    let schema = Arc::new(schema_to_arrow_schema(&SCHEMA)?);
-    let records = || letters.iter().map(|letter| &letter.record);
+pub(crate) fn errors_schema() -> Result<arrow_schema::SchemaRef, Error> {
+    Ok(Arc::new(schema_to_arrow_schema(&SCHEMA)?))
+}
+
+pub(crate) fn stored_time_ms(record: &Record) -> i64 {
+    record.timestamp_ms.clamp(*READABLE_MS.start(), *READABLE_MS.end())
+}
+
+/// The rows of the error table for these records and reasons.
+pub(crate) fn to_batch<'a>(
+    letters: impl Iterator<Item = (&'a Record, &'a str)> + Clone,
+) -> Result<RecordBatch, Error> {
+    let schema = errors_schema()?;
+    let records = || letters.clone().map(|(record, _)| record);
     let headers = || records().flat_map(|record| &record.headers);
     let DataType::List(element) = schema.field(5).data_type() else {
         unreachable!("invariant: headers are a list")
@@ -180,8 +200,7 @@ pub(crate) fn to_batch(letters: &[DeadLetter]) -> Result<RecordBatch, Error> {
     ];
     let pairs = Arc::new(StructArray::try_new(header.clone(), pairs, None)?);
     let lengths = OffsetBuffer::from_lengths(records().map(|record| record.headers.len()));
-    let times =
-        records().map(|record| record.timestamp_ms.clamp(*READABLE_MS.start(), *READABLE_MS.end()) * 1000);
+    let times = records().map(|record| stored_time_ms(record) * 1000);
     let columns: Vec<ArrayRef> = vec![
         Arc::new(Int32Array::from_iter_values(records().map(|record| record.partition))),
         Arc::new(Int64Array::from_iter_values(records().map(|record| record.offset))),
@@ -189,7 +208,7 @@ pub(crate) fn to_batch(letters: &[DeadLetter]) -> Result<RecordBatch, Error> {
         Arc::new(records().map(|record| record.key.as_ref()).collect::<LargeBinaryArray>()),
         Arc::new(records().map(|record| record.value.as_ref()).collect::<LargeBinaryArray>()),
         Arc::new(ListArray::try_new(element.clone(), lengths, pairs, None)?),
-        Arc::new(StringArray::from_iter_values(letters.iter().map(|letter| &letter.reason))),
+        Arc::new(StringArray::from_iter_values(letters.clone().map(|(_, reason)| reason))),
     ];
     Ok(RecordBatch::try_new(schema, columns)?)
 }

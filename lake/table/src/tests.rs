@@ -12,6 +12,7 @@ mod partitions;
 mod races;
 mod register;
 mod releases;
+mod retries;
 mod rows;
 mod stores;
 mod world;

@@ -42,7 +42,7 @@ pub struct Progress {
     pub topic_id: String,
     /// The next offset of each partition.
     pub offsets: BTreeMap<i32, i64>,
-    /// How often a change of the schema has rewritten the table.
+    /// How often a change of the schema has rewritten the table, or a retry has added earlier records.
     pub rewrites: u64,
 }
 

@@ -5,6 +5,7 @@
 mod append;
 mod evolve;
 mod flush;
+mod history;
 mod upsert;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -19,6 +20,7 @@ use crate::keys::{KeyCache, KeyHash};
 use crate::lake::Lake;
 use crate::layout::{Layout, Partition, PartitionBy};
 use crate::maintenance::{Cleaner, Retention, merge};
+use crate::origins::Fingerprint;
 use crate::table::{NewTable, Table};
 use crate::version::{Progress, TOPIC, Version};
 
@@ -86,6 +88,7 @@ struct Buffer {
     from: i64,
     /// The offset after the last buffered record.
     next: i64,
+    last: Option<Fingerprint>,
     chunks: Vec<Chunk>,
     dead_letters: Vec<RecordBatch>,
     gaps: Vec<String>,
@@ -107,6 +110,8 @@ pub struct Writer {
     errors: ErrorTable,
     is_keyed: bool,
     buffers: BTreeMap<i32, Buffer>,
+    /// The records of the error table that the next commit replaces.
+    retried: Option<RecordBatch>,
     /// The topic that the buffered rows come from.
     topic_id: String,
     /// The table's number of rewrites when the first buffered row was converted.
@@ -144,6 +149,7 @@ impl Writer {
             errors: ErrorTable::open(lake, &name).await?,
             is_keyed: layout == Layout::Source,
             buffers: BTreeMap::new(),
+            retried: None,
             topic_id: table.progress.topic_id.clone(),
             rewrites: table.progress.rewrites,
             table,
@@ -185,7 +191,7 @@ impl Writer {
 
     /// Whether there is anything to commit.
     pub fn has_progress(&self) -> bool {
-        self.buffers.values().any(|buffer| buffer.next > buffer.from)
+        self.retried.is_some() || self.buffers.values().any(|buffer| buffer.next > buffer.from)
     }
 
     /// What has been done since the last call.
@@ -221,9 +227,12 @@ impl Writer {
     /// Whether the buffered rows do not continue the newest version that this writer has seen.
     pub fn is_stale(&self) -> bool {
         let progress = self.progress();
+        // The rows that a retry appends do not depend on later records.
+        let needs_offsets = self.retried.is_none() || self.is_keyed;
         progress.topic_id != self.topic_id
             || progress.rewrites != self.rewrites
-            || self.buffers.iter().any(|(&partition, buffer)| buffer.from != progress.offset(partition))
+            || (needs_offsets
+                && self.buffers.iter().any(|(&partition, buffer)| buffer.from != progress.offset(partition)))
     }
 
     /// Buffers the next records of a claimed partition, which end before the offset `next`. If they need other columns, the
@@ -236,7 +245,8 @@ impl Writer {
         let rows = parsed.to_batch(self.table.schema())?;
         let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
         if !parsed.dead_letters.is_empty() {
-            let batch = dead_letters::to_batch(&parsed.dead_letters)?;
+            let letters = parsed.dead_letters.iter().map(|letter| (&letter.record, letter.reason.as_str()));
+            let batch = dead_letters::to_batch(letters)?;
             buffer.bytes += batch.get_array_memory_size();
             buffer.dead_letters.push(batch);
         }

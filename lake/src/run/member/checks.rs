@@ -15,7 +15,10 @@ impl Member<'_> {
         self.writer.refresh().await?;
         let checked = Topic::describe(self.job).await.and_then(|mut topic| {
             topic.partitions.extend(topic.partitions.len() as i32..=assigned.unwrap_or(-1));
-            topic.check(&self.topic_id, &self.writer).map_err(Error::Gap)
+            if topic.id != self.topic_id {
+                return Err(Error::Replaced);
+            }
+            topic.check_partitions(&self.writer).map_err(Error::Gap)
         });
         if checked.is_err() {
             // If the topic has been deleted, the records in memory are the only copy.

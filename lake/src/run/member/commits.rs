@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use caudal_client::NewOffset;
-use caudal_lake_decode::chunks;
+use caudal_client::{NewOffset, Record};
+use caudal_lake_decode::{Parsed, chunks};
 use caudal_lake_table::{Outcome, now_ms};
 
 use super::{MAINTENANCE_STEPS, Member, ROW_BYTES, YIELD_MAX, share};
 use crate::run::error::{Error, Gap};
+use crate::run::topic::Topic;
 
 impl Member<'_> {
     /// Moves the records that were read to the writer, and commits whenever its buffer is full.
@@ -19,7 +20,12 @@ impl Member<'_> {
             while let Some(chunk) = chunks(rest).next() {
                 let parsed = self.job.decoder.parse(chunk).await;
                 let next = parsed.truncated_at.unwrap_or(chunk[chunk.len() - 1].offset + 1);
+                let decoded = &chunk[..chunk.partition_point(|record| record.offset < next)];
+                self.admit(decoded, &parsed).await?;
                 self.writer.push(partition, &parsed, next).await?;
+                if let Some(last) = decoded.last() {
+                    self.writer.set_last_record(last);
+                }
                 let is_full = self.writer.buffered_bytes() >= share(self.job, ROW_BYTES);
                 if (is_full || parsed.truncated_at.is_some())
                     && self.commit_and_maintain().await? == Outcome::Stale
@@ -28,6 +34,7 @@ impl Member<'_> {
                 }
                 if let Some(offset) = parsed.truncated_at {
                     self.accept(partition, offset + 1, Gap::Truncated { partition, offset })?;
+                    self.writer.set_last_record(&chunk[decoded.len()]);
                 }
                 let done = parsed
                     .truncated_at
@@ -36,6 +43,25 @@ impl Member<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Fails if the dead letters among these records stop the table. The records before them are committed first, unless
+    /// that would also commit earlier dead letters.
+    async fn admit(&mut self, records: &[Record], parsed: &Parsed) -> Result<(), Error> {
+        let is_clean = !self.triage.has_pending();
+        let Err(error) = self.triage.admit(self.job, records, &parsed.dead_letters) else { return Ok(()) };
+        if is_clean && let Some(first) = parsed.dead_letters.first() {
+            let good = &records[..records.partition_point(|record| record.offset < first.record.offset)];
+            if let Some(last) = good.last() {
+                self.writer
+                    .push(last.partition, &self.job.decoder.parse(good).await, last.offset + 1)
+                    .await?;
+                self.writer.set_last_record(last);
+            }
+            self.triage.clear_pending();
+            let _ = self.commit_decoded().await?;
+        }
+        Err(error)
     }
 
     /// Commits everything that was read.
@@ -49,11 +75,13 @@ impl Member<'_> {
     /// Commits the writer's rows. If they are stale, all partitions are read again from the table's offsets.
     pub(super) async fn commit_decoded(&mut self) -> Result<Outcome, Error> {
         let has_progress = self.writer.has_progress();
+        self.triage.check(self.job, &self.writer).await?;
         let outcome = self.writer.commit().await?;
+        self.triage.clear_pending();
         if outcome == Outcome::Stale {
             if self.writer.progress().topic_id != self.topic_id {
-                let (old, new) = (self.topic_id.clone(), self.writer.progress().topic_id.clone());
-                return Err(Error::Gap(Gap::Recreated { old, new }));
+                let id = Topic::describe(self.job).await?.id;
+                return Err(if id == self.topic_id { Error::FormerTopic { id } } else { Error::Replaced });
             }
             tracing::info!("another writer has changed the table; reading again from its offsets");
             for partition in self.writer.positions().into_keys() {

@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::Reachable;
 use crate::clock::{millis, now_ms};
-use crate::dead_letters::{STAGING, staged};
+use crate::dead_letters::{STAGING, retried, staged};
 use crate::error::Error;
 use crate::limits::MAINTENANCE_ATTEMPTS;
 use crate::table::Table;
@@ -45,7 +45,7 @@ fn is_table_file(name: &str) -> bool {
 async fn retain_unreachable(table: &Table, urls: &mut Vec<String>) -> Result<(), Error> {
     if !urls.is_empty() {
         let mut reachable = Reachable::of(table).await?;
-        staged(table)?.iter().for_each(|file| _ = reachable.insert(&file.url));
+        staged(table)?.iter().chain(&retried(table)?).for_each(|file| _ = reachable.insert(&file.url));
         table
             .metadata()
             .partition_statistics_iter()

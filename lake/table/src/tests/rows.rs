@@ -145,7 +145,7 @@ async fn gaps_are_recorded_and_a_new_topic_fences_the_writers_of_the_old_one() {
     assert_eq!((member.writer.progress().offset(0), world.select("t", &[]).await.len()), (5, 0));
     old.push(&[record(1, 0, "k", Some("{}"))]).await.unwrap();
     let progress = Progress { topic_id: "new".to_owned(), ..Progress::default() };
-    member.writer.adopt(progress, "recreated".to_owned()).await.unwrap();
+    member.writer.adopt(progress, Some("recreated".to_owned())).await.unwrap();
     assert_eq!(old.writer.commit().await.unwrap(), Outcome::Stale);
     assert_eq!(world.version("t").await.gaps(), ["trimmed", "recreated"]);
 }

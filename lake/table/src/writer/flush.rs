@@ -4,15 +4,17 @@ use std::collections::HashSet;
 
 use super::{Buffer, Outcome, Writer, append};
 use crate::commit::{Draft, NewFile, Update};
-use crate::dead_letters::stage;
+use crate::dead_letters::{retried_property, stage};
 use crate::error::Error;
 use crate::limits::GAPS_MAX;
+use crate::origins;
 use crate::version::{GAPS, Progress};
 
 /// The files of a commit, apart from those in its draft.
 #[derive(Default)]
 struct Written {
     dead_letters: Option<NewFile>,
+    retried: Option<NewFile>,
     /// The data files that its position deletes refer to.
     targets: HashSet<String>,
 }
@@ -39,9 +41,10 @@ impl Writer {
                 Ok(()) => {}
                 Err(error) => self.table.recover(error).await?,
             }
-            draft.added.extend(written.dead_letters);
+            draft.added.extend(written.dead_letters.into_iter().chain(written.retried));
             draft.discard(&self.table).await;
         }
+        self.rewrites += u64::from(self.retried.take().is_some());
         self.activity.commits += 1;
         for buffer in self.buffers.values_mut() {
             self.activity.records += buffer.records;
@@ -76,6 +79,9 @@ impl Writer {
         }
         let letters = self.buffers.values().flat_map(|buffer| buffer.dead_letters.iter().cloned()).collect();
         written.dead_letters = stage(&self.table, letters).await?.pop();
+        if let Some(records) = &self.retried {
+            written.retried = stage(&self.table, vec![records.clone()]).await?.pop();
+        }
         self.table.refresh().await
     }
 
@@ -87,9 +93,16 @@ impl Writer {
                 return Ok(false);
             }
             let mut progress = self.progress().clone();
-            progress.offsets.extend(self.positions());
+            if written.retried.is_some() {
+                progress.rewrites += 1;
+            } else {
+                progress.offsets.extend(self.positions());
+            }
             let mut update = self.update(progress, self.buffers.values().flat_map(|buffer| &buffer.gaps))?;
             update.properties.extend([self.errors.property(&self.table, written.dead_letters.as_ref())?]);
+            if let Some(file) = &written.retried {
+                update.properties.extend([retried_property(&self.table, file)?]);
+            }
             if draft.try_commit(&mut self.table, update).await? {
                 return Ok(true);
             }
@@ -102,7 +115,13 @@ impl Writer {
         progress: Progress,
         new_gaps: impl Iterator<Item = &'a String>,
     ) -> Result<Update, Error> {
+        let mut last = self.last_records()?;
+        last.extend(self.buffers.iter().filter_map(|(&partition, buffer)| Some((partition, buffer.last?))));
+        let last = last.into_values().map(|last| (last, progress.offset(last.partition)));
+        let last: Vec<_> = last.filter(|(last, next)| last.offset < *next).collect();
+        let last = origins::property(&progress.topic_id, &last)?;
         let mut update = Update::new(progress);
+        update.properties.extend([last]);
         let mut gaps = self.version().gaps();
         gaps.extend(new_gaps.cloned());
         if !gaps.is_empty() {
@@ -117,9 +136,9 @@ impl Writer {
     ///
     /// # Errors
     /// Errors of the store.
-    pub async fn adopt(&mut self, progress: Progress, gap: String) -> Result<(), Error> {
+    pub async fn adopt(&mut self, progress: Progress, gap: Option<String>) -> Result<(), Error> {
         self.buffers.clear();
-        let update = self.update(progress, [&gap].into_iter())?;
+        let update = self.update(progress, gap.iter())?;
         Draft::new(&self.table)?.try_commit(&mut self.table, update).await?;
         self.topic_id = self.progress().topic_id.clone();
         Ok(())
