@@ -160,3 +160,19 @@ def test_rows_of_very_many_days_are_read_correctly(lake):
     lake.load()
     assert (lake.rows("n"), lake.status()["data_files"]) == ([(n,) for n in range(200)], 2)
     assert lake.query("SELECT n FROM t WHERE _src_time = TIMESTAMPTZ '1970-01-08 00:00:00+00'").to_pylist() == [{"n": 7}]
+
+
+def test_new_records_may_take_the_offsets_of_an_aborted_transaction_after_a_restore(lake, tmp_path):
+    lake.create()
+    begin(lake, 0).commit_transaction(PATIENCE)
+    wait_for_end(lake, 2)
+    lake.broker.must("backup", "create", str(tmp_path / "backup"), "--topic", lake.topic)
+    begin(lake, 1).abort_transaction(PATIENCE)
+    wait_for_end(lake, 4)
+    lake.load()
+    assert offsets(lake) == {"0": 4}
+    lake.broker.must("topic", "delete", lake.topic, "--yes")
+    lake.broker.must("backup", "restore", str(tmp_path / "backup"))
+    lake.produce({"n": 2})
+    lake.load()
+    assert lake.rows("_src_offset", "n") == [(0, 0), (2, 2)]
