@@ -14,7 +14,8 @@ use crate::table::Table;
 /// The format level of the balancer.
 pub(super) const BALANCER_LEVEL: u32 = 4;
 
-pub(super) const ACTIVATION: &str = "this activates format level 4, after which no broker can be downgraded";
+pub(super) const ACTIVATION: &str =
+    "this activates format level 4 and turns on the journal, after which no broker can be downgraded";
 
 /// The longest pause between two reports while a command waits for dead brokers.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -23,7 +24,7 @@ const EXAMPLES: &str = "Examples:
   caudal cluster upgrade --dry-run
   caudal cluster upgrade --yes";
 
-/// Activate the newest format level after all brokers have been upgraded; this rules out a downgrade
+/// Activate the newest format level after all brokers have been upgraded; this turns on the journal and rules out a downgrade
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -50,7 +51,8 @@ pub(super) async fn run(context: &Context, Args { dry_run, yes }: Args) -> Resul
     } else if dry_run {
         format!("would raise the format level from {active} to {supported}")
     } else {
-        confirm(&format!("activate format level {supported}, after which no broker can be downgraded"), yes)?;
+        let action = format!("activate format level {supported} and turn on the journal");
+        confirm(&format!("{action}, after which no broker can be downgraded"), yes)?;
         wait_for_old_brokers(context, &admin).await?;
         admin.upgrade_cluster(false).await?;
         format!("raised the format level from {active} to {supported}")

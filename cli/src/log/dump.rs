@@ -60,7 +60,11 @@ struct Dump {
 
 impl Dump {
     fn logs(&mut self, args: &Args) -> Result<(), Failure> {
-        let FoundLogs { parts, meta } = find(&args.path)?;
+        let FoundLogs { parts, meta, journal } = find(&args.path)?;
+        for error in journal.errors(&args.path) {
+            self.bad += 1;
+            tell(&format!("error: {error}"));
+        }
         for part in &parts {
             let log = match part {
                 _ if self.left == Some(0) => break,
@@ -75,7 +79,8 @@ impl Dump {
             for (at, path) in log.segments.iter().enumerate() {
                 let failure = |error| failure(path, error);
                 let newest = log.has_newest && at + 1 == log.segments.len();
-                let mut walk = Walk::open(path, surroundings(newest, &meta, before)).map_err(failure)?;
+                let mut walk =
+                    Walk::open(path, &journal, surroundings(newest, &meta, before)).map_err(failure)?;
                 let name = path.display().to_string();
                 self.segment(&name, &walk)?;
                 while let Some(step) = walk.step().map_err(failure)? {

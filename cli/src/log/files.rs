@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use caudal_broker::ids::PartitionId;
 use caudal_broker::log::{DiskFs, MetaLog, PartitionMeta, paths};
 
+use super::overlay::Journal;
 use crate::failure::Failure;
 use crate::values::require_local;
 
@@ -47,14 +48,16 @@ pub(super) struct FoundLogs {
     pub(super) parts: Vec<Found>,
     /// The meta records of the partitions; empty if there is no data folder.
     pub(super) meta: BTreeMap<PartitionId, PartitionMeta>,
+    pub(super) journal: Journal,
 }
 
 /// Finds the files for a file, a partition's folder, or a data folder.
 pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
     require_local("PATH", path)?;
-    let (mut meta, mut required) = (BTreeMap::new(), BTreeMap::new());
+    let (mut meta, mut required, mut journal) = (BTreeMap::new(), BTreeMap::new(), Journal::default());
     if let Some(root) = data_folder(path) {
         meta = MetaLog::peek(&DiskFs, &root).map_err(|error| failure(&root, error))?;
+        journal = Journal::read(&root).map_err(|error| failure(&root, error))?;
         let live = meta.iter().filter(|(_, meta)| !meta.removed);
         required.extend(
             live.map(|(id, meta)| (paths::partition_home(&root, *id), meta.log_start..meta.next_offset)),
@@ -76,7 +79,7 @@ pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
             path.display()
         )));
     }
-    Ok(FoundLogs { parts, meta })
+    Ok(FoundLogs { parts, meta, journal })
 }
 
 /// The data folder that contains a path.

@@ -1,7 +1,7 @@
 //! `caudal log`: shows and checks a broker's files, without a broker. It changes and locks nothing.
 //!
 //! [`files`] finds the files for a path; [`walk`] reads the frames of segments, and reports bytes that do not validate;
-//! [`clean`] checks the clean files of compacted topics.
+//! [`overlay`] adds the frames in the journal; [`clean`] checks the clean files of compacted topics.
 //!
 //! [`rebuild`] is `caudal cluster rebuild`, which also works on these files, but locks and changes them.
 
@@ -9,6 +9,7 @@ mod clean;
 mod dump;
 mod entry;
 mod files;
+mod overlay;
 pub(crate) mod rebuild;
 mod resync;
 mod verify;

@@ -1,11 +1,11 @@
 //! Finds the next frame after bytes that are not a frame.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 
 use caudal_broker::log::{FRAME_HEADER_BYTES, FrameHeader, Tip};
+
+use super::overlay::Segment;
 
 /// The first bytes of a frame.
 const MAGIC: &[u8; 4] = b"CDLF";
@@ -19,7 +19,7 @@ const STEP_BYTES: usize = 1024 * 1024;
 /// of the log, because the client did not know the checksums of the frames around them. So of all runs of frames that validate
 /// among themselves, the one that ends last is the right one.
 pub(super) fn resync(
-    file: &File,
+    file: &Segment,
     length: u64,
     tip: Option<&Tip>,
     from: u64,
@@ -53,7 +53,7 @@ pub(super) fn resync(
 
 /// The end of the run of frames that begins with `header`.
 fn run(
-    file: &File,
+    file: &Segment,
     length: u64,
     mut header: FrameHeader,
     mut position: u64,
@@ -69,7 +69,7 @@ fn run(
     }
 }
 
-fn header_at(file: &File, length: u64, position: u64) -> io::Result<Option<FrameHeader>> {
+fn header_at(file: &Segment, length: u64, position: u64) -> io::Result<Option<FrameHeader>> {
     if position + FRAME_HEADER_BYTES as u64 > length {
         return Ok(None);
     }
@@ -83,7 +83,7 @@ fn find_all(bytes: &[u8]) -> impl Iterator<Item = usize> + '_ {
 }
 
 /// The position after the last byte that is not zero, at or after `from`; `from` if all bytes are zero.
-pub(super) fn last_byte(file: &File, from: u64, length: u64) -> io::Result<u64> {
+pub(super) fn last_byte(file: &Segment, from: u64, length: u64) -> io::Result<u64> {
     let mut end = length;
     let mut buffer = vec![0; STEP_BYTES];
     while end > from {

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::clean::{self, CleanFileDocument, MissingDocument};
 use super::files::{CleanFiles, Found, FoundLogs, LogFiles, find};
+use super::overlay::Journal;
 use super::walk::{BadRange, Step, Surroundings, Walk};
 use crate::context::{Context, print};
 use crate::counted::counted;
@@ -33,6 +34,7 @@ struct Document {
     segments: Vec<SegmentDocument>,
     clean_files: Vec<CleanFileDocument>,
     missing: Vec<MissingDocument>,
+    journal_errors: Vec<String>,
     bad_ranges: usize,
 }
 
@@ -50,7 +52,7 @@ struct SegmentDocument {
 }
 
 pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
-    let FoundLogs { parts, meta } = find(&args.path)?;
+    let FoundLogs { parts, meta, journal } = find(&args.path)?;
     let mut document = Document::default();
     for (at, part) in parts.iter().enumerate() {
         let log = match part {
@@ -63,7 +65,7 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
         let mut before = None;
         for (at, path) in log.segments.iter().enumerate() {
             let newest = log.has_newest && at + 1 == log.segments.len();
-            let segment = check(path, newest, &meta_of(log, &meta), &mut before)?;
+            let segment = check(path, &journal, newest, &meta_of(log, &meta), &mut before)?;
             if !context.json {
                 print(segment.line().as_bytes())?;
             }
@@ -71,8 +73,12 @@ pub(super) fn run(context: &Context, args: &Args) -> Result<(), Failure> {
             document.segments.push(segment);
         }
     }
+    document.journal_errors = journal.errors(&args.path);
+    document.bad_ranges += document.journal_errors.len();
     if context.json {
         context.print_json(&document)?;
+    } else {
+        document.journal_errors.iter().try_for_each(|error| print(format!("{error}\n").as_bytes()))?;
     }
     match document.bad_ranges {
         0 => Ok(()),
@@ -110,7 +116,7 @@ fn check_clean(
 
 /// The offset at which a segment begins; `None` if it is empty or begins with damage.
 fn first_offset(segment: &Path) -> Option<i64> {
-    match Walk::open(segment, surroundings(false, &None, None)).ok()?.step().ok()?? {
+    match Walk::open(segment, &Journal::default(), surroundings(false, &None, None)).ok()?.step().ok()?? {
         Step::Frame { header, .. } => Some(header.base_offset.0),
         Step::Bad(_) | Step::Torn { .. } => None,
     }
@@ -122,7 +128,8 @@ pub(super) fn meta_of(
     meta: &std::collections::BTreeMap<PartitionId, PartitionMeta>,
 ) -> Option<PartitionMeta> {
     let around = Surroundings { before: None, newest: false, durable: Index(0) };
-    let header = log.segments.iter().find_map(|path| Walk::open(path, around).ok()?.header())?;
+    let header =
+        log.segments.iter().find_map(|path| Walk::open(path, &Journal::default(), around).ok()?.header())?;
     meta.get(&header.partition).filter(|meta| meta.generation == header.generation).cloned()
 }
 
@@ -135,13 +142,14 @@ pub(super) fn surroundings(newest: bool, meta: &Option<PartitionMeta>, before: O
 /// Reads one segment. `before` is then set to its end.
 fn check(
     path: &Path,
+    journal: &Journal,
     newest: bool,
     meta: &Option<PartitionMeta>,
     before: &mut Option<Tip>,
 ) -> Result<SegmentDocument, Failure> {
     let failure =
         |error: std::io::Error| Failure::refused(format!("{}: {error}", path.display())).caused_by(error);
-    let mut walk = Walk::open(path, surroundings(newest, meta, *before)).map_err(failure)?;
+    let mut walk = Walk::open(path, journal, surroundings(newest, meta, *before)).map_err(failure)?;
     let mut found = SegmentDocument {
         path: path.display().to_string(),
         entries: 0,

@@ -1,15 +1,14 @@
 //! Reads the frames of one segment in order, and reports bytes that do not validate.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
 use caudal_broker::ids::Index;
 use caudal_broker::log::segment::SEGMENT_HEADER_BYTES;
-use caudal_broker::log::{FRAME_HEADER_BYTES, FrameError, FrameHeader, SegmentHeader, Tip};
+use caudal_broker::log::{FRAME_HEADER_BYTES, FrameError, FrameHeader, MARK_UNKNOWN, SegmentHeader, Tip};
 
+use super::overlay::{Journal, Segment};
 use super::resync::{last_byte, resync};
 
 /// What was found at one place of a segment.
@@ -54,7 +53,7 @@ pub(super) struct Surroundings {
 
 /// A segment that is being read.
 pub(super) struct Walk {
-    file: File,
+    file: Segment,
     length: u64,
     position: u64,
     around: Surroundings,
@@ -66,11 +65,9 @@ pub(super) struct Walk {
 
 impl Walk {
     /// Opens a segment for reading.
-    pub(super) fn open(path: &Path, around: Surroundings) -> io::Result<Walk> {
-        let file = File::open(path)?;
-        let length = file.metadata()?.len();
-        let mut block = vec![0; usize::try_from(length.min(SEGMENT_HEADER_BYTES)).unwrap_or(0)];
-        file.read_exact_at(&mut block, 0)?;
+    pub(super) fn open(path: &Path, journal: &Journal, around: Surroundings) -> io::Result<Walk> {
+        let file = journal.open(path)?;
+        let (length, block) = (file.length(), file.read(0, SEGMENT_HEADER_BYTES)?);
         let header = SegmentHeader::parse(&block).map_err(|error| error.to_string());
         let tip = around.before;
         Ok(Walk {
@@ -127,7 +124,7 @@ impl Walk {
         if header.frame_bytes() > self.length - position {
             return self.no_frame();
         }
-        let payload = self.read(position + FRAME_HEADER_BYTES as u64, u64::from(header.payload_len))?;
+        let payload = self.file.read(position + FRAME_HEADER_BYTES as u64, u64::from(header.payload_len))?;
         let end = position + header.frame_bytes();
         if header.check_payload(&payload) {
             self.position = end;
@@ -164,8 +161,12 @@ impl Walk {
         let end = last_byte(&self.file, position, self.length)?;
         let next = self.tip.map(|tip| tip.index.next());
         if self.around.newest && next.is_some_and(|next| next <= self.around.durable) {
-            let why =
-                format!("the end of the log is missing: entries up to {} were synced", self.around.durable);
+            let why = match self.around.durable {
+                Index(MARK_UNKNOWN) => {
+                    "the broker has found that the end of the log may be missing".to_owned()
+                }
+                durable => format!("the end of the log is missing: entries up to {durable} were synced"),
+            };
             return Ok(Some(self.bad(position, end.max(position), why)));
         }
         if end <= position {
@@ -191,18 +192,10 @@ impl Walk {
     }
 
     fn frame_header(&self, position: u64) -> io::Result<Result<FrameHeader, FrameError>> {
-        let bytes = self.read(position, FRAME_HEADER_BYTES as u64)?;
+        let bytes = self.file.read(position, FRAME_HEADER_BYTES as u64)?;
         Ok(FrameHeader::parse(&bytes))
-    }
-
-    /// Reads up to `length` bytes; fewer at the end of the file. So no more memory is used than the file is long.
-    fn read(&self, position: u64, length: u64) -> io::Result<Vec<u8>> {
-        let length = length.min(self.length.saturating_sub(position));
-        let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-        self.file.read_exact_at(&mut bytes, position)?;
-        Ok(bytes)
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -11,7 +11,7 @@ use super::*;
 const UNKNOWN: Surroundings = Surroundings { before: None, newest: true, durable: Index(0) };
 
 /// A segment of batches with one record each, and the position of each frame. The last position is that of the next frame.
-fn segment(entries: u64) -> (Vec<u8>, Vec<usize>) {
+pub(in crate::log) fn segment(entries: u64) -> (Vec<u8>, Vec<usize>) {
     let mut bytes = SegmentHeader { partition: PartitionId::CONTROL, generation: 1, sequence: 1 }.to_block();
     let mut positions = vec![bytes.len()];
     let mut prev = 7;
@@ -44,7 +44,7 @@ fn segment(entries: u64) -> (Vec<u8>, Vec<usize>) {
 fn walk(bytes: &[u8], around: Surroundings) -> Vec<Step> {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(bytes).unwrap();
-    let mut walk = Walk::open(file.path(), around).unwrap();
+    let mut walk = Walk::open(file.path(), &Journal::default(), around).unwrap();
     let mut steps = Vec::new();
     while let Some(step) = walk.step().unwrap() {
         steps.push(step);
