@@ -209,9 +209,15 @@ impl Partition {
         }
         if replica_start.lost_end {
             self.left = Some(Box::new(status::without_its_end(replica_start)));
-            let why = "acknowledged records at the end of its log are missing from the disk; the remaining records \
-                 can be read";
-            return Err(why.into());
+            let verb = if replica_start.missing_entries > 0 { "are" } else { "may be" };
+            let advice = match self.placement.nodes.len() {
+                1 => "; to resume writes, run `caudal cluster recover --all --accept-loss`",
+                _ => "",
+            };
+            return Err(format!(
+                "acknowledged records at the end of its log {verb} missing from the disk; the remaining records can be \
+                 read{advice}"
+            ));
         }
         Ok(())
     }
