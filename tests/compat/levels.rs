@@ -102,6 +102,43 @@ async fn an_upgraded_cluster_activates_the_newest_level_only_by_command() {
 }
 
 #[tokio::test]
+async fn the_journal_is_used_only_after_older_releases_are_locked_out() {
+    let directory = tempfile::tempdir().unwrap();
+    let release = releases::all().into_iter().find(|release| release.commit == "304e1a6").unwrap();
+    release.unpack(directory.path(), Kind::Alone.name());
+    let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
+    let (broker, data) = (&brokers.all[0], brokers.all[0].data());
+    until("the broker supports the level", || is_reminded(broker)).await;
+    let run = |words: &[&str], input: &str| {
+        let output = caudal(broker.address(), words, input.as_bytes()).unwrap();
+        assert!(output.status.success(), "{words:?}: {output:?}");
+    };
+    run(&["topic", "create", "wide", "-p", "8"], "");
+    let records: String = (0..8).map(|partition| format!("{partition} value\n")).collect();
+    let write = || (0..3).for_each(|_| run(&["produce", "wide", "-f", r"%p %v\n"], &records));
+    write();
+    assert!(!data.join("journal.a").exists());
+    assert_rejected(broker, &["upgrade"], 2, "turn on the journal");
+
+    // The identity file is written under this name first, which a directory prevents.
+    let obstacle = data.join("identity.tmp");
+    std::fs::create_dir(&obstacle).unwrap();
+    cluster_command(broker, &["upgrade", "--yes"]);
+    until("the broker has tried", || broker.log().contains("cannot raise the format")).await;
+    write();
+    assert!(!has_newest_format(broker) && !data.join("journal.a").exists());
+
+    std::fs::remove_dir(obstacle).unwrap();
+    until("the journal has records", || {
+        write();
+        ["journal.a", "journal.b"].iter().any(|name| data.join(name).metadata().is_ok_and(|it| it.len() > 0))
+    })
+    .await;
+    let [identity, copy] = ["identity", "identity.copy"].map(|name| std::fs::read(data.join(name)).unwrap());
+    assert!(has_newest_format(broker) && identity == copy);
+}
+
+#[tokio::test]
 async fn the_command_is_rejected_while_a_broker_is_down_and_may_be_rolling_back() {
     let directory = tempfile::tempdir().unwrap();
     releases::all()[0].unpack(directory.path(), Kind::Three.name());

@@ -32,6 +32,7 @@ mod http;
 mod http2;
 mod idempotence;
 mod import;
+mod journal;
 mod kafka;
 mod kill;
 mod kinesis;

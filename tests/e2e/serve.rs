@@ -187,7 +187,11 @@ fn a_broker_whose_folder_is_removed_says_so_and_ends() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
     let mut broker = start(&data, &[]);
-    std::fs::remove_dir_all(&data).unwrap();
+    // The broker must not create or restore a file in the directory while that is being emptied.
+    crate::journal::wait_until_enabled(&broker);
+    let removed = folder.path().join("removed");
+    std::fs::rename(&data, &removed).unwrap();
+    std::fs::remove_dir_all(&removed).unwrap();
     assert_eq!(
         broker.wait().unwrap().code(),
         Some(5),
