@@ -4,6 +4,7 @@
 #   run.sh [PYTEST_ARGUMENT…]           DuckDB and PyIceberg, on tables in a directory
 #   run.sh minio [PYTEST_ARGUMENT…]     the same on S3; needs minio in PATH, or micromamba to install it
 #   run.sh spark [PYTEST_ARGUMENT…]     Spark; needs a JDK and Maven
+#   run.sh rest [PYTEST_ARGUMENT…]      Apache's REST catalog server; needs a JDK, Maven, openssl, ip and network namespaces
 #
 # CAUDAL_LAKE_FAULTS is the number of faults in test_faults.py. CAUDAL_BIN and CAUDAL_LAKE_BIN: see setup.sh.
 set -Eeuo pipefail
@@ -12,7 +13,17 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/setup.sh"
 use_python "$here/requirements.txt"
 
+isolated=()
 case ${1:-} in
+rest)
+    # shellcheck source=tests/engines/jars.sh
+    source "$root/tests/engines/jars.sh"
+    fetch iceberg-rest "$here/rest/pom.xml"
+    OUTER_NETWORK=$(readlink /proc/self/ns/net)
+    export ICEBERG_JARS=$kept/iceberg-rest OUTER_NETWORK
+    isolated=(unshare --map-root-user --net sh -ec 'ip link set lo up; exec "$@"' sh)
+    set -- rest "${@:2}"
+    ;;
 minio)
     PATH=$PATH:$lake_target/minio/bin
     if ! command -v minio >/dev/null; then
@@ -31,4 +42,4 @@ spark)
     ;;
 esac
 cd "$here"
-python3 -m pytest --basetemp "$scratch/tests" "$@"
+"${isolated[@]}" python3 -m pytest --basetemp "$scratch/tests" "$@"
