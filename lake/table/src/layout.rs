@@ -12,12 +12,14 @@ use iceberg::spec::{
 use crate::error::Error;
 use crate::table::Table;
 use crate::version::Version;
-pub(crate) use split::Split;
+pub(crate) use split::{Split, SplitWriter};
 pub use time::PartitionBy;
 use time::Unit;
 
 /// Iceberg numbers partition fields from here.
 const FIRST_FIELD_ID: i32 = 1000;
+/// The first partition field of an upsert table.
+const BY_SOURCE: (i32, Transform) = (field::PARTITION, Transform::Identity);
 
 /// A partition spec of caudal-lake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,13 +62,12 @@ impl Partition {
 impl Layout {
     /// The source column and the transform of each partition field.
     fn fields(self) -> Vec<(i32, Transform)> {
-        let source = (field::PARTITION, Transform::Identity);
         match self {
             Layout::Unpartitioned => Vec::new(),
             Layout::Day => vec![(field::TIME, Transform::Day)],
-            Layout::Source => vec![source],
+            Layout::Source => vec![BY_SOURCE],
             Layout::Time { by_source: false, column, unit } => vec![(column, unit.transform())],
-            Layout::Time { by_source: true, column, unit } => vec![source, (column, unit.transform())],
+            Layout::Time { by_source: true, column, unit } => vec![BY_SOURCE, (column, unit.transform())],
         }
     }
 
@@ -94,7 +95,7 @@ impl Layout {
     }
 
     /// The layout for rows whose partitions in this one would be too many.
-    pub(crate) fn coarser(self) -> Option<Layout> {
+    fn coarser(self) -> Option<Layout> {
         match self {
             Layout::Unpartitioned | Layout::Source => None,
             Layout::Day => Some(Layout::Unpartitioned),

@@ -23,6 +23,8 @@ pub(crate) const REQUESTS: usize = 8;
 
 /// A commit has separate files for this many periods of each unit, so that arbitrary times do not create a file for each row.
 pub(crate) const PERIODS_MAX: usize = 64;
+/// The rows of an upsert table are distributed to periods in portions of this size.
+pub(crate) const SPLIT_BYTES: usize = 64 * MIB as usize;
 /// The indexes of upsert tables that a process caches have this many rows in total, of 16 bytes each.
 pub(crate) const CACHED_KEYS_MAX: usize = 10_000_000;
 /// A change of the schema may rewrite a table up to this size.

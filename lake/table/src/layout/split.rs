@@ -7,11 +7,11 @@ use arrow_select::filter::filter_record_batch;
 use iceberg::spec::Literal;
 
 use super::time::hours;
-use super::{Layout, Partition};
+use super::{BY_SOURCE, Layout, Partition};
 use crate::commit::NewFile;
 use crate::data_file::FileWriter;
 use crate::error::Error;
-use crate::limits::PERIODS_MAX;
+use crate::limits::{PERIODS_MAX, SPLIT_BYTES};
 use crate::table::Table;
 
 /// An hour or another period; `None` for rows without a time.
@@ -81,6 +81,83 @@ impl<'a> Split<'a> {
             files.extend(writer.finish().await?);
         }
         Ok(files)
+    }
+}
+
+/// Writes a stream of rows from one partition of the topic to an upsert table.
+pub(crate) struct SplitWriter<'a> {
+    table: &'a Table,
+    layout: Layout,
+    source: i32,
+    /// Receives the rows directly if the table is not partitioned by time.
+    whole: FileWriter,
+    pending: Vec<RecordBatch>,
+    pending_bytes: usize,
+    files: Vec<NewFile>,
+}
+
+impl<'a> SplitWriter<'a> {
+    /// Adds the specs that the writers may need, and returns their layout.
+    pub(crate) async fn prepare(table: &mut Table) -> Result<Layout, Error> {
+        let layout = Layout::of(table, true);
+        let mut next = Some(layout);
+        while let Some(layout) = next {
+            layout.ensure(table).await?;
+            next = layout.coarser();
+        }
+        // The owner of a file is the first value of its partition.
+        let has_owner = |spec_id| {
+            let first = table.metadata().partition_spec_by_id(spec_id).and_then(|spec| spec.fields().first());
+            first.is_some_and(|first| (first.source_id, first.transform) == BY_SOURCE)
+        };
+        if !table.files().all(|file| has_owner(file.partition.spec_id)) {
+            let feature = "is an upsert table whose partitioning does not begin with _src_partition";
+            return Err(Error::Unsupported { url: table.store.url().to_owned(), feature });
+        }
+        Ok(layout)
+    }
+
+    pub(crate) fn new(table: &'a Table, layout: Layout, source: i32) -> Result<SplitWriter<'a>, Error> {
+        let whole = FileWriter::new(
+            &table.store,
+            table.schema(),
+            partition(table, Layout::Source, Some(source), None)?,
+        )?;
+        Ok(SplitWriter {
+            table,
+            layout,
+            source,
+            whole,
+            pending: Vec::new(),
+            pending_bytes: 0,
+            files: Vec::new(),
+        })
+    }
+
+    pub(crate) fn arrow_schema(&self) -> &arrow_schema::SchemaRef {
+        self.whole.arrow_schema()
+    }
+
+    pub(crate) async fn write(&mut self, batch: &RecordBatch) -> Result<(), Error> {
+        if self.layout == Layout::Source {
+            return self.whole.write(batch).await;
+        }
+        self.pending_bytes += batch.get_array_memory_size();
+        self.pending.push(batch.clone());
+        if self.pending_bytes >= SPLIT_BYTES { self.flush().await } else { Ok(()) }
+    }
+
+    async fn flush(&mut self) -> Result<(), Error> {
+        let batches = std::mem::take(&mut self.pending);
+        self.pending_bytes = 0;
+        self.files.extend(Split::new(self.layout, &batches).write(self.table, Some(self.source)).await?);
+        Ok(())
+    }
+
+    pub(crate) async fn finish(mut self) -> Result<Vec<NewFile>, Error> {
+        self.flush().await?;
+        self.files.extend(self.whole.finish().await?);
+        Ok(self.files)
     }
 }
 

@@ -108,3 +108,18 @@ async fn a_column_that_is_no_time_stops_the_table_before_any_row() {
         assert!(files(&world).await.is_empty());
     }
 }
+
+#[tokio::test]
+async fn an_upsert_moves_a_row_to_the_partition_of_its_new_time() {
+    let mut world = World::new(Mode::Upsert);
+    load(&mut world.member(&[0]).await, &[at(1), at(1), at(1), at(1)]).await;
+    world.partition_by = Some("at");
+    let mut member = world.member(&[0]).await;
+    load(&mut member, &[at(2), at(2), "{}".to_owned()]).await;
+    load(&mut member, &[at(3)]).await;
+    member.load(&member.next(&[("0", Some(&at(4))), ("2", None)])).await.unwrap();
+    assert_eq!(world.select("t", &["_src_offset"]).await, ["3", "5", "8"]);
+    member.maintain().await.unwrap();
+    assert_eq!(world.select("t", &["_src_offset"]).await, ["3", "5", "8"]);
+    assert_eq!(files(&world).await, ["day 2: 1", "day 4: 1", "identity 0: 1"]);
+}

@@ -1,6 +1,6 @@
 //! Writes the last row of each buffered key, and a position delete for the row that it replaces.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arrow_array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow_select::concat::concat_batches;
@@ -12,11 +12,10 @@ use iceberg::spec::DataContentType;
 use super::{Chunk, Writer};
 use crate::commit::Draft;
 use crate::conform::{Replaced, conform, field_id};
-use crate::data_file::FileWriter;
-use crate::deletes::{Positions, write_deletes};
+use crate::deletes::{Deletes, Positions, write_deletes};
 use crate::error::Error;
 use crate::keys::{KeyHash, Location};
-use crate::layout::{Layout, Partition};
+use crate::layout::{Partition, SplitWriter};
 use crate::limits::READ_BATCH_BYTES;
 use crate::manifests::LiveFile;
 use crate::reader::{FileReader, Selection};
@@ -38,24 +37,24 @@ struct Patch {
 impl Writer {
     /// Adds data files and delete files to the draft. Returns the data files that the deletes refer to.
     pub(super) async fn write_upserts(&mut self, draft: &mut Draft) -> Result<HashSet<String>, Error> {
+        let layout = SplitWriter::prepare(&mut self.table).await?;
         let table = &self.table;
-        let spec_id =
-            Layout::Source.find(table).filter(|&id| table.files().all(|file| file.partition.spec_id == id));
-        let feature = "is an upsert table that is not partitioned by _src_partition alone";
-        let spec_id =
-            spec_id.ok_or_else(|| Error::Unsupported { url: table.store.url().to_owned(), feature })?;
         let mut targets = HashSet::new();
         for (&source, buffer) in self.buffers.iter().filter(|(_, buffer)| !buffer.chunks.is_empty()) {
-            let partition = Partition::new(spec_id, Some(source));
-            let is_data =
-                |file: &&LiveFile| file.content == DataContentType::Data && file.partition == partition;
+            let is_data = |file: &&LiveFile| {
+                file.content == DataContentType::Data && file.partition.value() == Some(source)
+            };
             let files: Vec<LiveFile> = table.files().filter(is_data).cloned().collect();
             let changes = by_key(&buffer.chunks);
             let keys: Vec<KeyHash> = histories(&changes).map(|history| history[0].0).collect();
-            let deletes = self.deletes.load(table, &partition).await?;
+            let partitions: HashSet<&Partition> = files.iter().map(|file| &file.partition).collect();
+            let mut deletes = Deletes::default();
+            for partition in partitions {
+                deletes.files.extend(self.deletes.load(table, partition).await?.files);
+            }
             let old = self.keys.locate(&table.store, &files, &deletes, &keys).await?;
 
-            let writer = FileWriter::new(&table.store, table.schema(), partition.clone())?;
+            let writer = SplitWriter::new(table, layout, source)?;
             let mut output = Output { chunks: &buffer.chunks, writer, patched: Vec::new(), patched_bytes: 0 };
             for (file, patches) in output.write_complete(&changes, &old).await? {
                 output.write_from_file(&table.store, &files[file as usize], patches).await?;
@@ -65,14 +64,14 @@ impl Writer {
 
             let mut rows = vec![Vec::new(); files.len()];
             old.into_iter().flatten().for_each(|old| rows[old.file as usize].push(old.row));
-            let positions: Positions = files
-                .into_iter()
-                .map(|file| file.url)
-                .zip(rows)
-                .filter(|(_, rows)| !rows.is_empty())
-                .collect();
-            targets.extend(positions.keys().cloned());
-            draft.added.extend(write_deletes(&table.store, &partition, positions).await?);
+            let mut positions: HashMap<Partition, Positions> = HashMap::new();
+            for (file, rows) in files.into_iter().zip(rows).filter(|(_, rows)| !rows.is_empty()) {
+                targets.insert(file.url.clone());
+                positions.entry(file.partition).or_default().insert(file.url, rows);
+            }
+            for (partition, positions) in positions {
+                draft.added.extend(write_deletes(&table.store, &partition, positions).await?);
+            }
         }
         Ok(targets)
     }
@@ -99,7 +98,7 @@ fn same_key(a: &Change, b: &Change) -> bool {
 /// The new data files of one partition.
 struct Output<'a> {
     chunks: &'a [Chunk],
-    writer: FileWriter,
+    writer: SplitWriter<'a>,
     /// Single rows that are not written yet.
     patched: Vec<RecordBatch>,
     patched_bytes: usize,
