@@ -6,6 +6,7 @@ use caudal_broker_base::ids::{Index, Position, Term};
 use caudal_proto::batch::{Header, Marker};
 use parking_lot::{RwLock, RwLockReadGuard};
 
+use super::bookmarks::Bookmarks;
 use super::damage::Hole;
 use super::index::{IndexEntry, SparseIndex};
 use super::outcomes::Outcomes;
@@ -17,7 +18,12 @@ use super::{FrameHeader, Kind, Tip};
 
 /// The two indexes of a segment, its transaction markers and its sparse ranges. The writer adds to them while readers search them.
 #[derive(Debug, Default)]
-pub(super) struct Indexes(RwLock<(SparseIndex, TimeIndex)>, RwLock<Outcomes>, RwLock<SparseRanges>);
+pub(super) struct Indexes(
+    RwLock<(SparseIndex, TimeIndex)>,
+    RwLock<Outcomes>,
+    RwLock<SparseRanges>,
+    Bookmarks,
+);
 
 impl Indexes {
     pub(super) fn new(
@@ -26,7 +32,11 @@ impl Indexes {
         outcomes: Outcomes,
         ranges: SparseRanges,
     ) -> Indexes {
-        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes), RwLock::new(ranges))
+        Indexes(RwLock::new((sparse, time)), RwLock::new(outcomes), RwLock::new(ranges), Bookmarks::default())
+    }
+
+    pub(super) fn bookmarks(&self) -> &Bookmarks {
+        &self.3
     }
 
     pub(super) fn sparse_ranges(&self) -> SparseRanges {

@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 mod aside;
+mod bookmarks;
 mod clean;
 pub mod compaction;
 mod contents;

@@ -118,3 +118,6 @@ pub const READ_OMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// How many ranges of at least that size a log remembers.
 pub const OMITTED_RANGES_REMEMBERED: usize = 64;
+
+/// The ends of reads that an open segment remembers. A consumer that is further behind the others starts at the sparse index.
+pub const BOOKMARKS_PER_SEGMENT_MAX: usize = 8;

@@ -358,7 +358,7 @@ impl Reader {
         appended: &mut impl FnMut(i64),
     ) -> Result<bool, ReadError> {
         let damaged = |from: Offset, to: Offset| known.from(from).filter(|range| range.first < to);
-        let mut walk = Walk::from_offset(view, out.next_offset, cold);
+        let mut walk = Walk::resume(view, out.next_offset, cold);
         while out.next_offset < until && limit.allows(out, 1) {
             let bad = match walk.step(end)? {
                 Step::Frame { header, position }
@@ -388,6 +388,9 @@ impl Reader {
                         Some(range) => return out.stop_at(range),
                         None => walk.payload(&header, position).ok(),
                     };
+                    if header.next_offset() >= until {
+                        view.indexes.bookmarks().add(walk.bookmark());
+                    }
                     match self.add_batch(&header, batch, visibility, out, appended)? {
                         true => continue,
                         false => return Ok(false),

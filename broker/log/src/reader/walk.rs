@@ -5,6 +5,7 @@ use std::io;
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Position};
 
+use crate::bookmarks::Bookmark;
 use crate::index::{INDEX_STEP_BYTES, IndexEntry};
 use crate::pages::{From, Pages, is_bad_sector};
 use crate::scan::resync;
@@ -54,6 +55,21 @@ impl<'a> Walk<'a> {
         Walk::from_entry(view, entry, cold)
     }
 
+    /// From the end of an earlier read that stopped before this offset, or else like [`Walk::from_offset`].
+    pub(super) fn resume(view: &'a View, offset: Offset, cold: bool) -> Walk<'a> {
+        match view.indexes.bookmarks().at(offset) {
+            Some(Bookmark { position, tip }) => {
+                Walk { view, position, tip, chained: true, cold, ahead: POPULATE_BYTES, populated: position }
+            }
+            None => Walk::from_offset(view, offset, cold),
+        }
+    }
+
+    /// The end of the frame that the last step has returned.
+    pub(super) fn bookmark(&self) -> Bookmark {
+        Bookmark { position: self.position, tip: self.tip }
+    }
+
     /// Like [`Walk::from_offset`], but for headers without payloads.
     pub(super) fn over_headers(view: &'a View, offset: Offset, cold: bool) -> Walk<'a> {
         Walk { ahead: POPULATE_HEADERS_BYTES, ..Walk::from_offset(view, offset, cold) }
@@ -77,6 +93,8 @@ impl<'a> Walk<'a> {
 
     /// The next frame. The caller knows that more records below `end` exist, so there must be one.
     pub(super) fn step(&mut self, end: Offset) -> io::Result<Step> {
+        #[cfg(test)]
+        tests::STEPS.set(tests::STEPS.get() + 1);
         if self.position >= self.view.end {
             return Ok(Step::End);
         }
@@ -171,3 +189,6 @@ fn before(entry: &IndexEntry) -> Tip {
         chain: 0,
     }
 }
+
+#[cfg(test)]
+mod tests;
