@@ -137,7 +137,7 @@ impl PartitionView {
     }
 
     /// Takes in the state that the state machine published. Returns whether anything except offsets has changed.
-    pub(super) fn publish(&self, view: Published) -> bool {
+    pub fn publish(&self, view: Published) -> bool {
         let state = PartitionState {
             leader: view.leader,
             epoch: view.epoch,
@@ -198,7 +198,7 @@ impl PartitionView {
     }
 
     /// Wakes the waiting requests of `shard`.
-    pub(super) fn wake(&self, shard: ShardId) {
+    pub fn wake(&self, shard: ShardId) {
         self.watchers[shard.0 as usize].wake();
     }
 }

@@ -88,7 +88,7 @@ async fn no_batch_overtakes_one_that_went_to_another_broker() {
 }
 
 /// Waits until one of these brokers leads the partition.
-async fn find_leader(cluster: &Cluster, candidates: &[usize]) -> (usize, Client) {
+pub(super) async fn find_leader(cluster: &Cluster, candidates: &[usize]) -> (usize, Client) {
     for () in caudal_harness::wait::polls() {
         for &candidate in candidates {
             let mut client = Client::connect(&cluster.brokers[candidate]).await;

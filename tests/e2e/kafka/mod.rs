@@ -16,6 +16,7 @@ pub(crate) mod greedy;
 mod group_client;
 mod group_validation;
 mod groups;
+mod idle_partitions;
 mod import;
 mod isolation;
 mod old_versions;

@@ -10,10 +10,14 @@ use crate::api::Stage;
 use crate::batches::batch;
 
 /// Time for what must come.
-const PATIENCE_MS: i32 = 60_000;
+pub(super) const PATIENCE_MS: i32 = 60_000;
 
 /// The next request of a session, which reads these partitions of `t` from these offsets on.
-fn request((session_id, session_epoch): (i32, i32), read: &[(i32, i64)], max_wait_ms: i32) -> fetch::Request {
+pub(super) fn request(
+    (session_id, session_epoch): (i32, i32),
+    read: &[(i32, i64)],
+    max_wait_ms: i32,
+) -> fetch::Request {
     let partition = |(partition, fetch_offset): &(i32, i64)| fetch::Partition {
         partition: *partition,
         fetch_offset: *fetch_offset,
@@ -26,7 +30,7 @@ fn request((session_id, session_epoch): (i32, i32), read: &[(i32, i64)], max_wai
 }
 
 /// The partitions that an answer tells of, and whether it has records of them.
-fn told(response: &fetch::Response) -> Vec<(i32, bool)> {
+pub(super) fn told(response: &fetch::Response) -> Vec<(i32, bool)> {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     partitions.map(|told| (told.partition_index, !told.records.0.concat().is_empty())).collect()
 }

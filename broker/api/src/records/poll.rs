@@ -9,7 +9,7 @@ use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadBatches, ReadLimit, Visibility};
 use caudal_broker_runtime::lifecycle::Phase;
-use caudal_broker_runtime::partition_view::{PartitionView, Watch};
+use caudal_broker_runtime::partition_view::Watch;
 use caudal_broker_runtime::watcher::Watcher;
 use caudal_broker_state::Quota;
 use caudal_proto::batch::HEADER_BYTES;
@@ -33,6 +33,24 @@ pub struct Item {
 }
 
 impl Item {
+    /// Watches a partition whose result is [`PollResult::Nothing`]; it need not be read until it wakes `watcher` with `number`.
+    /// Returns `None` if there would be another result.
+    pub fn watch_if_idle(
+        &self,
+        context: &RequestContext,
+        visibility: Visibility,
+        watcher: &Arc<Watcher>,
+        number: u32,
+    ) -> Option<Watch> {
+        let view = &self.view.as_ref().ok()?.0;
+        // Before the check: an earlier change wakes nothing.
+        let watch = view.watch(context.shard, watcher, number);
+        let is_idle =
+            matches!(reading::readable(context, view, self.offset, self.epoch, visibility), Ok(None))
+                && matches!(reading::serves(&context.views, view, &view.state()), Ok(true));
+        is_idle.then_some(watch)
+    }
+
     fn unread(&self) -> PollResult {
         self.view.as_ref().err().cloned().map_or(PollResult::Nothing, PollResult::Refused)
     }
@@ -114,26 +132,29 @@ impl Poll<'_> {
         let patience = sleep(Duration::from_millis(limits::REPAIR_WAIT_MS));
         let stopping = self.context.life.reached(Phase::Stopping);
         tokio::pin!(patience, stopping);
-        let mut round = self.read_all().await;
+        let mut round = self.read_all(&[]).await;
         // Items that are left out may have records.
         let waits = self.min_bytes > 0
             && !self.max_wait.is_zero()
             && self.items.iter().all(|item| item.max_bytes > 0);
-        let watcher = Watcher::new();
+        let (watcher, mut idle, mut woken) = (Watcher::new(), Vec::new(), Vec::new());
         while !self.is_enough(&round) && (waits || is_held_up(&round.found)) {
             // Read again after watching: records that arrived in between wake nothing.
-            let _watches = self.watch(&watcher, &round.found);
-            round = self.read_all().await;
+            let _watches = self.watch(&watcher, &round.found, &mut idle).await;
+            round = self.read_all(&idle).await;
             let held_up = is_held_up(&round.found);
             if self.is_enough(&round) || !(waits || held_up) {
                 break;
             }
             tokio::select! {
-                () = watcher.woken() => watcher.take(&mut Vec::new()),
+                () = watcher.woken() => watcher.take(&mut woken),
                 () = others.woken() => return (round.found, true),
                 () = &mut over, if !held_up => break,
                 () = &mut patience, if held_up => break,
                 () = &mut stopping => break,
+            }
+            for number in woken.drain(..) {
+                idle[number as usize] = None;
             }
         }
         for (item, found) in self.items.iter().zip(&round.found) {
@@ -144,14 +165,28 @@ impl Poll<'_> {
         (round.found, false)
     }
 
-    fn watch(&self, watcher: &Arc<Watcher>, found: &[PollResult]) -> Vec<Watch> {
-        let items = self.items.iter().zip(found);
-        let views = items.filter_map(|(item, found)| Some((&item.view.as_ref().ok()?.0, found)));
-        let watch = |(view, found): (&Arc<PartitionView>, &PollResult)| match found {
-            PollResult::Damage => view.watch_repair(self.context.shard, watcher, 0),
-            _ => view.watch(self.context.shard, watcher, 0),
-        };
-        views.map(watch).collect()
+    /// Watches all items. The watches of idle ones stay in `idle` until they wake the poll; the others are returned.
+    async fn watch(
+        &self,
+        watcher: &Arc<Watcher>,
+        found: &[PollResult],
+        idle: &mut Vec<Option<Watch>>,
+    ) -> Vec<Watch> {
+        idle.resize_with(self.items.len(), || None);
+        let (mut watches, mut steps) = (Vec::new(), self.context.steps());
+        for (number, ((item, found), idle)) in (0..).zip(self.items.iter().zip(found).zip(idle)) {
+            let (Ok(PartitionHandle(view)), None) = (&item.view, &*idle) else { continue };
+            steps.item().await;
+            if matches!(found, PollResult::Nothing) {
+                *idle = item.watch_if_idle(self.context, self.visibility, watcher, number);
+            }
+            if matches!(found, PollResult::Damage) {
+                watches.push(view.watch_repair(self.context.shard, watcher, number));
+            } else if idle.is_none() {
+                watches.push(view.watch(self.context.shard, watcher, number));
+            }
+        }
+        watches
     }
 
     fn is_enough(&self, round: &Round) -> bool {
@@ -164,7 +199,8 @@ impl Poll<'_> {
         refused || is_full || has_passed || (bytes >= self.min_bytes && !is_held_up(&round.found))
     }
 
-    async fn read_all(&self) -> Round {
+    /// Reads the items, except those with a watch in `idle`.
+    async fn read_all(&self, idle: &[Option<Watch>]) -> Round {
         let mut round = Round {
             found: Vec::with_capacity(self.items.len()),
             left: self.max_bytes,
@@ -173,7 +209,11 @@ impl Poll<'_> {
             next: Vec::new(),
         };
         let (mut steps, mut misses) = (self.context.steps(), 0);
-        for item in &self.items {
+        for (at, item) in self.items.iter().enumerate() {
+            if idle.get(at).is_some_and(Option::is_some) {
+                round.found.push(PollResult::Nothing);
+                continue;
+            }
             steps.item().await;
             let found = if item.max_bytes == 0 || (round.left == 0 && self.sizes == Sizes::About) {
                 item.unread()
@@ -302,3 +342,6 @@ fn is_held_up(found: &[PollResult]) -> bool {
     found.iter().all(|found| found.bytes() == 0)
         && found.iter().any(|found| matches!(found, PollResult::Damage))
 }
+
+#[cfg(test)]
+mod tests;

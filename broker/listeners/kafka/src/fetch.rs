@@ -113,10 +113,9 @@ impl<'a> FetchCall<'a> {
         let mut response = Response { session_id: session.id(), ..Response::default() };
         let mut results = Vec::with_capacity(found.len());
         for (found, item) in found.into_iter().zip(&poll.items) {
-            let is_at_end = matches!(found, PollResult::Nothing);
-            results.push((is_at_end, self.result(found, item, &mut response.node_endpoints)));
+            results.push(self.result(found, item, &mut response.node_endpoints));
         }
-        response.responses = session.news(context, results);
+        response.responses = session.news(results);
         self.kafka.session.keep(session);
         Ok(response)
     }

@@ -218,7 +218,7 @@ impl Session {
         own <= ITEMS_PER_REQUEST_MAX && others + own <= SESSION_PARTITIONS_MAX
     }
 
-    /// The partitions that may have something new. Their results go to [`Session::news`].
+    /// The partitions that may have something new. Their results go to [`Session::news`]. The others are watched.
     pub(super) fn items(&mut self, context: &RequestContext) -> Vec<Item> {
         let mut woken = Vec::new();
         self.watcher.take(&mut woken);
@@ -230,36 +230,29 @@ impl Session {
         }
         let mut items = Vec::with_capacity(self.turns.len());
         self.turns.retain(|number| {
-            let item = self.partitions.get_mut(number).map(|partition| partition.item(context));
-            let is_read = item.is_some();
-            items.extend(item);
-            is_read
+            let Some(partition) = self.partitions.get_mut(number) else { return false };
+            let item = partition.item(context);
+            // Compared again afterwards: offsets that moved before the watch began wake nothing.
+            if partition.client_has_offsets() {
+                let watch = item.watch_if_idle(context, self.visibility, &self.watcher, *number);
+                partition.watch = watch.filter(|_| partition.client_has_offsets());
+            }
+            items.extend(partition.watch.is_none().then_some(item));
+            partition.watch.is_none()
         });
         items
     }
 
-    /// The results that are new to the client. `results` has one for each item, with whether the partition has no more records.
+    /// The results that are new to the client. `results` has one for each item.
     /// Partitions that had records come last the next time.
-    pub(super) fn news(
-        &mut self,
-        context: &RequestContext,
-        results: Vec<(bool, PartitionResult)>,
-    ) -> Vec<TopicResult> {
+    pub(super) fn news(&mut self, results: Vec<PartitionResult>) -> Vec<TopicResult> {
         let (mut topics, mut last) = (Vec::<TopicResult>::new(), Vec::new());
-        for (number, (is_at_end, mut result)) in std::mem::take(&mut self.turns).into_iter().zip(results) {
+        for (number, mut result) in std::mem::take(&mut self.turns).into_iter().zip(results) {
             let Some(partition) = self.partitions.get_mut(&number) else { continue };
-            if is_at_end {
-                partition.watch = partition.watch(
-                    context,
-                    (&self.watcher, number),
-                    self.visibility,
-                    result.last_stable_offset,
-                );
-            }
-            if !result.records.0.is_empty() {
-                last.push(number);
-            } else if partition.watch.is_none() {
+            if result.records.0.is_empty() {
                 self.turns.push_back(number);
+            } else {
+                last.push(number);
             }
             if !partition.is_news(&result) {
                 continue;
@@ -296,27 +289,11 @@ impl Reading {
         fetch::item(view, &self.wanted)
     }
 
-    /// Watches a partition that had no more records; `None` if it has some now, or another last stable offset.
-    fn watch(
-        &self,
-        context: &RequestContext,
-        (watcher, number): (&Arc<Watcher>, u32),
-        visibility: Visibility,
-        last_stable: i64,
-    ) -> Option<Watch> {
-        let view = self.view.as_ref()?;
-        let Item { offset, epoch, .. } = fetch::item(Ok(view.clone()), &self.wanted);
-        let is_at_end = || {
-            view.last_stable().0 == last_stable
-                && matches!(context.readable(view, offset, epoch, visibility), Ok(None))
-        };
-        // A partition that was left out because of a quota looks like one without more records.
-        if !is_at_end() {
-            return None;
-        }
-        let watch = context.watch(view, watcher, number);
-        // Records that arrived before the watch began would wake nothing.
-        is_at_end().then_some(watch)
+    /// Whether the client knows the partition's current offsets.
+    fn client_has_offsets(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| {
+            self.told == Some((view.high_watermark().0, view.last_stable().0, view.log_start().0))
+        })
     }
 
     /// Whether the result is new to the client.

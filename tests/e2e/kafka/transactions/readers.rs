@@ -113,6 +113,19 @@ async fn a_fetch_session_follows_the_last_stable_offset_and_the_isolation_level(
     assert_eq!(result.last_stable_offset, 2);
 }
 
+#[tokio::test]
+async fn the_end_of_a_transaction_wakes_a_fetch_without_a_session() {
+    let (stage, mut reader) = start().await;
+    let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
+    let request = fetch::Request { isolation_level: COMMITTED, ..fetch_request("t", 0, 0, 60_000) };
+    let waiting = reader.send(12, &request).await;
+    producer.write(0, "first").await;
+    producer.write(0, "second").await;
+    producer.commit().await;
+    let response = reader.answer::<fetch::Request>(12, waiting).await;
+    assert_eq!(values(&response.responses[0].partitions[0]), ["first", "second", "COMMIT"]);
+}
+
 /// The position of a consumer after a response.
 fn position(result: &fetch::PartitionResult) -> Option<i64> {
     let last = caudal_proto::batch::batches(&result.records.0.concat().into()).last()?.unwrap();
