@@ -77,12 +77,10 @@ impl Watchers {
 
     /// Wakes all of them.
     pub fn wake(&self) {
-        let waiting = {
-            let mut list = self.list.lock();
-            self.count.store(0, Ordering::SeqCst);
-            std::mem::take(&mut list.waiting)
-        };
-        for (watcher, number) in waiting.into_values() {
+        let mut list = self.list.lock();
+        self.count.store(0, Ordering::SeqCst);
+        // One by one, so that the map keeps its memory for the next watcher.
+        while let Some((_, (watcher, number))) = list.waiting.pop_first() {
             watcher.hit(number);
         }
     }

@@ -29,6 +29,11 @@ impl Partition {
         let before = self.published.as_ref();
         let (log_start, high_watermark, epoch) =
             before.map(|view| (view.log_start, view.high_watermark, view.epoch)).unwrap_or_default();
+        let nodes = self.placement.nodes.values();
+        let replicas = match before.filter(|view| view.replicas.iter().eq(nodes.clone())) {
+            Some(view) => Arc::clone(&view.replicas),
+            None => nodes.copied().collect(),
+        };
         let mut view = Published {
             leader: None,
             epoch,
@@ -38,7 +43,7 @@ impl Partition {
             last_stable: before.map(|view| view.last_stable).unwrap_or_default(),
             committed: before.map(|view| view.committed).unwrap_or_default(),
             log_start,
-            replicas: self.placement.nodes.values().copied().collect(),
+            replicas,
             closed: None,
         };
         match &mut self.state {
