@@ -51,6 +51,8 @@ pub(crate) struct Sealed {
     pub(crate) outcome: Arc<Outcome>,
     /// When its first record arrived.
     pub(crate) opened: Instant,
+    /// When it stops waiting for more records.
+    due: Instant,
     /// How many bytes of the buffer limit it uses.
     pub(crate) weight: usize,
     /// It has only one record, which is dated far ahead.
@@ -105,6 +107,8 @@ pub(crate) struct Batcher {
     batch_bytes: usize,
     buffer_bytes: usize,
     linger: Duration,
+    /// The partition whose batch began the latest linger time.
+    lingering: Option<TopicPartition>,
     /// Batches are compressed, so their size on the network is not known before they are finished.
     compresses: bool,
     slots: Vec<Slot>,
@@ -142,6 +146,7 @@ impl Batcher {
             batch_bytes: config.batch_bytes,
             buffer_bytes: config.buffer_bytes,
             linger: config.linger,
+            lingering: None,
             compresses: config.codec != Codec::None,
             slots: Vec::new(),
             by_name: BTreeMap::new(),
@@ -295,8 +300,20 @@ impl Batcher {
         }
     }
 
+    /// When a new batch is due. Batches that linger at the same time are sent together, so that they share a broker's
+    /// wake-ups, replication messages and syncs.
+    fn linger_end(&mut self, key: TopicPartition, now: Instant) -> Instant {
+        let first = self.lingering.and_then(|first| self.queue(first)?.open.as_ref());
+        if let Some(first) = first.filter(|first| first.due > now) {
+            return first.due.min(now + self.linger);
+        }
+        self.lingering = Some(key);
+        now + self.linger
+    }
+
     /// Opens a batch.
     fn open(&mut self, key: TopicPartition, is_ahead: bool, now: Instant) {
+        let due = self.linger_end(key, now);
         let slot = &mut self.slots[key.topic];
         let queue = &mut slot.queues[at(key.partition)];
         let number = self.next_number;
@@ -305,7 +322,7 @@ impl Batcher {
         self.unfinished.insert(number, outcome.clone());
         self.active.insert(key);
         let builder = Builder::with_capacity(queue.last_bytes);
-        queue.open = Some(Sealed { number, builder, outcome, opened: now, weight: 0, is_ahead });
+        queue.open = Some(Sealed { number, builder, outcome, opened: now, due, weight: 0, is_ahead });
     }
 
     /// Partitions with a batch, open or sealed.
@@ -327,15 +344,14 @@ impl Batcher {
     pub(crate) fn due(&self, key: TopicPartition) -> Option<Instant> {
         let queue = self.queue(key)?;
         let first = queue.sealed.front();
-        first.map(|batch| batch.opened).or_else(|| queue.open.as_ref().map(|open| open.opened + self.linger))
+        first.map(|batch| batch.opened).or_else(|| queue.open.as_ref().map(|open| open.due))
     }
 
     /// Takes the next batch of a partition that may be sent now.
     pub(crate) fn take(&mut self, key: TopicPartition, now: Instant) -> Option<Sealed> {
-        let linger = self.linger;
         let slot = self.slots.get_mut(key.topic)?;
         let queue = slot.queues.get(at(key.partition))?;
-        if queue.sealed.is_empty() && queue.open.as_ref().is_some_and(|open| open.opened + linger <= now) {
+        if queue.sealed.is_empty() && queue.open.as_ref().is_some_and(|open| open.due <= now) {
             slot.seal(key.partition, &mut self.random);
         }
         let queue = slot.queues.get_mut(at(key.partition))?;

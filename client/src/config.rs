@@ -224,8 +224,9 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// The compression of whole batches. A batch that does not become smaller is sent uncompressed.
     pub codec: Codec,
-    /// How long a batch waits for more records. Zero sends what is there. Otherwise, if the producer has [`IN_FLIGHT_MAX`] batches
-    /// in flight, one that is neither full nor flushed may also wait for the response to its partition's previous batch.
+    /// How long a batch waits for more records; batches that are opened meanwhile are sent with it. Zero sends what is there.
+    /// Otherwise, if the producer has [`IN_FLIGHT_MAX`] batches in flight, one that is neither full nor flushed may also wait for
+    /// the response to its partition's previous batch.
     pub linger: Duration,
     /// The largest batch before compression, in bytes. A lower `max.message.bytes` of the topic takes precedence.
     pub batch_bytes: usize,

@@ -220,3 +220,19 @@ fn open(got: &mut BTreeMap<i32, Vec<usize>>, sealed: Sealed, limit: usize) {
         got.entry(partition).or_default().push(record.unwrap().value.unwrap().len());
     }
 }
+
+#[test]
+fn batches_that_linger_at_the_same_time_are_due_together() {
+    let (start, mut batcher) = (crate::clock::now(), batcher(10_000, 100_000, 5));
+    let due_after = |batcher: &mut Batcher, partition, opened_ms| {
+        let record = NewRecord::to("t").partition(partition);
+        drop(batcher.add(start + Duration::from_millis(opened_ms), 0, &record).unwrap());
+        (batcher.due(TopicPartition { topic: 0, partition }).unwrap() - start).as_millis()
+    };
+    assert_eq!(due_after(&mut batcher, 1, 0), 5);
+    assert_eq!(due_after(&mut batcher, 0, 4), 5);
+    assert_eq!(due_after(&mut batcher, 2, 6), 11, "an overdue batch shortens no other one's time");
+    assert!(batcher.take(P0, start + Duration::from_millis(6)).is_some());
+    batcher.seal_all();
+    assert_eq!(due_after(&mut batcher, 0, 7), 12, "nor does a sealed one");
+}
