@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TypedDict
 
 from benches.compare import machine
-from benches.compare.rows import FLEET_CONSUMERS, FLEET_PARTITIONS, SATURATING_RATE, Row, Workload
+from benches.compare.rows import FLEET_CONSUMERS, SATURATING_RATE, Row, Workload
 from benches.compare.servers import JVM, Caudal, Servers
 from testbed import PATIENCE, Broken, lifeline
 
@@ -45,7 +45,7 @@ class JavaLoad:
         self.ask(f"create protocol={servers.protocol} {address} partitions={partitions} replicas={len(servers.ports)} topic={topic} {settings}")
 
     def prepare(self, servers: Servers, topic: str, synced: bool, row: Row) -> None:
-        self.create(servers, topic, synced, FLEET_PARTITIONS if row.workload == "fleet" else 1, row.tls)
+        self.create(servers, topic, synced, row.partitions if row.workload == "fleet" else 1, row.tls)
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
         if workload == "fleet":
@@ -90,7 +90,7 @@ class CaudalBench:
 
     def run(self, workload: Workload, row: Row, settings: str, seconds: float) -> Report:
         sent, topic = f"--size {row.size} --duration {seconds * 1000:.0f}ms {settings}", f"--topic {self.topic} --no-verify"
-        group = f"-p {FLEET_PARTITIONS} --consumers {FLEET_CONSUMERS} --backlog {row.backlog * seconds:.0f} --warm-up {warm_up_ms(row, seconds)}ms"
+        group = f"-p {row.partitions} --consumers {FLEET_CONSUMERS} --backlog {row.backlog * seconds:.0f} --warm-up {warm_up_ms(row, seconds)}ms"
         limit = f"--p99-limit {row.limit_ms}ms" if row.limit_ms else ""
         command = {
             "pipelined": f"produce {topic} {sent}",

@@ -14,7 +14,7 @@ OURS = (CAUDAL, LISTENER)
 LABELS = {system: system for system in SYSTEMS} | {CAUDAL: "Caudal, Rust SDK", LISTENER: "Caudal, Java client"}
 
 KIB = 1024
-FLEET_PARTITIONS, FLEET_CONSUMERS = 16, 4
+FLEET_CONSUMERS = 4
 # More records per second than one producer can send.
 SATURATING_RATE = 5_000_000
 
@@ -54,6 +54,8 @@ class Row:
     # For each second of a run, the records that an extra consumer is behind at its start.
     backlog: int = 0
     tls: bool = False
+    # Only for the fleet workload; the others use one partition.
+    partitions: int = 16
 
     @property
     def systems(self) -> list[str]:
