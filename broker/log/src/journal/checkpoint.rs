@@ -70,13 +70,38 @@ impl Checkpointer {
             (state.number, state.unsynced.values().take(count(&state)).cloned().collect())
         };
         sync_files(&*self.fs, segments.iter())?;
+        Ok(self.note_synced(number, &segments))
+    }
+
+    /// Returns whether some segments remain.
+    fn note_synced(&self, number: u64, segments: &[SyncFile]) -> bool {
         let mut state = self.state.lock();
         // The disk thread may have finished that checkpoint meanwhile, and begun another.
         if state.number == number {
-            for segment in &segments {
+            for segment in segments {
                 state.unsynced.remove(&segment.partition);
             }
         }
-        Ok(!state.unsynced.is_empty())
+        !state.unsynced.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rig::PARTITION;
+    use crate::{DiskFs, OpenMode};
+
+    #[test]
+    fn a_sync_counts_only_for_the_checkpoint_that_began_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = DiskFs.open(&directory.path().join("segment"), OpenMode::CreateNew).unwrap();
+        let (checkpointer, segments) =
+            (Checkpointer::new(Arc::new(DiskFs)), [SyncFile::new(PARTITION, file)]);
+        for _ in 0..2 {
+            checkpointer.begin([(PARTITION, segments[0].clone())].into());
+        }
+        assert!(checkpointer.note_synced(1, &segments));
+        assert!(!checkpointer.note_synced(2, &segments));
     }
 }

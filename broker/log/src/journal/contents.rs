@@ -78,7 +78,11 @@ impl Contents {
             }
             // A block is written only after the one before it is synced, so only the last one can be torn.
             let later = file.next_header(position + 1, epoch);
-            if later.is_some() || (position as u64) < synced_end || file.is_unreadable(position, epoch) {
+            let may_be_synced = match self.mark {
+                Some(_) => (position as u64) < synced_end,
+                None => file.has_header(position, epoch),
+            };
+            if later.is_some() || may_be_synced || file.is_unreadable(position, epoch) {
                 let text = format!("{} is truncated or corrupt at byte {position}", file.path.display());
                 self.damage.get_or_insert(text);
             }
@@ -137,9 +141,13 @@ impl Loaded {
         (from..bytes.len()).find(|at| bytes[*at] != 0 && block::claimed_epoch(&bytes[*at..]) == Some(epoch))
     }
 
+    fn has_header(&self, position: usize, epoch: Epoch) -> bool {
+        block::claimed_epoch(&self.bytes[position..]) == Some(epoch)
+    }
+
     /// Whether a bad sector may hide a block at this position.
     fn is_unreadable(&self, position: usize, epoch: Epoch) -> bool {
-        let has_header = block::claimed_epoch(&self.bytes[position..]) == Some(epoch);
+        let has_header = self.has_header(position, epoch);
         self.pages.is_unreadable(position as u64, if has_header { u64::MAX } else { HEADER_BYTES as u64 })
     }
 }

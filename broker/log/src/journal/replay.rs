@@ -33,7 +33,7 @@ pub struct Replayed {
     fs: Arc<dyn Fs>,
     root: PathBuf,
     contents: Contents,
-    /// Partitions whose segment is missing or unreadable.
+    /// Partitions whose segment is missing, unreadable or inconsistent with the journal.
     unmatched: BTreeSet<PartitionId>,
 }
 
@@ -49,14 +49,16 @@ pub fn replay(fs: &Arc<dyn Fs>, root: &Path) -> Result<Replayed, ReplayError> {
         tracing::info!(partitions = writes.len(), bytes, "replaying the journal");
     }
     let unmatched = Arc::new(Mutex::new(BTreeSet::new()));
-    let shared = (Arc::clone(fs), root.to_owned(), Arc::clone(&unmatched), contents.damage.is_some());
+    // Without the mark, nothing shows whether the last blocks are missing.
+    let may_lack_releases = contents.damage.is_some() || contents.mark.is_none();
+    let shared = (Arc::clone(fs), root.to_owned(), Arc::clone(&unmatched), may_lack_releases);
     each(&**fs, writes, move |writes| {
-        let (fs, root, unmatched, is_damaged) = &shared;
+        let (fs, root, unmatched, may_lack_releases) = &shared;
         for writes in writes.chunk_by(|one, other| one.segment == other.segment) {
             let SegmentHeader { partition, generation, sequence } = writes[0].segment;
             let directory = paths::partition_dir(root, partition, generation);
             let failed = |error| Fatal::file("write", &paths::segment_path(&directory, sequence), error);
-            if !restore_segment(&**fs, &directory, writes, *is_damaged).map_err(failed)? {
+            if !restore_segment(&**fs, &directory, writes, *may_lack_releases).map_err(failed)? {
                 unmatched.lock().insert(partition);
             }
         }
@@ -79,8 +81,8 @@ impl Replayed {
                  restored from other replicas if it has any"
             );
         }
-        for partition in &self.unmatched {
-            tracing::error!(%partition, "the journal has records for a segment that is missing or unreadable");
+        for partition in self.unmatched.iter().filter(|_| damage.is_none()) {
+            tracing::error!(%partition, "the journal has records for a segment that is missing or unreadable, or does not match them");
         }
         let logs = meta.partitions().iter().filter(|(id, log)| **id != PartitionId::CONTROL && !log.removed);
         let lost: Vec<PartitionId> =
@@ -122,13 +124,16 @@ fn restore_segment(
     fs: &dyn Fs,
     directory: &Path,
     writes: &[SegmentWrite],
-    is_damaged: bool,
+    may_lack_releases: bool,
 ) -> io::Result<bool> {
     let Some(file) = find_segment(fs, directory, &writes[0].segment)? else { return Ok(false) };
     // Even bytes that look right are written: after a failed writeback, the cache has what the disk lacks.
     let restore = || {
-        if is_damaged { extend_chain(&file, writes) } else { write_all(&*file, writes) }?;
-        file.sync()
+        let is_complete = match may_lack_releases {
+            true => extend_chain(&file, writes)?,
+            false => write_all(&*file, writes).map(|()| true)?,
+        };
+        file.sync().map(|()| is_complete)
     };
     let is_unreadable = |write: &SegmentWrite| {
         file.read_at(&mut vec![0; write.bytes.len()], write.position)
@@ -137,7 +142,7 @@ fn restore_segment(
     // The first sync may report a failure of the previous process.
     match restore().or_else(|_| restore()) {
         Err(error) if is_bad_sector(&error) && writes.iter().any(is_unreadable) => Ok(false),
-        restored => restored.map(|()| true),
+        restored => restored,
     }
 }
 
@@ -171,10 +176,16 @@ fn write_all(file: &dyn File, writes: &[SegmentWrite]) -> io::Result<()> {
     })
 }
 
-/// For a damaged journal, which may have lost a release: writes only frames that continue the segment's intact ones.
-fn extend_chain(file: &Arc<dyn File>, writes: &[SegmentWrite]) -> io::Result<()> {
+/// Writes only frames that continue the segment's intact ones. Returns whether all did.
+fn extend_chain(file: &Arc<dyn File>, writes: &[SegmentWrite]) -> io::Result<bool> {
     let mut pages = Pages::new(Arc::clone(file), From::Cache)?;
-    let writes: BTreeMap<u64, &[u8]> = writes.iter().map(|it| (it.position, &it.bytes[..])).collect();
+    let mut unwritten: u64 = writes.iter().map(|write| write.bytes.len() as u64).sum();
+    let mut copies = BTreeMap::new();
+    for write in writes {
+        // Earlier writes at or after this position were truncated.
+        copies.split_off(&write.position);
+        copies.insert(write.position, &write.bytes[..]);
+    }
     let (mut position, mut chain) = (SEGMENT_HEADER_BYTES, None);
     loop {
         let intact = |bytes: &[u8]| {
@@ -187,14 +198,15 @@ fn extend_chain(file: &Arc<dyn File>, writes: &[SegmentWrite]) -> io::Result<()>
         let length =
             FrameHeader::parse(pages.get(position, FRAME_HEADER_BYTES)?).map_or(0, |it| it.frame_bytes());
         let stored = intact(pages.get(position, length as usize)?);
-        let copy = writes
+        let copy = copies
             .range(..=position)
             .next_back()
             .and_then(|(start, bytes)| bytes.get((position - start) as usize..));
         let copied = copy.and_then(intact);
-        let Some(header) = stored.or(copied) else { return Ok(()) };
+        let Some(header) = stored.or(copied) else { return Ok(unwritten == 0) };
         if let Some(copy) = copy.filter(|_| copied == Some(header)) {
             file.write_at(&[IoSlice::new(&copy[..header.frame_bytes() as usize])], position)?;
+            unwritten -= header.frame_bytes();
         }
         (position, chain) = (position + header.frame_bytes(), Some(header.crc));
     }

@@ -57,7 +57,8 @@ impl Log {
 
     /// Returns whether the round releases this log.
     pub(super) fn plan_release(&self, round: &mut Round) -> bool {
-        let releases = self.is_journaled() && self.needs_release();
+        // A truncation may have arrived while a release was in flight. It still waits for a round, and an empty one is not run.
+        let releases = self.cut.is_some() || self.is_journaled() && self.needs_release();
         round.releases.extend(releases.then_some(self.partition));
         releases
     }
