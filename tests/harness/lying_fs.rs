@@ -136,6 +136,27 @@ impl LyingFs {
         self.state().left = Some(operations);
     }
 
+    /// Fails the changing call after the next `operations`, whatever its kind.
+    pub fn fail_after(&self, operations: u64, fault: Fault) {
+        let mut state = self.state();
+        state.failing_call = Some((state.operations + operations + 1, fault));
+    }
+
+    /// The kernel fails to write back the dirty files whose path contains `path_has`. Their pages count as clean, and only the
+    /// next sync of each reports the error, even in another process.
+    pub fn fail_writeback(&self, path_has: &str) {
+        let State { names, files, random, failed_is_unreadable, .. } = &mut *self.state();
+        for (path, node) in &names.current {
+            if let Node::File(file) = node
+                && path.to_string_lossy().contains(path_has)
+                && let Some(content) = files.get_mut(file).filter(|content| content.is_dirty())
+            {
+                content.fail_sync(random, *failed_is_unreadable);
+                content.has_unreported_error = true;
+            }
+        }
+    }
+
     /// The changing calls so far.
     pub fn operations(&self) -> u64 {
         self.state().operations

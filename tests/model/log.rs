@@ -7,6 +7,8 @@
 mod check;
 mod damage;
 mod entries;
+mod journal;
+mod neighbor;
 mod world;
 
 use caudal_broker::limits::SMALL_SYNCS_IN_A_ROW;
@@ -17,8 +19,8 @@ use proptest::prelude::*;
 use entries::Maker;
 use world::{Step, World};
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = prop_oneof![
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![
         8 => (1..6usize, 0..400usize).prop_map(|(count, bytes)| Step::Append { count, bytes }),
         1 => (30..40u32).prop_map(|count| Step::SmallSyncs { count }),
         6 => Just(Step::Plan),
@@ -38,15 +40,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => (0..4u64, any::<bool>()).prop_map(|(after, write)| Step::Fail { after, write }),
         1 => (0..30_000u64).prop_map(|room| Step::FullDisk { room }),
         1 => (0..4u64).prop_map(|after| Step::NoRoom { after }),
-    ];
-    prop::collection::vec(step, 1..80)
+    ]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: size(75, 300), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_was_synced_is_there_after_every_end(seed: u64, steps in steps()) {
+    fn what_was_synced_is_there_after_every_end(seed: u64, steps in prop::collection::vec(step(), 1..80)) {
         let mut world = World::new(seed);
         for step in &steps {
             world.run(step);

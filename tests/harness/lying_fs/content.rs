@@ -42,6 +42,8 @@ pub(super) struct Content {
     pub(super) room: u64,
     /// Whether a failed sync left pages in the cache that the disk does not have.
     lost: bool,
+    /// A writeback has failed since the last sync.
+    pub(super) has_unreported_error: bool,
 }
 
 impl Content {
@@ -106,6 +108,7 @@ impl Content {
     /// The power goes.
     pub(super) fn power_dies(&mut self, random: &mut Seeded) {
         self.roomless.cut(0);
+        self.has_unreported_error = false;
         if !self.pending.is_empty() || self.lost {
             self.keep_some(random);
             self.cached = self.durable.clone();
@@ -224,6 +227,13 @@ impl Content {
 
     /// Flips bits at rest.
     pub(super) fn flip(&mut self, position: u64, mask: u8) {
+        for pending in &mut self.pending {
+            if let Pending::Sector(number, sector) = pending
+                && *number == position / SECTOR as u64
+            {
+                Sector::make_mut(sector)[position as usize % SECTOR] ^= mask;
+            }
+        }
         for image in [&mut self.cached, &mut self.durable] {
             let mut byte = [0];
             if image.read(position, &mut byte) == 1 {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use caudal_broker::log::{File, Map};
 
 use super::state::{State, Step, power_cut};
-use super::{LyingFs, Op};
+use super::{Fault, LyingFs, Op};
 
 /// What Linux says of a sector that the disk does not give.
 const EIO: i32 = 5;
@@ -129,13 +129,15 @@ impl File for OpenFile {
     fn sync(&self) -> io::Result<()> {
         self.run(|state| match state.step(Op::Sync, &self.path, || format!("sync {}", self.show()))? {
             Step::Goes => {
-                state.content(self.file).sync();
-                Ok(())
+                let content = state.content(self.file);
+                content.sync();
+                if std::mem::take(&mut content.has_unreported_error) { Err(Fault::Io.into()) } else { Ok(()) }
             }
             Step::Cut => Err(power_cut()),
             Step::Fails(fault) => {
                 let (mut random, no_room) = (state.random.clone(), state.failed_is_unreadable);
                 state.content(self.file).fail_sync(&mut random, no_room);
+                state.content(self.file).has_unreported_error = false;
                 state.random = random;
                 Err(fault.into())
             }

@@ -43,6 +43,8 @@ pub(super) struct State {
     /// The changing calls that are still carried out; `None` for all.
     pub(super) left: Option<u64>,
     pub(super) cut: bool,
+    /// The number of a changing call that fails.
+    pub(super) failing_call: Option<(u64, Fault)>,
     /// The changing calls so far.
     pub(super) operations: u64,
     pub(super) quota: Option<u64>,
@@ -64,6 +66,7 @@ impl State {
             plans: Vec::new(),
             left: None,
             cut: false,
+            failing_call: None,
             operations: 0,
             quota: None,
             direct_reads: true,
@@ -93,6 +96,9 @@ impl State {
                 }
                 Some(left) => *left -= 1,
                 None => {}
+            }
+            if let Some((_, fault)) = self.failing_call.filter(|(call, _)| *call == self.operations) {
+                return Ok(Step::Fails(fault));
             }
         }
         let text = path.to_string_lossy();
@@ -180,7 +186,7 @@ impl State {
     pub(super) fn crash(&mut self, power_dies: bool) {
         self.epoch += 1;
         self.plans.clear();
-        (self.left, self.cut) = (None, false);
+        (self.left, self.cut, self.failing_call) = (None, false, None);
         if power_dies {
             self.names.crash(&mut self.random);
         }

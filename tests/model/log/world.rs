@@ -1,10 +1,11 @@
-//! One log, its model, and the disk under both.
+//! One log, its model, and the disk under both. With a journal, two more logs share its rounds.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
+use caudal_broker::log::journal::{self, JournalConfig};
 use caudal_broker::log::{
     Disk, Entry, Fs, Job, Log, LogConfig, LogStart, MetaChange, MetaField, MetaLog, OpenError, PartitionMeta,
     ReadError, Recovered, Removals, RoomFor, Round, RoundDone, SegmentFacts, Voters,
@@ -13,6 +14,7 @@ use caudal_harness::lying_fs::{Crash, Fault, LyingFs, Op, ROOT};
 use caudal_harness::seeded::Seeded;
 
 use super::entries::{Maker, by_time, stored};
+use super::neighbor::Neighbor;
 
 pub(crate) const PARTITION: PartitionId = PartitionId { topic: TopicId::CONTROL, partition: 9 };
 
@@ -39,13 +41,20 @@ pub(crate) enum Step {
     Fail { after: u64, write: bool },
     FullDisk { room: u64 },
     NoRoom { after: u64 },
+    FailCall { after: u64, fault: Fault, power: bool },
+    FailWriteback,
+    Busy { neighbors: usize },
+    RecreateNeighbor,
+    Reopen,
+    MaintainJournal { after_ms: u64 },
+    Checkpoint,
 }
 
 /// What is open while the process lives.
-struct Process {
-    disk: Disk,
+pub(super) struct Process {
+    pub(super) disk: Disk,
     removals: Removals,
-    log: Log,
+    pub(super) log: Log,
     in_flight: Option<Round>,
 }
 
@@ -71,17 +80,35 @@ pub(crate) struct World {
     /// Batches that a reader still holds, and what they were.
     held: Vec<(Bytes, Bytes)>,
     power_on_cut: bool,
+    journal: Option<JournalConfig>,
+    pub(super) neighbors: Vec<Neighbor>,
+    /// How many neighbors write in each round.
+    busy: usize,
+    /// The syncs that the journal replaced in the processes that have ended.
+    pub(super) journaled: u64,
 }
 
 impl World {
     /// A new, empty log.
     pub(crate) fn new(seed: u64) -> World {
+        World::build(seed, seed, None)
+    }
+
+    /// The seed decides only what the disk loses, so the same steps make the same calls.
+    pub(crate) fn with_journal(seed: u64, file_bytes: u64) -> World {
+        World::build(seed, 1, Some(JournalConfig { file_bytes, seed }))
+    }
+
+    fn build(seed: u64, workload_seed: u64, journal: Option<JournalConfig>) -> World {
         let mut world = World {
             fs: LyingFs::new(seed),
-            random: Seeded::stream(seed, "world"),
-            maker: Maker::new(seed),
+            random: Seeded::stream(workload_seed, "world"),
+            maker: Maker::new(workload_seed),
             process: None,
-            config: LogConfig { segment_bytes: 4096 + 3000, segment_ms: 1000 },
+            config: LogConfig {
+                segment_bytes: if journal.is_some() { 200_000 } else { 4096 + 3000 },
+                segment_ms: 1000,
+            },
             term: 6,
             now_ms: 0,
             entries: Vec::new(),
@@ -92,6 +119,10 @@ impl World {
             log_start_before: Offset(0),
             held: Vec::new(),
             power_on_cut: true,
+            journal,
+            neighbors: journal.iter().flat_map(|_| [1, 2]).map(Neighbor::new).collect(),
+            busy: 2,
+            journaled: 0,
         };
         world.fs.set_failed_unreadable(seed.is_multiple_of(2));
         world.start();
@@ -103,7 +134,7 @@ impl World {
     }
 
     /// Starts the process, again and again until nothing kills it.
-    fn start(&mut self) {
+    pub(super) fn start(&mut self) {
         for _ in 0..100 {
             match self.try_start() {
                 Ok(()) => return,
@@ -113,11 +144,19 @@ impl World {
         panic!("the log never opens");
     }
 
+    /// What a start does before it opens logs.
+    pub(super) fn replay(&self) -> Result<Disk, String> {
+        let replayed =
+            journal::replay(&self.shared_fs(), Path::new(ROOT)).map_err(|error| error.to_string())?;
+        let mut meta = MetaLog::open(self.shared_fs(), Path::new(ROOT)).map_err(|error| error.to_string())?;
+        replayed.finish(&mut meta).map_err(|error| error.to_string())?;
+        Ok(Disk::new(self.shared_fs(), ROOT.into(), meta))
+    }
+
     fn try_start(&mut self) -> Result<(), String> {
-        let meta = MetaLog::open(self.shared_fs(), Path::new(ROOT)).map_err(|error| error.to_string())?;
-        let mut disk = Disk::new(self.shared_fs(), ROOT.into(), meta);
+        let (mut disk, fs) = (self.replay()?, self.shared_fs());
         disk.sweep().map_err(|error| error.to_string())?;
-        let recovered = match self.open(&disk) {
+        let mut recovered = match self.open(&disk) {
             Ok(recovered) => recovered,
             Err(None) => {
                 self.create(&mut disk)?;
@@ -125,11 +164,33 @@ impl World {
             }
             Err(Some(error)) => return Err(error),
         };
+        for neighbor in &mut self.neighbors {
+            neighbor.start(&fs, &mut disk).map_err(|error| error.to_string())?;
+        }
+        if let Some(config) = self.journal {
+            disk.enable_journal(config).map_err(|error| error.to_string())?;
+        }
+        // As in a broker, the log does not know whether the disk has a journal.
+        recovered.log.use_journal(true);
         self.check_recovered(&recovered);
         // Less than a segment: they are cut down in steps.
         let removals = disk.removals(2000);
         self.process = Some(Process { disk, removals, log: recovered.log, in_flight: None });
         self.check_entries();
+        Ok(())
+    }
+
+    /// Runs recovery without a replay, as a shard does after a panic.
+    fn reopen(&mut self) -> Result<(), String> {
+        self.finish_round()?;
+        self.held.clear();
+        self.process().log.sync_journaled().map_err(|error| error.to_string())?;
+        let disk = &self.process.as_ref().expect("the process lives").disk;
+        let mut recovered = self.open(disk).map_err(Option::unwrap_or_default)?;
+        recovered.log.use_journal(true);
+        recovered.log.note_reopened();
+        self.check_recovered(&recovered);
+        self.process().log = recovered.log;
         Ok(())
     }
 
@@ -194,8 +255,9 @@ impl World {
         self.end_process(self.power_on_cut);
     }
 
-    fn end_process(&mut self, power: bool) {
-        self.process = None;
+    pub(super) fn end_process(&mut self, power: bool) {
+        let stats = self.process.take().and_then(|process| process.disk.journal_stats());
+        self.journaled += stats.unwrap_or_default().writes;
         self.held.clear();
         self.fs.set_quota(None);
         self.fs.crash(if power { Crash::PowerDies } else { Crash::ProcessDies });
@@ -227,6 +289,20 @@ impl World {
                 Ok(())
             }
             Step::Close => self.close(),
+            Step::Reopen => self.reopen(),
+            Step::RecreateNeighbor => {
+                let fs = self.shared_fs();
+                let disk = &mut self.process.as_mut().expect("the process lives").disk;
+                self.neighbors[0].recreate(&fs, disk).map_err(|error| error.to_string())
+            }
+            Step::MaintainJournal { after_ms } => {
+                self.now_ms += after_ms as i64;
+                let now_ms = self.now_ms as u64;
+                self.process().disk.maintain_journal(now_ms).map(drop).map_err(|error| error.to_string())
+            }
+            Step::Checkpoint => {
+                self.process().disk.checkpointer().step().map(drop).map_err(|error| error.to_string())
+            }
             _ => {
                 self.arrange(step);
                 Ok(())
@@ -240,18 +316,19 @@ impl World {
 
     /// Steps that change circumstances only.
     fn arrange(&mut self, step: &Step) {
-        let Some(process) = &mut self.process else { return };
         match *step {
             Step::Roll => {
                 self.now_ms += 5000;
-                process.log.roll_if_old(self.now_ms);
+                let now_ms = self.now_ms;
+                self.process().log.roll_if_old(now_ms);
             }
             Step::Configure { size } => {
                 self.config.segment_bytes = 4096 + 1000 * (size + 1);
-                process.log.set_config(self.config);
+                let config = self.config;
+                self.process().log.set_config(config);
             }
             // A refusal is an answer.
-            Step::Reserve { bytes } => drop(process.log.reserve(bytes, RoomFor::Records)),
+            Step::Reserve { bytes } => drop(self.process().log.reserve(bytes, RoomFor::Records)),
             Step::CutAfter { after, power } => {
                 self.power_on_cut = power;
                 self.fs.cut_after(after);
@@ -260,6 +337,12 @@ impl World {
                 self.power_on_cut = self.random.chance(1, 2);
                 self.fs.fail(if write { Op::Write } else { Op::Sync }, "", after, Fault::Io);
             }
+            Step::FailCall { after, fault, power } => {
+                self.power_on_cut = power;
+                self.fs.fail_after(after, fault);
+            }
+            Step::FailWriteback => self.fs.fail_writeback(".log"),
+            Step::Busy { neighbors } => self.busy = neighbors,
             // Room that was taken is none, as where a file system copies on write.
             Step::NoRoom { after } => self.fs.fail(Op::Write, "topics", after, Fault::NoSpace),
             Step::FullDisk { room } => self.fs.set_quota(Some(self.fs.used() + room)),
@@ -288,7 +371,7 @@ impl World {
         &self.entries
     }
 
-    fn process(&mut self) -> &mut Process {
+    pub(super) fn process(&mut self) -> &mut Process {
         self.process.as_mut().expect("the process lives")
     }
 
@@ -338,20 +421,28 @@ impl World {
         if process.in_flight.is_none() {
             let mut round = Round::default();
             process.log.plan(now_ms, &mut round);
-            process.in_flight = Some(round);
+            // A shard sends no empty round.
+            process.in_flight = Some(round).filter(|round| !round.is_empty());
         }
         Ok(())
     }
 
-    fn finish_round(&mut self) -> Result<(), String> {
+    pub(super) fn finish_round(&mut self) -> Result<(), String> {
         let steps = self.random.below(4);
-        let process = self.process();
+        let process = self.process.as_mut().expect("the process lives");
         for _ in 0..steps {
             process.removals.step().map_err(|error| error.to_string())?;
         }
         let Some(round) = process.in_flight.take() else { return Ok(()) };
         let starts = round.meta.iter().any(|change| matches!(change.what, MetaField::Start(_)));
-        let done: Vec<RoundDone> = process.disk.run(vec![round]).map_err(|error| error.to_string())?;
+        let mut rounds = vec![round];
+        for neighbor in self.neighbors.iter_mut().take(self.busy) {
+            rounds.push(neighbor.write(self.now_ms).map_err(|error| error.to_string())?);
+        }
+        let done: Vec<RoundDone> = process.disk.run(rounds).map_err(|error| error.to_string())?;
+        for (neighbor, done) in self.neighbors.iter_mut().zip(&done[1..]) {
+            neighbor.round_done(done).map_err(|error| error.to_string())?;
+        }
         process.log.round_done(&done[0].jobs).map_err(|error| error.to_string())?;
         if starts {
             let durable = World::meta(&self.process().disk).expect("a record").log_start;
