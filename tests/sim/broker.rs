@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use caudal_broker::consensus::voters_to_peer;
 use caudal_broker::ids::{Index, NodeId, PartitionId, ReplicaId, ShardId};
+use caudal_broker::log::journal::{self, JournalConfig, JournalStats};
 use caudal_broker::log::{
     Disk, Fatal, Fs, Job, Log, LogConfig, MemoryFolder, MetaLog, Reader, Removals, Round, Voters, WrittenEnds,
 };
@@ -28,6 +29,9 @@ pub(crate) const GROUP_PARTITIONS: i32 = 2;
 /// Bytes that are taken off a removed file at a time: less than the smallest there is.
 const REMOVAL_STEP_BYTES: u64 = 20_000;
 
+/// When the meta log is rewritten. Less than in production, because reading its files is most of the cost of a start.
+pub(crate) const META_BYTES: u64 = 256 * 1024;
+
 /// Until a topic's own is known.
 const CONFIG: LogConfig = LogConfig { segment_bytes: 128 * 1024 * 1024, segment_ms: i64::MAX };
 
@@ -43,6 +47,14 @@ pub(crate) struct Profile {
     pub(crate) traced: bool,
 }
 
+impl Profile {
+    /// The files are small, so that they fill up. One broker in seven has no journal, as before format level 4.
+    fn journal(self) -> Option<JournalConfig> {
+        let file_bytes = [1500, 1500, 5000, 0, 5000, 20_000, 20_000][(self.seed % 7) as usize];
+        (file_bytes > 0).then_some(JournalConfig { file_bytes, seed: self.seed })
+    }
+}
+
 /// What readers of the broker know of a partition.
 pub(crate) struct View {
     pub(crate) reader: Reader,
@@ -56,6 +68,10 @@ pub(crate) struct Broker {
     shards: Vec<Shard>,
     disk: Disk,
     removals: Removals,
+    /// A checkpoint takes one step for each tick.
+    has_ticked: bool,
+    /// The journal is not maintained, so its records stay live.
+    pub(crate) checkpoints_hang: bool,
     rounds: VecDeque<(usize, Round)>,
     paced_syncs: Vec<(usize, PacedSync)>,
     mail: VecDeque<(ShardId, ShardMessage)>,
@@ -121,7 +137,7 @@ impl<E: std::fmt::Display> From<E> for NoStart {
 
 /// The meta log; where records of it are lost, a new one.
 fn open_meta(fs: &Arc<dyn Fs>, replaced: bool) -> Result<MetaLog, NoStart> {
-    match MetaLog::open(Arc::clone(fs), &root()) {
+    match MetaLog::open_with(Arc::clone(fs), &root(), META_BYTES) {
         Err(error) if error.is_lost() => {}
         opened => return Ok(opened?),
     }
@@ -171,7 +187,9 @@ impl Broker {
     ) -> Result<Broker, NoStart> {
         fs.create_dir_all(&root())?;
         fs.sync_dir(Path::new("/"))?;
+        let replayed = journal::replay(&fs, &root())?;
         let mut meta = open_meta(&fs, replaced)?;
+        replayed.finish(&mut meta)?;
         let mut recovered = open_logs(&fs, &meta, profile.shards);
         let mut rebuilt = false;
         if MetaLog::was_alone(&*fs, &root()) {
@@ -214,6 +232,8 @@ impl Broker {
             shards,
             removals: disk.removals(REMOVAL_STEP_BYTES),
             disk,
+            has_ticked: true,
+            checkpoints_hang: false,
             rounds: VecDeque::new(),
             paced_syncs: Vec::new(),
             mail: VecDeque::new(),
@@ -299,6 +319,26 @@ impl Broker {
         }
         // What fails is tried again; where the power fails, the next round says so.
         drop(self.removals.step());
+        self.has_ticked = true;
+    }
+
+    pub(crate) fn journal_stats(&self) -> JournalStats {
+        self.disk.journal_stats().unwrap_or_default()
+    }
+
+    /// What the disk and checkpoint threads do between rounds.
+    fn maintain_journal(&mut self, now: Now) -> Result<(), Fatal> {
+        let Some(config) = self.profile.journal().filter(|_| !self.checkpoints_hang) else { return Ok(()) };
+        if std::mem::take(&mut self.has_ticked) {
+            self.disk.enable_journal(config)?;
+            self.disk.checkpointer().step()?;
+        }
+        self.disk.maintain_journal(now.mono_ms).map(drop)
+    }
+
+    /// Empties the journal, as a clean stop does.
+    pub(crate) fn settle(&mut self) -> Result<(), Fatal> {
+        self.disk.settle()
     }
 
     /// Passes of one shard until nothing waits for another one.
@@ -435,11 +475,13 @@ impl Broker {
     /// The last rounds of a clean stop.
     pub(crate) fn close(&mut self) -> Result<(), Fatal> {
         assert!(self.shards.iter().all(Shard::is_drained));
-        self.disk.run(self.shards.iter_mut().filter_map(Shard::close).collect()).map(drop)
+        self.disk.run(self.shards.iter_mut().filter_map(Shard::close).collect())?;
+        self.settle()
     }
 
     /// The disk runs the rounds that wait, all together or the first alone.
     pub(crate) fn sync(&mut self, now: Now, all: bool) -> Result<(), Fatal> {
+        self.maintain_journal(now)?;
         let count = if all { self.rounds.len() } else { self.rounds.len().min(1) };
         let (shards, rounds): (Vec<usize>, Vec<Round>) = self.rounds.drain(..count).unzip();
         if rounds.is_empty() {

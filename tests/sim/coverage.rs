@@ -42,6 +42,11 @@ pub(crate) struct Counts {
     pub(crate) control_lost: u64,
     /// Bits that changed under a running broker.
     pub(crate) flipped: u64,
+    /// Syncs of segments that the journal replaced.
+    pub(crate) journaled: u64,
+    /// Crashes that left a live journal.
+    pub(crate) replays: u64,
+    pub(crate) damaged_journals: u64,
     /// Partitions that members of groups were given.
     pub(crate) granted: u64,
     /// Offsets that they have committed.
@@ -70,6 +75,9 @@ impl AddAssign for Counts {
         self.records_lost += other.records_lost;
         self.control_lost += other.control_lost;
         self.flipped += other.flipped;
+        self.journaled += other.journaled;
+        self.replays += other.replays;
+        self.damaged_journals += other.damaged_journals;
         self.granted += other.granted;
         self.committed += other.committed;
         self.joined += other.joined;

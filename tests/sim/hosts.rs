@@ -294,6 +294,9 @@ impl World {
         self.network.forget(at);
         let host = &mut self.hosts[at];
         if let Some(broker) = host.broker.take() {
+            let (journal, counts) = (broker.journal_stats(), &mut self.coverage.counts);
+            counts.journaled += journal.writes;
+            counts.replays += u64::from(journal.live_bytes > 0);
             self.trace.add_broker(broker.trace);
         }
         host.fs.crash(kind);
@@ -332,7 +335,10 @@ impl World {
             8 => {
                 // Where others may have a replica's word, one that may lack something is replaced.
                 host.fs.set_failed_unreadable(self.founders == 1);
-                host.fs.fail(Op::Sync, "", soon / 3, Fault::Io);
+                match soon % 3 {
+                    0 => host.fs.fail_writeback(".log"),
+                    _ => host.fs.fail(Op::Sync, "", soon / 3, Fault::Io),
+                }
             }
             9 => host.fs.fail(Op::Write, "", soon, Fault::Io),
             10 => return host.fs.set_quota(Some(host.fs.used() + self.faults.below(200_000))),

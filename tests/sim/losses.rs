@@ -7,11 +7,15 @@ use caudal_harness::history::{Event, Violation, check};
 use caudal_harness::lying_fs::Crash;
 
 use crate::replies::Waiting;
-use crate::world::World;
+use crate::world::{MEMORY_SEEDS, World};
 
 impl World {
     pub(crate) fn may_lose_records(&self) -> bool {
         self.memory && self.power_cuts
+    }
+
+    pub(crate) fn switches_durability(&self) -> bool {
+        self.seed >= MEMORY_SEEDS && self.seed.is_multiple_of(3)
     }
 
     pub(crate) fn ask_to_alter(&mut self, key: &str, value: &str) {

@@ -97,6 +97,7 @@ fn nothing_acknowledged_is_lost_whatever_happens_to_the_disk() {
     assert!(sum.crashes >= count * 2, "{} crashes in {count} lives", sum.crashes);
     assert!(sum.acked >= count * 20, "{} records acknowledged in {count} lives", sum.acked);
     assert!(sum.records_lost >= count / 5, "{} lost meta logs in {count} lives", sum.records_lost);
+    assert!(sum.journaled >= count * 10 && sum.replays >= count, "{sum:?} in {count} lives");
     assert!(sum.control_lost >= count / 5, "{} damaged control logs in {count} lives", sum.control_lost);
 }
 
@@ -115,6 +116,8 @@ fn three_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
     assert!(sum.granted >= count * 10, "{} partitions given to members in {count} lives", sum.granted);
     assert!(sum.committed >= count * 20, "{} offsets committed in {count} lives", sum.committed);
     assert!(sum.flipped >= count / 20, "{} bits changed under running brokers in {count} lives", sum.flipped);
+    assert!(sum.journaled >= count * 10 && sum.replays >= count, "{sum:?} in {count} lives");
+    assert!(sum.damaged_journals >= count / 20, "{} damaged journals in {count} lives", sum.damaged_journals);
     assert!(sum.lost >= count / 20, "{} damaged disks in {count} lives", sum.lost);
     assert!(sum.records_lost >= count / 50, "{} lost records in {count} lives", sum.records_lost);
 }
@@ -126,6 +129,7 @@ fn five_brokers_agree_and_lose_nothing_whatever_happens_to_them() {
     assert!(sum.acked >= count * 20, "{} records acknowledged in {count} lives", sum.acked);
     assert!(sum.jumps >= count, "{} jumps in {count} lives", sum.jumps);
     assert!(sum.joints >= count / 2, "{} joint configurations in {count} lives", sum.joints);
+    assert!(sum.journaled >= count * 10 && sum.replays >= count, "{sum:?} in {count} lives");
     assert!(sum.moves >= count, "{} moves in {count} lives", sum.moves);
     assert!(sum.joined >= count / 10 && sum.removed >= count / 10, "{sum:?} in {count} lives");
 }

@@ -7,18 +7,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use caudal_broker::ids::{PartitionId, ReplicaId};
-use caudal_broker::log::{Fs, MetaLog, OpenMode, Pace, Reader, Voters, paths};
+use caudal_broker::log::{Fs, MetaLog, OpenMode, Pace, Reader, Voters, journal, paths};
 use caudal_broker::state::Request;
 use caudal_harness::lying_fs::Crash;
 
 use crate::agreement::{catalog, partitions};
-use crate::broker::Broker;
+use crate::broker::{Broker, META_BYTES};
 use crate::hosts::{node, said};
 use crate::replies::Waiting;
 use crate::world::{PARTITIONS, World, partition_id};
 
 /// Where the frames of a segment begin.
 const FRAMES_AT: u64 = 4096;
+
+/// The kinds of damage in [`World::ruin_journal`].
+pub(crate) const JOURNAL_DAMAGES: u64 = 3;
 
 fn root() -> &'static Path {
     Path::new("/data")
@@ -64,7 +67,9 @@ impl World {
     pub(crate) fn rot(&mut self, at: usize, crash: Crash) {
         // How far the meta log went is written beside it, and may go with the power.
         let cached = crash == Crash::ProcessDies;
-        if self.founders == 1 && cached && self.network.faulty && self.decay.once_in(5) {
+        // Only the meta log knows that a topic was once paced, and so must still skip offsets after a power cut.
+        let needs_meta = self.switches_durability();
+        if self.founders == 1 && cached && self.network.faulty && self.decay.once_in(5) && !needs_meta {
             // What a broker alone promised nobody else has.
             match self.ruin_records(at) {
                 Ok(()) => self.coverage.counts.records_lost += 1,
@@ -83,6 +88,10 @@ impl World {
         let partition = self.decay.below(PARTITIONS as u64) as u32;
         if self.founders == 1 || self.memory || !self.network.faulty {
             return;
+        }
+        if self.founders == 3 && self.seed % 4 == 3 && self.rotten.is_empty() {
+            let kind = self.decay.below(JOURNAL_DAMAGES);
+            return self.ruin_journal(at, kind).expect("the journal can be damaged");
         }
         let all = cached && self.decay.once_in(2);
         if !all && !self.decay.once_in(4) {
@@ -107,6 +116,33 @@ impl World {
             }
             Err(error) => self.wrong.push(format!("the disk of broker {at} cannot be damaged: {error}")),
         }
+    }
+
+    /// Deletes, truncates or corrupts the journal's files, if they have live records.
+    pub(crate) fn ruin_journal(&mut self, at: usize, kind: u64) -> std::io::Result<()> {
+        let fs = Arc::clone(&self.hosts[at].fs);
+        if journal::peek(&*fs, root())?.writes.is_empty() {
+            return Ok(());
+        }
+        // New replicas need disk space.
+        fs.set_quota(None);
+        for path in paths::journal_paths(root()) {
+            let file = fs.open(&path, OpenMode::ReadWrite)?;
+            // Within the first block: after a power cut, the mark may not cover the others.
+            let position = self.decay.below(50);
+            match kind {
+                0 => fs.remove_file(&path)?,
+                1 => file.set_len(position.min(file.len()?))?,
+                _ => fs.flip(&path, position, 1 << self.decay.below(8))?,
+            }
+            file.sync()?;
+        }
+        let newest = self.newest_replica(at);
+        let damaged = partitions().into_iter().filter(|id| *id != PartitionId::CONTROL);
+        self.rotten.extend(damaged.map(|id| (id, (at, newest))));
+        self.forgetful = Some(at);
+        self.coverage.counts.damaged_journals += 1;
+        fs.sync_dir(root())
     }
 
     /// The meta log is gone, cut, cleared from somewhere on, or written over: with it everything that the broker promised.
@@ -250,7 +286,7 @@ impl World {
     /// by a leader of a term that is not older.
     fn can_be_missed(&self, at: usize, id: PartitionId) -> bool {
         let fs = Arc::clone(&self.hosts[at].fs) as Arc<dyn Fs>;
-        let Ok(meta) = MetaLog::open(fs, root()) else { return false };
+        let Ok(meta) = MetaLog::open_with(fs, root(), META_BYTES) else { return false };
         let Some(meta) = meta.partitions().get(&id).filter(|meta| !meta.removed) else { return false };
         let three = |voters: &Voters| {
             voters.voters.len() >= 3

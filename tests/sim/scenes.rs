@@ -6,6 +6,7 @@ mod damage;
 mod ends;
 mod full_disk;
 mod import;
+mod journal;
 mod large_topic;
 mod levels;
 mod majority;

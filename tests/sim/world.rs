@@ -51,7 +51,7 @@ pub(crate) struct World {
     pub(crate) decay: Rng,
     /// Logs that a disk lost or damaged, on which host, and the last replica that there was then.
     pub(crate) rotten: BTreeMap<PartitionId, (usize, ReplicaId)>,
-    /// The one of several brokers that lost the record of what it promised.
+    /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
     pub(crate) hosts: Vec<Host>,
     /// How many of them the cluster began with.
@@ -287,7 +287,7 @@ impl World {
             68..74 => self.read(),
             74..91 => self.tick_if_running(at),
             91..93 => self.trim(),
-            93 if self.seed >= MEMORY_SEEDS && self.seed.is_multiple_of(3) => self.switch_durability(),
+            93 if self.switches_durability() => self.switch_durability(),
             93 => self.init_producer(),
             94 if self.founders > 3 => self.operate(),
             // Agreement takes time that one broker alone does not need.

@@ -18,6 +18,8 @@ fn a_follower_that_lost_entries_above_its_durable_mark_is_replaced() {
         assert!(world.is_acknowledged(partition) && world.is_acknowledged(partition));
         let before = world.probe(victim, partition).expect("a replica");
         let bytes = world.reader_at(victim, partition).expect("a log").bytes();
+        // Otherwise the journal might restore the entry.
+        world.hosts[victim].broker.as_mut().expect("a broker").settle().expect("a disk that works");
         world.crash_as(victim, Crash::ProcessDies);
         let fs = &*world.hosts[victim].fs;
         let meta = &MetaLog::peek(fs, root).expect("a meta log")[&partition];
