@@ -10,6 +10,7 @@ use std::sync::Arc;
 use iceberg::spec::PrimitiveType;
 
 use crate::binary::{Budget, Reader};
+use crate::json::JsonParser;
 use crate::names::Name;
 use crate::shape::{Decoded, Expansion, Shape};
 use crate::undecodable::Undecodable;
@@ -50,6 +51,8 @@ pub(crate) struct Avro {
     types: Vec<AvroType>,
     root: TypeId,
     shape: Shape,
+    /// The full name of the root type.
+    pub(crate) name: Option<String>,
 }
 
 impl Avro {
@@ -59,7 +62,7 @@ impl Avro {
         references: impl Iterator<Item = &'a str>,
     ) -> Result<Avro, AvroError> {
         let (types, root) = schema::parse(text, references)?;
-        Ok(Avro { shape: shape(&types, root, &mut Expansion::default()), types, root })
+        Ok(Avro { shape: shape(&types, root, &mut Expansion::default()), types, root, name: full_name(text) })
     }
 
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<Decoded, Undecodable> {
@@ -126,6 +129,13 @@ impl Avro {
         }
         Ok(value)
     }
+}
+
+fn full_name(schema: &str) -> Option<String> {
+    let schema = JsonParser::default().parse(schema.as_bytes()).ok()?;
+    let name = schema.text("name")?;
+    let namespace = schema.text("namespace").filter(|namespace| !namespace.is_empty() && !name.contains('.'));
+    Some(namespace.map_or_else(|| name.to_owned(), |namespace| format!("{namespace}.{name}")))
 }
 
 fn sized<'a>(reader: &mut Reader<'a>) -> Result<Reader<'a>, Undecodable> {

@@ -24,17 +24,6 @@ pub struct Rows {
     pub batch: RecordBatch,
     /// The number of rows with a value in `_rest`.
     pub rest_rows: usize,
-    /// The cells that hold Debezium's placeholder, ordered by row.
-    pub unchanged: Vec<Unchanged>,
-}
-
-/// A cell whose value is that of the previous row with the same key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unchanged {
-    /// The position of the row in the batch.
-    pub row: usize,
-    /// The id of a top-level column.
-    pub field_id: i32,
 }
 
 pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
@@ -44,13 +33,11 @@ pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
     }
     let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
     let mut columns = StructColumns::new(&payload);
-    let (mut rest, mut unchanged) = (StringBuilder::with_capacity(0, 0), Vec::new());
-    for (position, row) in rows.iter().enumerate() {
+    let mut rest = StringBuilder::with_capacity(0, 0);
+    for row in rows {
         let mut inexact = columns.append(&row.members, &mut cells_max(row.bytes));
         row.source.add_inexact(&mut inexact);
         rest.append_option((!inexact.is_empty()).then(|| Value::Object(inexact).to_json()));
-        let found = row.unchanged.iter().filter_map(|name| columns.index.find(name));
-        unchanged.extend(found.map(|column| Unchanged { row: position, field_id: payload[column].id }));
     }
     let rest: ArrayRef = Arc::new(rest.finish());
     let sources: Vec<&Source> = rows.iter().map(|row| &row.source).collect();
@@ -62,5 +49,5 @@ pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
         _ => builders.next().expect("invariant: a builder for each payload column").finish(arrow.data_type()),
     });
     let batch = RecordBatch::try_new(arrow.clone(), arrays.collect::<Result<_, _>>()?)?;
-    Ok(Rows { batch, rest_rows: rest.len() - rest.null_count(), unchanged })
+    Ok(Rows { batch, rest_rows: rest.len() - rest.null_count() })
 }

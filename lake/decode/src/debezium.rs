@@ -1,6 +1,7 @@
 //! Debezium's change events.
 
 use crate::shape::Decoded;
+use crate::time::{DAY_MICROS, Temporal, TimeKind};
 use crate::undecodable::Undecodable;
 use crate::value::Value;
 
@@ -49,10 +50,19 @@ pub(crate) fn is_placeholder(value: &Value) -> bool {
                     && elements
                         .iter()
                         .zip(PLACEHOLDER.bytes())
-                        .all(|(element, byte)| *element == Value::Long(byte.into()))
+                        .all(|(element, byte)| count(element) == Some(byte.into()))
             }
         },
         Value::Object(members) => matches!(&members[..], [(key, _)] if &*key.text == PLACEHOLDER),
         _ => false,
+    }
+}
+
+/// The integer that Debezium has sent for an element. In `int[]`, `bigint[]` and `date[]`, each is a byte of the placeholder.
+fn count(element: &Value) -> Option<i64> {
+    match element {
+        Value::Long(count) => Some(*count),
+        Value::Temporal(Temporal { kind: TimeKind::Date, micros, .. }) => Some(micros / DAY_MICROS),
+        _ => None,
     }
 }

@@ -10,6 +10,7 @@ use crate::column::Column;
 use crate::connect::Envelopes;
 use crate::debezium::{self, Event};
 use crate::json::JsonParser;
+use crate::key::KeyReader;
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX};
 use crate::names::Name;
 use crate::parsed::{Change, Parsed, Row};
@@ -69,13 +70,23 @@ impl Decoder {
         Decoder { options }
     }
 
+    /// The source of the schemas that records refer to.
+    pub fn registry(&self) -> Option<Registry> {
+        self.options.registry.clone()
+    }
+
+    /// A reader for the keys alone.
+    pub fn key_reader(&self) -> KeyReader {
+        KeyReader::new(self.options.mode, self.registry())
+    }
+
     /// Decodes one of the [`chunks`] of a partition. While the registry is unavailable it waits, without a time limit.
     /// It is cancel-safe.
     pub async fn parse(&self, records: &[Record]) -> Parsed {
         let mut chunk = Chunk {
             options: &self.options,
             json: JsonParser::default(),
-            keys: Envelopes::default(),
+            keys: self.key_reader(),
             values: Envelopes::default(),
             schemas: HashMap::new(),
             parsed: Parsed { declared: self.options.columns.clone(), ..Parsed::default() },
@@ -92,17 +103,11 @@ impl Decoder {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Part {
-    Key,
-    Value,
-}
-
 /// The state of one call of [`Decoder::parse`].
 struct Chunk<'a> {
     options: &'a DecodeOptions,
     json: JsonParser,
-    keys: Envelopes,
+    keys: KeyReader,
     values: Envelopes,
     /// Failures are remembered only here, because a missing schema can still be registered.
     schemas: HashMap<SchemaId, Result<Arc<WriterSchema>, Undecodable>>,
@@ -111,7 +116,7 @@ struct Chunk<'a> {
 
 impl Chunk<'_> {
     async fn add(&mut self, record: &Record) -> Result<(), Undecodable> {
-        let mut row = self.decode(record, Part::Value).await?;
+        let mut row = self.decode(record).await?;
         let mut key = record.key.clone();
         if self.options.mode == Mode::Debezium {
             let Event::Row(after) = debezium::event(row)? else {
@@ -119,16 +124,13 @@ impl Chunk<'_> {
                 return Ok(());
             };
             row = after;
-            // The schema in a key can change while the primary key stays the same.
-            if let Ok(Decoded { value: Some(fields @ Value::Object(_)), .. }) =
-                self.decode(record, Part::Key).await
-            {
-                key = Some(fields.to_json().into());
-            }
         }
         if self.options.mode != Mode::Append {
             let position = row.value.is_some().then_some(self.parsed.rows.len());
-            self.parsed.changes.push(Change { key: key.clone().ok_or(Undecodable::NoKey)?, row: position });
+            let (decoded, stored) = self.keys.read(record).await.ok_or(Undecodable::NoKey)?;
+            let Record { offset, timestamp_ms, .. } = *record;
+            key = Some(stored.clone());
+            self.parsed.changes.push(Change { key: stored, decoded, offset, timestamp_ms, row: position });
             if position.is_none() {
                 return Ok(());
             }
@@ -149,8 +151,8 @@ impl Chunk<'_> {
         if shape.as_ref() != self.parsed.shapes.last() {
             self.parsed.shapes.extend(shape);
         }
-        let is_debezium = self.options.mode == Mode::Debezium;
-        let unchanged = members.iter().filter(|(_, value)| is_debezium && debezium::is_placeholder(value));
+        let is_keyed = self.options.mode != Mode::Append;
+        let unchanged = members.iter().filter(|(_, value)| is_keyed && debezium::is_placeholder(value));
         let unchanged = unchanged.map(|(name, _)| name.clone()).collect();
         for column in &self.options.columns {
             column.row.convert_members(&mut members);
@@ -165,13 +167,10 @@ impl Chunk<'_> {
         });
     }
 
-    async fn decode(&mut self, record: &Record, part: Part) -> Result<Decoded, Undecodable> {
-        let (bytes, header, envelopes) = match part {
-            Part::Key => (&record.key, "__key_schema_id", &mut self.keys),
-            Part::Value => (&record.value, "__value_schema_id", &mut self.values),
-        };
-        let Some(bytes) = bytes else { return Ok(Decoded::default()) };
-        let header = record.headers.iter().rfind(|found| found.key == header);
+    async fn decode(&mut self, record: &Record) -> Result<Decoded, Undecodable> {
+        let envelopes = &mut self.values;
+        let Some(bytes) = &record.value else { return Ok(Decoded::default()) };
+        let header = record.headers.iter().rfind(|found| found.key == "__value_schema_id");
         let Some(frame) = Frame::find(bytes, header.and_then(|header| header.value.as_deref())) else {
             return Ok(envelopes.open(self.json.parse(bytes)?));
         };
@@ -186,10 +185,6 @@ impl Chunk<'_> {
                 self.schemas.entry(frame.id).or_insert(fetched).clone()
             }
         };
-        match &*schema? {
-            WriterSchema::Avro(avro) => avro.decode(frame.payload),
-            WriterSchema::Protobuf(protobuf) => protobuf.decode(frame.message_indexes, frame.payload),
-            WriterSchema::Json => Ok(Decoded { value: Some(self.json.parse(frame.payload)?), shape: None }),
-        }
+        schema?.decode(&frame, &mut self.json)
     }
 }

@@ -13,6 +13,7 @@ mod debezium;
 mod decoder;
 mod evolve;
 mod json;
+mod key;
 mod limits;
 mod names;
 mod number;
@@ -24,14 +25,17 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod time;
+mod unchanged;
 mod undecodable;
 mod value;
 
-pub use batch::{Rows, Unchanged};
+pub use batch::Rows;
 pub use column::{Column, ColumnError};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
 pub use evolve::{Evolution, Rewrite};
+pub use key::{KEY_SCHEMA_HEADER, Key, KeyEncoding, KeyFormat, KeyReader};
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};
 pub use source::{field, initial_schema};
+pub use unchanged::Unchanged;
 pub use undecodable::Cause;

@@ -59,6 +59,17 @@ pub(crate) fn long(text: &str) -> Option<i64> {
     i64::try_from(unscaled(text, PRECISION_MAX, 0)?).ok()
 }
 
+/// The same text for equal numbers. An integer of up to 38 digits is written plainly.
+pub(crate) fn canonical(text: &str) -> String {
+    match (unscaled(text, PRECISION_MAX, 0), Scientific::parse(text)) {
+        (Some(integer), _) => integer.to_string(),
+        (None, Some(Scientific { is_negative, digits, exponent })) => {
+            format!("{}{digits}e{exponent}", if is_negative { "-" } else { "" })
+        }
+        (None, None) => text.to_owned(),
+    }
+}
+
 /// Whether printing `float` gives the number back, either in its shortest form or with as many digits as the number has.
 pub(crate) fn round_trips(text: &str, float: impl LowerExp) -> bool {
     let Some(number) = Scientific::parse(text) else { return false };

@@ -9,9 +9,11 @@ use iceberg::spec::Schema;
 use crate::batch::{self, Rows};
 use crate::column::Column;
 use crate::evolve::{self, Evolution};
+use crate::key::Key;
 use crate::names::Name;
 use crate::shape::Shape;
 use crate::source::Source;
+use crate::unchanged::Unchanged;
 use crate::undecodable::Cause;
 use crate::value::Members;
 
@@ -29,8 +31,14 @@ pub struct DeadLetter {
 /// What one record does to an upsert table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// Identifies the row within its partition. It equals the row's `_src_key`.
+    /// The row's `_src_key`.
     pub key: Bytes,
+    /// Identifies the row.
+    pub decoded: Key,
+    /// The offset of the record.
+    pub offset: i64,
+    /// The timestamp of the record.
+    pub timestamp_ms: i64,
     /// The position of the new row in the batch, or `None` for a deletion.
     pub row: Option<usize>,
 }
@@ -64,6 +72,15 @@ impl Parsed {
     /// The number of rows in the batch. Deletions and dead letters have none.
     pub fn row_count(&self) -> usize {
         self.rows.len()
+    }
+
+    /// The fields that hold Debezium's placeholder, ordered by row.
+    pub fn unchanged(&self) -> Vec<Unchanged> {
+        let rows = self.rows.iter().enumerate();
+        rows.flat_map(|(row, of)| {
+            of.unchanged.iter().map(move |field| Unchanged { row, field: field.clone() })
+        })
+        .collect()
     }
 
     /// The schema that these rows need, or `None` if `schema` is as good as it can be. Changes that need a

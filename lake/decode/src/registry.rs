@@ -8,8 +8,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::avro::{Avro, AvroError};
+use crate::json::JsonParser;
 use crate::limits::{PROBLEM_CHARS_MAX, SCHEMA_BYTES_MAX, SCHEMA_REFERENCES_MAX, SCHEMAS_CACHED_MAX};
 use crate::protobuf::{ProtoError, Protobuf};
+use crate::shape::Decoded;
 use crate::undecodable::Undecodable;
 pub(crate) use frame::{Frame, SchemaId};
 use http::{Document, Endpoint, Lookup};
@@ -39,6 +41,16 @@ pub(crate) enum WriterSchema {
     Protobuf(Protobuf),
     /// The types are inferred from the values, as for JSON without a schema.
     Json,
+}
+
+impl WriterSchema {
+    pub(crate) fn decode(&self, frame: &Frame, json: &mut JsonParser) -> Result<Decoded, Undecodable> {
+        match self {
+            WriterSchema::Avro(avro) => avro.decode(frame.payload),
+            WriterSchema::Protobuf(protobuf) => protobuf.decode(frame.message_indexes, frame.payload),
+            WriterSchema::Json => Ok(Decoded { value: Some(json.parse(frame.payload)?), shape: None }),
+        }
+    }
 }
 
 /// Why a registered schema cannot be used.

@@ -22,7 +22,7 @@ pub mod field {
     pub const OFFSET: i32 = 2;
     /// `_src_time`, the record's timestamp, limited to the years 1 to 9999.
     pub const TIME: i32 = 3;
-    /// `_src_key`, binary. In an upsert table it identifies the row within its partition.
+    /// `_src_key`, binary. In an upsert table its decoded value identifies the row.
     pub const KEY: i32 = 4;
     /// `_src_headers`, a list of keys and values.
     pub const HEADERS: i32 = 5;

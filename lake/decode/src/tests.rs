@@ -4,6 +4,7 @@ mod avro;
 mod changes;
 mod evolution;
 mod json;
+mod keys;
 mod lossless;
 mod mock;
 mod protobuf;

@@ -26,6 +26,11 @@ pub(crate) enum Error {
          same cluster"
     )]
     FormerTopic { id: String },
+    #[error(
+        "{reason}; write all rows to a new topic (in Debezium, with a new connector, slot and topic.prefix) and load that, \
+         or pass --accept-gap to keep both kinds of keys as separate rows"
+    )]
+    KeyColumns { reason: String },
     #[error("the topic was replaced while it was being read; start again")]
     Replaced,
     #[error(

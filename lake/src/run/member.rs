@@ -2,6 +2,7 @@
 
 mod checks;
 mod commits;
+mod ordered;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -102,6 +103,13 @@ fn share(job: &Job, bytes: usize) -> usize {
     bytes / job.options.tables.clamp(1, SHARES_MAX)
 }
 
+fn record_bytes(record: &Record) -> usize {
+    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, |bytes| bytes.len());
+    let headers =
+        record.headers.iter().map(|header| RECORD_OVERHEAD + header.key.len() + length(&header.value));
+    RECORD_OVERHEAD + length(&record.key) + length(&record.value) + headers.sum::<usize>()
+}
+
 fn timer(period: Duration) -> Interval {
     let mut timer = interval(period);
     timer.reset();
@@ -174,11 +182,7 @@ impl Member<'_> {
             // This fails only if the partition has been lost, which the next event says.
             let _ = self.consumer.pause(&self.job.options.topic, partition).await;
         }
-        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, |bytes| bytes.len());
-        let headers =
-            record.headers.iter().map(|header| RECORD_OVERHEAD + header.key.len() + length(&header.value));
-        self.record_bytes +=
-            RECORD_OVERHEAD + length(&record.key) + length(&record.value) + headers.sum::<usize>();
+        self.record_bytes += record_bytes(&record);
         self.records.entry(partition).or_default().push(record);
         if self.record_bytes >= share(self.job, RECORD_BYTES) { self.decode().await } else { Ok(()) }
     }

@@ -83,6 +83,7 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
         table: options.table.clone(),
         topic: options.topic.clone(),
         mode: options.mode,
+        registry: job.decoder.registry(),
         start: Progress { topic_id: topic.id.clone(), offsets: offsets(starts)?, rewrites: 0 },
         retention: options.retention,
         maintenance: options.maintenance,

@@ -3,16 +3,19 @@
 //! Each data file has its own index, built from its key column. Files never change, so an index is never out of date, whatever
 //! other writers and engines do to the table.
 
+use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
+use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::DataType;
-use caudal_lake_decode::field;
+use caudal_lake_decode::{KEY_SCHEMA_HEADER, Key, KeyReader, Mode, Registry, field};
 use siphasher::sip128::SipHasher13;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use uuid::Uuid;
 
+use crate::conform::field_id;
 use crate::deletes::Deletes;
 use crate::error::Error;
 use crate::limits::CACHED_KEYS_MAX;
@@ -23,8 +26,8 @@ use crate::store::Store;
 /// 96 bits of a hash with a secret key. Among 10 million keys, the probability of any collision is below 10⁻¹⁵.
 pub(crate) type KeyHash = [u32; 3];
 
-/// The keys of a file with their positions, sorted.
-type Index = Vec<(KeyHash, u32)>;
+/// The keys of a file with their positions and encodings, sorted.
+type Index = Vec<(KeyHash, u32, u32)>;
 
 /// A row in one of the files that were searched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,22 +36,57 @@ pub(crate) struct Location {
     pub(crate) row: u32,
 }
 
+/// A row that is not deleted.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StoredRow {
+    pub(crate) key: KeyHash,
+    pub(crate) location: Location,
+    /// The partition of the topic.
+    pub(crate) source: Option<i32>,
+    /// Unknown in a Debezium table, which stores decoded keys.
+    pub(crate) encoding: Option<u32>,
+}
+
 /// The indexes of data files.
 pub(crate) struct KeyCache {
+    mode: Mode,
+    registry: Option<Registry>,
     hasher: SipHasher13,
+    first_type: Option<String>,
     budget: Arc<Semaphore>,
     indexes: HashMap<String, (Index, OwnedSemaphorePermit)>,
     has_warned: bool,
 }
 
 impl KeyCache {
-    pub(crate) fn new(budget: Arc<Semaphore>) -> KeyCache {
+    pub(crate) fn new(budget: Arc<Semaphore>, mode: Mode, registry: Option<Registry>) -> KeyCache {
         let hasher = SipHasher13::new_with_key(Uuid::new_v4().as_bytes());
-        KeyCache { hasher, budget, indexes: HashMap::new(), has_warned: false }
+        KeyCache {
+            mode,
+            registry,
+            hasher,
+            first_type: None,
+            budget,
+            indexes: HashMap::new(),
+            has_warned: false,
+        }
     }
 
-    pub(crate) fn hash(&self, key: &[u8]) -> KeyHash {
-        let hash = self.hasher.hash(key);
+    /// Sets the record type whose keys equal those without a type name.
+    pub(crate) fn set_first_type(&mut self, name: Option<String>) {
+        if self.first_type != name {
+            self.first_type = name;
+            self.indexes.clear();
+        }
+    }
+
+    pub(crate) fn hash(&self, key: &Key) -> KeyHash {
+        let mut hash = self.hasher.hash(&key.identity);
+        if let Some((name, first)) = key.encoding.format.name.as_ref().zip(self.first_type.as_ref())
+            && name != first
+        {
+            hash = self.hasher.hash(&[&hash.as_bytes()[..], name.as_bytes()].concat());
+        }
         [hash.h1 as u32, (hash.h1 >> 32) as u32, hash.h2 as u32]
     }
 
@@ -56,25 +94,36 @@ impl KeyCache {
         self.indexes.retain(|url, _| urls.contains(url.as_str()));
     }
 
-    /// The row of each key that is not deleted, if it has one.
+    /// The rows of these keys. Both are sorted.
     pub(crate) async fn locate(
         &mut self,
         store: &Store,
         files: &[LiveFile],
         deletes: &Deletes,
         keys: &[KeyHash],
-    ) -> Result<Vec<Option<Location>>, Error> {
-        let mut locations = vec![None; keys.len()];
+    ) -> Result<Vec<StoredRow>, Error> {
+        let (mut found, has_encodings) = (Vec::new(), self.mode == Mode::Upsert);
         for (file, number) in files.iter().zip(0..) {
-            let deleted = deletes.lists(&file.url);
-            let is_live = |row: &u32| deleted.iter().all(|rows| rows.binary_search(row).is_err());
+            let (deleted, source) = (deletes.lists(&file.url), file.partition.value());
             let mut search = |index: &Index| {
-                for (key, location) in
-                    keys.iter().zip(&mut locations).filter(|(_, location)| location.is_none())
-                {
-                    let rows = index[index.partition_point(|(hash, _)| hash < key)..].iter();
-                    let row = rows.take_while(|(hash, _)| hash == key).map(|(_, row)| *row).find(is_live);
-                    *location = row.map(|row| Location { file: number, row });
+                let (mut index, mut keys) = (&index[..], keys);
+                while let (Some(&(key, row, encoding)), Some(wanted)) = (index.first(), keys.first()) {
+                    match key.cmp(wanted) {
+                        Ordering::Less => index = skip(index, |(key, ..)| key < wanted),
+                        Ordering::Greater => keys = skip(keys, |wanted| *wanted < key),
+                        Ordering::Equal => {
+                            index = &index[1..];
+                            if deleted.iter().all(|rows| rows.binary_search(&row).is_err()) {
+                                let location = Location { file: number, row };
+                                found.push(StoredRow {
+                                    key,
+                                    location,
+                                    source,
+                                    encoding: has_encodings.then_some(encoding),
+                                });
+                            }
+                        }
+                    }
                 }
             };
             if let Some((index, _)) = self.indexes.get(&file.url) {
@@ -85,7 +134,8 @@ impl KeyCache {
                 self.keep(file, index);
             }
         }
-        Ok(locations)
+        found.sort();
+        Ok(found)
     }
 
     /// Caches an index if the budget allows it. Otherwise it is read again for each commit, which is only slower.
@@ -101,20 +151,63 @@ impl KeyCache {
     }
 
     async fn read(&self, store: &Store, file: &LiveFile) -> Result<Index, Error> {
-        let selection = Selection { columns: Some(&[field::KEY]), rows: None };
-        let mut reader = FileReader::open(store, &file.url, file.bytes, selection).await?;
-        let (mut index, mut first) = (Index::with_capacity(CACHED_KEYS_MAX.min(file.rows as usize)), 0);
-        while let Some(batch) = reader.next().await? {
-            let keys = batch
-                .columns()
-                .first()
-                .ok_or_else(|| Error::damaged(&file.url, "the key column is missing"))?;
-            let keys = arrow_cast::cast(keys, &DataType::Binary)?;
-            let rows = keys.as_binary::<i32>().iter().zip(first..);
-            index.extend(rows.filter_map(|(key, row)| Some((self.hash(key?), row))));
-            first += batch.num_rows() as u32;
-        }
+        let mut index = Index::with_capacity(CACHED_KEYS_MAX.min(file.rows as usize));
+        self.scan(store, file, |row, key| index.push((self.hash(key), row, key.encoding.id))).await?;
         index.sort_unstable();
         Ok(index)
     }
+
+    /// Visits the keys of a file with their positions.
+    pub(crate) async fn scan(
+        &self,
+        store: &Store,
+        file: &LiveFile,
+        mut visit: impl FnMut(u32, &Key),
+    ) -> Result<(), Error> {
+        let columns: &[i32] =
+            if self.registry.is_some() { &[field::KEY, field::HEADERS] } else { &[field::KEY] };
+        let selection = Selection { columns: Some(columns), rows: None };
+        let mut reader = FileReader::open(store, &file.url, file.bytes, selection).await?;
+        let (mut decoder, mut first) = (KeyReader::new(self.mode, self.registry.clone()), 0);
+        while let Some(batch) = reader.next().await? {
+            let keys = column(&batch, field::KEY)
+                .ok_or_else(|| Error::damaged(&file.url, "the key column is missing"))?;
+            let (keys, headers) =
+                (arrow_cast::cast(keys, &DataType::Binary)?, column(&batch, field::HEADERS));
+            for (row, key) in keys.as_binary::<i32>().iter().enumerate() {
+                let Some(key) = key else { continue };
+                let header = headers.and_then(|headers| schema_header(headers, row));
+                visit(first + row as u32, &decoder.read_stored(key, header).await);
+            }
+            first += batch.num_rows() as u32;
+        }
+        Ok(())
+    }
+}
+
+/// The top-level column with this field id.
+pub(crate) fn column(batch: &RecordBatch, id: i32) -> Option<&ArrayRef> {
+    batch
+        .schema_ref()
+        .fields()
+        .iter()
+        .position(|field| field_id(field) == Some(id))
+        .map(|at| batch.column(at))
+}
+
+fn schema_header(headers: &ArrayRef, row: usize) -> Option<&[u8]> {
+    let lists = headers.as_list_opt::<i32>()?;
+    let [names, values] = lists.values().as_struct_opt()?.columns() else { return None };
+    let (names, values) = (names.as_string_opt::<i32>()?, values.as_binary_opt::<i32>()?);
+    let mut range = lists.value_offsets()[row] as usize..lists.value_offsets()[row + 1] as usize;
+    range.rfind(|&at| names.value(at) == KEY_SCHEMA_HEADER).map(|at| values.value(at))
+}
+
+/// Skips the leading items that are less than some value, in a time that is logarithmic in their number.
+fn skip<T>(sorted: &[T], is_less: impl Fn(&T) -> bool) -> &[T] {
+    let mut end = 1;
+    while sorted.get(end).is_some_and(&is_less) {
+        end *= 2;
+    }
+    &sorted[sorted[..end.min(sorted.len())].partition_point(is_less)..]
 }

@@ -36,4 +36,4 @@ pub use maintenance::Retention;
 pub use origins::{Fingerprint, Origin};
 pub use rest::{CatalogError, CatalogOptions, Credentials, Secret};
 pub use version::{Progress, Totals, Version};
-pub use writer::{Activity, Definition, Outcome, Writer};
+pub use writer::{Activity, Definition, KeyChange, Outcome, Pass, Writer};

@@ -25,8 +25,10 @@ pub(crate) const REQUESTS: usize = 8;
 pub(crate) const PERIODS_MAX: usize = 64;
 /// The rows of an upsert table are distributed to periods in portions of this size.
 pub(crate) const SPLIT_BYTES: usize = 64 * MIB as usize;
-/// The indexes of upsert tables that a process caches have this many rows in total, of 16 bytes each.
+/// The indexes of upsert tables that a process caches have this many rows in total, of 20 bytes each.
 pub(crate) const CACHED_KEYS_MAX: usize = 10_000_000;
+/// A table follows the encodings of this many formats of keys without a schema, whose field names may be data.
+pub(crate) const KEY_FORMATS_MAX: usize = 64;
 /// A change of the schema may rewrite a table up to this size.
 pub(crate) const REWRITE_BYTES_MAX: u64 = 1024 * MIB;
 /// Such a rewrite holds each new file in memory, so no file may be larger than this.

@@ -3,6 +3,7 @@
 //! A commit is valid only if the table's offsets are those at which its rows begin. That check alone fences a stale member.
 
 mod append;
+mod encodings;
 mod evolve;
 mod flush;
 mod history;
@@ -11,7 +12,7 @@ mod upsert;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use arrow_array::RecordBatch;
-use caudal_lake_decode::{Mode, Parsed, Unchanged, initial_schema};
+use caudal_lake_decode::{Mode, Parsed, Registry, Unchanged, initial_schema};
 
 use crate::dead_letters::{self, ErrorTable};
 use crate::deletes::DeleteCache;
@@ -23,6 +24,8 @@ use crate::maintenance::{Cleaner, Retention, merge};
 use crate::origins::Fingerprint;
 use crate::table::{NewTable, Table};
 use crate::version::{Progress, TOPIC, Version};
+use encodings::KeyState;
+pub use encodings::{KeyChange, Pass};
 
 /// The memory that a commit needs for each upsert or deletion, in addition to the row.
 const CHANGE_BYTES: usize = 96;
@@ -36,6 +39,8 @@ pub struct Definition {
     pub topic: String,
     /// How records become rows.
     pub mode: Mode,
+    /// The source of the schemas that stored keys refer to.
+    pub registry: Option<Registry>,
     /// Where the table begins, if it does not exist yet.
     pub start: Progress,
     /// How long snapshots and orphans are kept.
@@ -76,8 +81,14 @@ pub struct Activity {
 /// The rows of some consecutive records.
 struct Chunk {
     batch: RecordBatch,
-    /// In an upsert table: each key in order, with its new row or `None` for a deletion.
-    changes: Vec<(KeyHash, Option<u32>)>,
+    /// The partition of the topic.
+    source: i32,
+    /// Orders the chunks of all partitions.
+    number: u64,
+    /// The [`KeyState::epoch`] in which the keys were admitted.
+    epoch: u64,
+    /// In an upsert table: each key in order, with its encoding, and its new row or `None` for a deletion.
+    changes: Vec<(KeyHash, u32, Option<u32>)>,
     unchanged: Vec<Unchanged>,
 }
 
@@ -117,6 +128,9 @@ pub struct Writer {
     /// The table's number of rewrites when the first buffered row was converted.
     rewrites: u64,
     keys: KeyCache,
+    /// The state that this writer's ordered pass is going to commit.
+    pass: Option<KeyState>,
+    chunks_pushed: u64,
     deletes: DeleteCache,
     /// The columns whose old values a rewrite could not convert.
     inexact: BTreeSet<i32>,
@@ -134,17 +148,18 @@ impl Writer {
     /// # Errors
     /// [`Error::Occupied`] if one of them holds something else; errors of loading a table.
     pub async fn open(lake: &Lake, definition: Definition) -> Result<Writer, Error> {
-        let Definition { table: name, topic, mode, start, retention, maintenance, partition_by } = definition;
-        let (layout, mode) = match mode {
+        let Definition { table: name, topic, mode, registry, start, retention, maintenance, partition_by } =
+            definition;
+        let (layout, mode_name) = match mode {
             Mode::Append => (Layout::Day, "append"),
             Mode::Upsert => (Layout::Source, "upsert"),
             Mode::Debezium => (Layout::Source, "debezium"),
         };
-        let content = format!("topic {topic} in {mode} mode");
+        let content = format!("topic {topic} in {mode_name} mode");
         let properties = HashMap::from([(TOPIC.to_owned(), topic)]);
         let new = NewTable { schema: initial_schema(), layout, progress: start, content, properties };
         let table = Table::open(lake.table(&name)?, new).await?;
-        Ok(Writer {
+        let mut writer = Writer {
             lake: lake.clone(),
             errors: ErrorTable::open(lake, &name).await?,
             is_keyed: layout == Layout::Source,
@@ -153,7 +168,9 @@ impl Writer {
             topic_id: table.progress.topic_id.clone(),
             rewrites: table.progress.rewrites,
             table,
-            keys: KeyCache::new(lake.cached_keys.clone()),
+            keys: KeyCache::new(lake.cached_keys.clone(), mode, registry),
+            pass: None,
+            chunks_pushed: 0,
             deletes: DeleteCache::default(),
             inexact: BTreeSet::new(),
             has_warned_of_size: false,
@@ -161,7 +178,9 @@ impl Writer {
             maintenance,
             partition_by,
             activity: Activity::default(),
-        })
+        };
+        writer.survey_keys(mode).await?;
+        Ok(writer)
     }
 
     /// The newest version that this writer has seen.
@@ -184,6 +203,11 @@ impl Writer {
         self.buffers.iter().map(|(&partition, buffer)| (partition, buffer.next)).collect()
     }
 
+    /// Whether the record at this offset of a claimed partition is committed or buffered.
+    pub fn contains(&self, partition: i32, offset: i64) -> bool {
+        self.buffers.get(&partition).is_some_and(|buffer| offset < buffer.next)
+    }
+
     /// The memory that the buffered rows use.
     pub fn buffered_bytes(&self) -> usize {
         self.buffers.values().map(|buffer| buffer.bytes).sum()
@@ -191,7 +215,9 @@ impl Writer {
 
     /// Whether there is anything to commit.
     pub fn has_progress(&self) -> bool {
-        self.retried.is_some() || self.buffers.values().any(|buffer| buffer.next > buffer.from)
+        self.retried.is_some()
+            || self.pass.is_some()
+            || self.buffers.values().any(|buffer| buffer.next > buffer.from)
     }
 
     /// What has been done since the last call.
@@ -231,6 +257,7 @@ impl Writer {
         let needs_offsets = self.retried.is_none() || self.is_keyed;
         progress.topic_id != self.topic_id
             || progress.rewrites != self.rewrites
+            || self.is_fenced()
             || (needs_offsets
                 && self.buffers.iter().any(|(&partition, buffer)| buffer.from != progress.offset(partition)))
     }
@@ -241,6 +268,8 @@ impl Writer {
     /// # Errors
     /// Errors of committing the schema. The records are then not buffered.
     pub async fn push(&mut self, partition: i32, parsed: &Parsed, next: i64) -> Result<(), Error> {
+        let KeyState { epoch, first_type, .. } = self.key_state()?;
+        self.keys.set_first_type(first_type);
         self.evolve(parsed).await?;
         let rows = parsed.to_batch(self.table.schema())?;
         let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
@@ -250,20 +279,23 @@ impl Writer {
             buffer.bytes += batch.get_array_memory_size();
             buffer.dead_letters.push(batch);
         }
-        let changes = parsed
-            .changes
-            .iter()
-            .map(|change| (self.keys.hash(&change.key), change.row.map(|row| row as u32)));
-        buffer.next = next;
-        buffer.bytes +=
-            rows.batch.get_array_memory_size() + CHANGE_BYTES * (changes.len() + rows.unchanged.len());
-        buffer.records += (parsed.row_count().max(changes.len()) + parsed.dead_letters.len()) as u64;
-        buffer.rest_rows += rows.rest_rows as u64;
-        buffer.chunks.push(Chunk {
-            batch: rows.batch,
-            changes: changes.collect(),
-            unchanged: rows.unchanged,
+        let changes = parsed.changes.iter().map(|change| {
+            (self.keys.hash(&change.decoded), change.decoded.encoding.id, change.row.map(|row| row as u32))
         });
+        let unchanged = parsed.unchanged();
+        buffer.bytes += rows.batch.get_array_memory_size() + CHANGE_BYTES * (changes.len() + unchanged.len());
+        if let Some(KeyState { pass: Some(offsets), .. }) = &mut self.pass {
+            offsets.insert(partition, next);
+        }
+        // An ordered pass repeats records that have been counted.
+        if self.pass.is_none() || next > buffer.next {
+            buffer.next = next;
+            buffer.records += (parsed.row_count().max(changes.len()) + parsed.dead_letters.len()) as u64;
+            buffer.rest_rows += rows.rest_rows as u64;
+        }
+        self.chunks_pushed += 1;
+        let (changes, number) = (changes.collect(), self.chunks_pushed);
+        buffer.chunks.push(Chunk { batch: rows.batch, source: partition, number, epoch, changes, unchanged });
         Ok(())
     }
 
@@ -307,8 +339,9 @@ impl Writer {
 
     /// Forgets the files that are gone or that belong to other writers.
     fn trim_caches(&mut self) {
+        let needs_all = !self.is_keyed || (self.keys_have_moved() && !self.buffers.is_empty());
         let is_mine = |partition: &Partition| {
-            !self.is_keyed || partition.value().is_some_and(|source| self.buffers.contains_key(&source))
+            needs_all || partition.value().is_some_and(|source| self.buffers.contains_key(&source))
         };
         let urls: HashSet<&str> = self
             .table

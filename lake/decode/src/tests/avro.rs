@@ -181,5 +181,7 @@ fn debezium_events_and_keys_can_be_avro() {
     let mut table = mock.table(Mode::Debezium);
     let loaded = table.load_records(&[keyed(b"\x02\x02\x02c"), keyed(b"\0\x02d")]);
     assert_eq!((table.columns().as_str(), loaded.payload()), ("id=int", json!([{"id": 1}])));
-    assert_eq!(loaded.parsed.changes, [Some(0), None].map(|row| Change { key: r#"{"id":1}"#.into(), row }));
+    let changes: Vec<_> =
+        loaded.parsed.changes.iter().map(|change| (change.key.clone(), change.row)).collect();
+    assert_eq!(changes, [Some(0), None].map(|row| (r#"{"id":1}"#.into(), row)));
 }

@@ -14,8 +14,12 @@ fn keyed(key: &str, value: Option<Value>) -> Record {
     }
 }
 
-fn change(key: &'static str, row: Option<usize>) -> Change {
-    Change { key: key.into(), row }
+fn change(key: &'static str, row: Option<usize>) -> (Bytes, Option<usize>) {
+    (key.into(), row)
+}
+
+fn changes_of(loaded: &Loaded) -> Vec<(Bytes, Option<usize>)> {
+    loaded.parsed.changes.iter().map(|change| (change.key.clone(), change.row)).collect()
 }
 
 /// A Connect schema of a struct.
@@ -40,7 +44,7 @@ fn upserts_and_deletions_keep_their_order_and_dead_letters_change_nothing() {
     ]);
     loaded.assert_reasons(&["not JSON", "has no key"]);
     assert_eq!(
-        loaded.parsed.changes,
+        changes_of(&loaded),
         [change("a", Some(0)), change("a", None), change("", Some(1)), change("b", None)]
     );
     assert_eq!(loaded.payload(), json!([{"n": 1}, {"n": 2}]));
@@ -69,7 +73,7 @@ fn debezium_events_are_identified_by_the_primary_key_without_its_schema() {
         change(id, None),
         change("Struct{id=2}", Some(2)),
     ];
-    assert_eq!(loaded.parsed.changes, changes);
+    assert_eq!(changes_of(&loaded), changes);
     assert_eq!(loaded.rows.batch["_src_key"].as_binary::<i64>().value(0), id.as_bytes());
     assert_eq!(loaded.payload(), json!([{"id": 1, "n": 1}, {"id": 1, "n": 2}, {"id": 2}]));
     loaded.assert_reasons(&["no field `op`", "no row in `after`", "\"m\" does not change a row"]);
@@ -77,24 +81,33 @@ fn debezium_events_are_identified_by_the_primary_key_without_its_schema() {
 }
 
 #[test]
-fn placeholders_of_every_type_are_reported_only_for_debezium() {
+fn placeholders_of_every_type_are_reported_unless_rows_are_appended() {
     let text = "__debezium_unavailable_value";
     let list = |items| json!({"type": "array", "items": {"type": items}});
-    let row = structure(
-        &json!({"bytes": "bytes", "ints": list("int32"), "other": "string", "text": "string", "texts": list("string")}),
-    );
-    let after = json!({"bytes": "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==", "ints": text.as_bytes(), "other": "x", "text": text, "texts": [text]});
-    let event = json!({"schema": structure(&json!({"op": "string", "after": row})), "payload": {"op": "u", "after": after}});
-    let mut debezium = table(Mode::Debezium);
-    let loaded = debezium.load_records(&[
-        keyed("a", None),
-        keyed("a", Some(json!({"op": "c", "after": {}}))),
-        keyed("a", Some(event)),
-    ]);
-    let unchanged = ["bytes", "ints", "text", "texts"]
-        .map(|name| Unchanged { row: 1, field_id: debezium.schema.field_id_by_name(name).unwrap() });
-    assert_eq!(loaded.rows.unchanged, unchanged);
-    assert_eq!(table(Mode::Upsert).load_records(&[keyed("a", Some(after))]).rows.unchanged, []);
+    let dates = json!({"type": "array", "items": {"type": "int32", "name": "io.debezium.time.Date"}});
+    let map = json!({"type": "map", "keys": {"type": "string"}, "values": {"type": "string"}});
+    for (schema, value, is_placeholder) in [
+        (json!("string"), json!(text), true),
+        (json!("string"), json!(json!({text: text}).to_string()), true),
+        (json!("bytes"), json!("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="), true),
+        (map, json!({text: text}), true),
+        (list("int32"), json!(text.as_bytes()), true),
+        (dates, json!(text.as_bytes()), true),
+        (list("string"), json!([text]), true),
+        (list("string"), json!(["b68a35a7-17ad-35b3-af2a-ae46edb4545a"]), true),
+        (list("string"), json!([text, "x"]), false),
+        (list("int32"), json!(text.to_uppercase().as_bytes()), false),
+    ] {
+        let (schema, row) = (structure(&json!({"a": schema})), json!({"a": value}));
+        let event = json!({"schema": structure(&json!({"op": "string", "after": schema})), "payload": {"op": "u", "after": row}});
+        let typed = json!({"schema": schema, "payload": row});
+        for (mode, value) in
+            [(Mode::Debezium, &event), (Mode::Upsert, &typed), (Mode::Upsert, &row), (Mode::Append, &row)]
+        {
+            let found = table(mode).load_records(&[keyed("k", Some(value.clone()))]).parsed.unchanged();
+            assert_eq!(found.len(), usize::from(is_placeholder && mode != Mode::Append), "{mode:?} {value}");
+        }
+    }
 }
 
 #[test]

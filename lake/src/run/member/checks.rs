@@ -89,6 +89,6 @@ impl Member<'_> {
             return Ok(false);
         }
         self.writer.refresh().await?;
-        Ok(true)
+        Ok(!self.writer.needs_pass())
     }
 }

@@ -5,44 +5,77 @@ use std::time::Duration;
 
 use caudal_client::{NewOffset, Record};
 use caudal_lake_decode::{Parsed, chunks};
-use caudal_lake_table::{Outcome, now_ms};
+use caudal_lake_table::{KeyChange, Outcome, now_ms};
 
 use super::{MAINTENANCE_STEPS, Member, ROW_BYTES, YIELD_MAX, share};
 use crate::run::error::{Error, Gap};
 use crate::run::topic::Topic;
+
+/// How far some records have been moved to the writer.
+#[derive(PartialEq, Eq)]
+pub(super) enum Pushed {
+    All,
+    /// All partitions are being read again from the table's offsets.
+    Stale,
+    /// The remaining records need an ordered pass.
+    Reencoded,
+}
 
 impl Member<'_> {
     /// Moves the records that were read to the writer, and commits whenever its buffer is full.
     pub(super) async fn decode(&mut self) -> Result<(), Error> {
         self.record_bytes = 0;
         while let Some((partition, records)) = self.records.pop_first() {
-            let mut rest = &records[..];
-            while let Some(chunk) = chunks(rest).next() {
-                let parsed = self.job.decoder.parse(chunk).await;
-                let next = parsed.truncated_at.unwrap_or(chunk[chunk.len() - 1].offset + 1);
-                let decoded = &chunk[..chunk.partition_point(|record| record.offset < next)];
-                self.admit(decoded, &parsed).await?;
-                self.writer.push(partition, &parsed, next).await?;
-                if let Some(last) = decoded.last() {
-                    self.writer.set_last_record(last);
-                }
-                let is_full = self.writer.buffered_bytes() >= share(self.job, ROW_BYTES);
-                if (is_full || parsed.truncated_at.is_some())
-                    && self.commit_and_maintain().await? == Outcome::Stale
-                {
-                    return Ok(());
-                }
-                if let Some(offset) = parsed.truncated_at {
-                    self.accept(partition, offset + 1, Gap::Truncated { partition, offset })?;
-                    self.writer.set_last_record(&chunk[decoded.len()]);
-                }
-                let done = parsed
-                    .truncated_at
-                    .map_or(chunk.len(), |at| chunk.partition_point(|record| record.offset <= at));
-                rest = &rest[done..];
+            if self.push(partition, &records).await? == Pushed::Reencoded {
+                return Box::pin(self.load_in_order()).await;
             }
         }
-        Ok(())
+        // The writer that began the pass may have crashed.
+        if self.writer.needs_pass() { Box::pin(self.load_in_order()).await } else { Ok(()) }
+    }
+
+    /// Decodes consecutive records. Either all of them are new, or an ordered pass repeats all of them.
+    pub(super) async fn push(&mut self, partition: i32, mut rest: &[Record]) -> Result<Pushed, Error> {
+        let mut limit = usize::MAX;
+        while let Some(chunk) = chunks(&rest[..limit.min(rest.len())]).next() {
+            let mut parsed = self.job.decoder.parse(chunk).await;
+            match self.writer.admit_keys(partition, &parsed, self.job.options.accept_gap).await? {
+                None => limit = usize::MAX,
+                Some(KeyChange::Encoding) => return Ok(Pushed::Reencoded),
+                Some(KeyChange::Columns(offset, _)) if offset > chunk[0].offset => {
+                    limit = chunk.partition_point(|record| record.offset < offset);
+                    continue;
+                }
+                Some(KeyChange::Columns(_, reason)) => {
+                    let is_stale = self.commit_decoded().await? == Outcome::Stale;
+                    return if is_stale { Ok(Pushed::Stale) } else { Err(Error::KeyColumns { reason }) };
+                }
+            }
+            let next = parsed.truncated_at.unwrap_or(chunk[chunk.len() - 1].offset + 1);
+            let decoded = &chunk[..chunk.partition_point(|record| record.offset < next)];
+            rest = &rest[decoded.len() + usize::from(parsed.truncated_at.is_some())..];
+            let is_new = !self.writer.contains(partition, chunk[0].offset);
+            if is_new {
+                self.admit(decoded, &parsed).await?;
+            } else {
+                (parsed.dead_letters, parsed.truncated_at) = (Vec::new(), None);
+            }
+            self.writer.push(partition, &parsed, next).await?;
+            if let Some(last) = decoded.last().filter(|_| is_new) {
+                self.writer.set_last_record(last);
+            }
+            let is_full = self.writer.buffered_bytes() >= share(self.job, ROW_BYTES);
+            if (is_full || parsed.truncated_at.is_some())
+                && self.commit_and_maintain().await? == Outcome::Stale
+            {
+                return Ok(Pushed::Stale);
+            }
+            if let Some(offset) = parsed.truncated_at {
+                self.accept(partition, offset + 1, Gap::Truncated { partition, offset })?;
+                self.writer.set_last_record(&chunk[decoded.len()]);
+            }
+        }
+        Ok(Pushed::All)
     }
 
     /// Fails if the dead letters among these records stop the table. The records before them are committed first, unless

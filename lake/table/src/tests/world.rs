@@ -132,6 +132,7 @@ impl World {
             table: table.to_owned(),
             topic: table.to_owned(),
             mode: self.mode,
+            registry: None,
             start,
             retention: self.retention,
             maintenance: self.maintenance,

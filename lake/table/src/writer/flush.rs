@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{Buffer, Outcome, Writer, append};
+use super::{Buffer, KeyState, Outcome, Writer, append};
 use crate::commit::{Draft, NewFile, Update};
 use crate::dead_letters::{retried_property, stage};
 use crate::error::Error;
@@ -45,6 +45,7 @@ impl Writer {
             draft.discard(&self.table).await;
         }
         self.rewrites += u64::from(self.retried.take().is_some());
+        self.pass = self.committed_pass();
         self.activity.commits += 1;
         for buffer in self.buffers.values_mut() {
             self.activity.records += buffer.records;
@@ -103,6 +104,7 @@ impl Writer {
             if let Some(file) = &written.retried {
                 update.properties.extend([retried_property(&self.table, file)?]);
             }
+            update.properties.extend(self.committed_pass().as_ref().map(KeyState::property).transpose()?);
             if draft.try_commit(&mut self.table, update).await? {
                 return Ok(true);
             }
@@ -110,7 +112,7 @@ impl Writer {
         }
     }
 
-    fn update<'a>(
+    pub(super) fn update<'a>(
         &self,
         progress: Progress,
         new_gaps: impl Iterator<Item = &'a String>,
