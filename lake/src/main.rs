@@ -5,6 +5,7 @@
 
 mod args;
 mod catalog;
+mod caveats;
 mod connection;
 mod duration;
 mod failure;

@@ -24,6 +24,9 @@ const FAMILIES: &[Family] = &[
         table.counters.dead_letters.load(Relaxed)
     }),
     ("rest_rows_total", "Rows with a value in _rest.", |table| table.counters.unfit_values.load(Relaxed)),
+    ("sibling_columns", "Additional columns of fields that have several types.", |table| {
+        table.counters.caveats().siblings.values().flatten().count() as u64
+    }),
     ("commits_total", "Commits of new records.", |table| table.counters.commits.load(Relaxed)),
     ("conflicts_total", "Commits that another writer overtook.", |table| {
         table.counters.conflicts.load(Relaxed)
@@ -51,6 +54,15 @@ fn page(tables: &[TableState]) -> String {
             page += &format!("caudal_lake_{name}{{table={:?}}} {}\n", table.name, value(table));
         }
     }
+    let name = "caudal_lake_only_in_rest_rows";
+    page +=
+        &format!("# HELP {name} Rows in which the column's value is only in _rest.\n# TYPE {name} gauge\n");
+    for table in tables {
+        for (column, rows) in table.counters.caveats().only_in_rest.iter().flatten() {
+            let column = column.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+            page += &format!("{name}{{table={:?},column=\"{column}\"}} {rows}\n", table.name);
+        }
+    }
     page
 }
 
@@ -63,7 +75,9 @@ mod tests {
         let tables = ["a.b", "c"].map(|name| TableState { name: name.to_owned(), ..TableState::default() });
         tables[0].counters.commits.store(7, Relaxed);
         tables[1].has_failed.store(true, Relaxed);
+        tables[1].counters.caveats().only_in_rest = Some([("\"é\\\n".to_owned(), 3)].into());
         let page = page(&tables);
+        assert!(page.contains(r#"only_in_rest_rows{table="c",column="\"é\\\n"} 3"#), "{page}");
         assert!(
             page.contains("commits_total counter\ncaudal_lake_commits_total{table=\"a.b\"} 7\n"),
             "{page}"

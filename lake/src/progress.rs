@@ -73,6 +73,7 @@ impl Screen {
             let [records, errors] =
                 [&counters.records_committed, &counters.dead_letters].map(|n| HumanCount(n.load(Relaxed)));
             tracing::info!("{name}: records committed: {records}; not decodable: {errors}");
+            counters.caveats().lines().iter().for_each(|line| tracing::warn!("{name}: {line}"));
         }
     }
 }

@@ -83,12 +83,6 @@ async fn load(
     counters: Arc<Counters>,
     stop: watch::Receiver<bool>,
 ) -> Result<(), Failure> {
-    if !table.decode.columns.is_empty()
-        && let Some(version) = lake.load(&table.options.table).await?
-    {
-        let schema = version.metadata.current_schema();
-        table.decode.columns.iter().try_for_each(|column| column.check(schema)).map_err(Failure::failed)?;
-    }
     let outcome = run_table(client, lake, table.options, Decoder::new(table.decode), counters, stop).await;
     outcome.map_err(|error| Failure::new(error.exit_code(), error))
 }

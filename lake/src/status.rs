@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::args::{Format, Global, StatusArgs};
+use crate::caveats::Caveats;
 use crate::connection;
 use crate::failure::{Failure, PARTLY_DONE, one_line};
 use crate::settings::Settings;
@@ -33,6 +34,8 @@ struct TableStatus {
     bytes: u64,
     last_commit: Option<String>,
     gaps: Vec<String>,
+    #[serde(flatten)]
+    caveats: Caveats,
     queries: Queries,
 }
 
@@ -137,6 +140,7 @@ async fn describe(lake: &Lake, name: &str) -> Result<Option<(TableStatus, Versio
         bytes: totals.bytes,
         last_commit: committed.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true)),
         gaps: version.gaps(),
+        caveats: Caveats::of(&version),
         queries: lake
             .catalog()
             .map_or_else(|| Queries::new(location), |catalog| Queries::in_catalog(catalog, name)),
@@ -182,9 +186,13 @@ fn text(status: &TableStatus) -> String {
         ("last commit", status.last_commit.as_deref().unwrap_or("never").to_owned()),
     ];
     let facts = facts.into_iter().chain(status.catalog.clone().map(|url| ("catalog", url)));
+    let uncounted = "values that are only in _rest have not been counted; the next run counts them";
+    let uncounted = status.caveats.only_in_rest.is_none().then(|| uncounted.to_owned());
+    let warnings = status.caveats.lines().into_iter().chain(uncounted).map(|line| ("warning", line));
     let gaps = status.gaps.iter().map(|gap| ("gap", gap.clone()));
     let queries = [("DuckDB", &queries.duckdb), ("PyIceberg", &queries.pyiceberg), ("Spark", &queries.spark)];
-    let lines = facts.chain(gaps).chain(queries.map(|(engine, query)| (engine, query.clone())));
+    let lines =
+        facts.chain(gaps).chain(warnings).chain(queries.map(|(engine, query)| (engine, query.clone())));
     lines.fold(format!("{table}\n"), |text, (label, value)| {
         format!("{text}  {label:<13}{}\n", one_line(&value))
     })

@@ -1,6 +1,5 @@
 """JSON records become rows, and the schema follows them."""
 
-import json
 from datetime import datetime, timezone
 from decimal import Decimal
 
@@ -81,14 +80,24 @@ def test_the_schema_evolves_and_old_rows_keep_their_values(lake):
     ]
 
 
-def test_a_value_that_does_not_fit_is_kept(lake):
+def test_a_value_that_does_not_fit_is_kept_and_reported(lake):
     lake.create()
-    lake.produce({"units": 2**53 + 1, "total": "19.99"})
+    lake.produce({"units": 2**53 + 1, "total": "19.99", "lines": [{"code": 7, "price": ""}]})
     lake.load("--column", "total=decimal(12,2)")
-    lake.produce({"units": "many", "total": 5}, {"units": 0.5, "total": {"net": 1}})
-    lake.load("--column", "total=decimal(12,2)")
-    rows = [(units, total, rest and json.loads(rest)) for units, total, rest in lake.rows("units", "total", "_rest")]
-    assert rows == [(2**53 + 1, Decimal("19.99"), None), (None, 5, {"units": "many"}), (None, None, {"units": 0.5, "total": {"net": 1}})]
+    lake.produce({"units": "many", "total": 5, "none": []}, {"units": 0.5, "total": "0.125", "lines": [{"code": "A7", "price": 2.5}]})
+    log, status = lake.load(), lake.call("status").stdout
+    assert lake.rows("units", "units_2", "units_3", "total", "lines") == [
+        (2**53 + 1, None, None, Decimal("19.99"), [{"code": 7, "price": None, "code_2": None}]),
+        (None, "many", None, 5, None),
+        (None, None, 0.5, None, [{"code": None, "price": 2.5, "code_2": "A7"}]),
+    ]
+    for line in ['column "total": the value is only in _rest in 1 row', 'column "units": values of other types are in "units_2", "units_3"']:
+        assert (log.count(line), status.count(line)) == (2, 1)
+    assert lake.status()["only_in_rest"] == {"total": 1, "lines.price": 1}
+
+    lake.load("--column", "total=decimal(12,3)", "--column", "units=string", "--column", "lines.code=string")
+    assert lake.rows("units", "total") == [(str(2**53 + 1), Decimal("19.99")), ("many", 5), ("0.5", Decimal("0.125"))]
+    assert (lake.status()["only_in_rest"], lake.status()["siblings"]) == ({"lines.price": 1}, {})
 
 
 def test_awkward_names_get_columns_of_their_own(lake):

@@ -2,6 +2,7 @@
 
 mod leaf;
 mod nested;
+mod rest;
 
 use std::sync::Arc;
 
@@ -12,30 +13,34 @@ use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::Schema;
 
 use crate::limits::cells_max;
-use crate::parsed::Row;
+use crate::parsed::Parsed;
 use crate::source::{self, Source, field, is_source_column};
 use crate::value::Value;
-use nested::StructColumns;
+use nested::{Filling, StructColumns};
+pub use rest::{find_unfit, refit};
 
 /// Rows in the columns of a schema.
 #[derive(Debug)]
 pub struct Rows {
     /// One row for each record that is neither a deletion nor a dead letter, in order.
     pub batch: RecordBatch,
+    /// Unless this is set, [`find_unfit`] finds nothing.
+    pub has_unfit: bool,
+    /// Whether another schema might hold the values better.
+    pub needs_columns: bool,
     /// The number of rows with a value in `_rest`.
     pub rest_rows: usize,
 }
 
-pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
-    let all = schema.as_struct().fields();
-    if schema.field_by_id(field::REST).is_none() {
-        return Err(iceberg::Error::new(ErrorKind::DataInvalid, "the column _rest has been dropped"));
-    }
+pub(crate) fn build(parsed: &Parsed, schema: &Schema) -> iceberg::Result<Rows> {
+    rest_position(schema)?;
+    let (rows, all, mut filling) = (&parsed.rows, schema.as_struct().fields(), Filling::default());
     let payload: Vec<_> = all.iter().filter(|column| !is_source_column(column)).cloned().collect();
     let mut columns = StructColumns::new(&payload);
     let mut rest = StringBuilder::with_capacity(0, 0);
     for row in rows {
-        let mut inexact = columns.append(&row.members, &mut cells_max(row.bytes));
+        filling.cells_left = cells_max(row.bytes);
+        let mut inexact = columns.append(&row.members, parsed.shape_of(row), &mut filling);
         row.source.add_inexact(&mut inexact);
         rest.append_option((!inexact.is_empty()).then(|| Value::Object(inexact).to_json()));
     }
@@ -49,5 +54,11 @@ pub(crate) fn build(rows: &[Row], schema: &Schema) -> iceberg::Result<Rows> {
         _ => builders.next().expect("invariant: a builder for each payload column").finish(arrow.data_type()),
     });
     let batch = RecordBatch::try_new(arrow.clone(), arrays.collect::<Result<_, _>>()?)?;
-    Ok(Rows { batch, rest_rows: rest.len() - rest.null_count() })
+    let Filling { has_unfit, needs_columns, .. } = filling;
+    Ok(Rows { batch, has_unfit, needs_columns, rest_rows: rest.len() - rest.null_count() })
+}
+
+fn rest_position(schema: &Schema) -> iceberg::Result<usize> {
+    let position = schema.as_struct().fields().iter().position(|column| column.id == field::REST);
+    position.ok_or_else(|| iceberg::Error::new(ErrorKind::DataInvalid, "the column _rest has been dropped"))
 }

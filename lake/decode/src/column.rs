@@ -3,22 +3,43 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use iceberg::spec::{PrimitiveType, Schema, Type};
+use iceberg::spec::PrimitiveType;
 
-use crate::evolve::widened;
 use crate::limits::{COLUMN_DEPTH_MAX, NAME_BYTES_MAX};
 use crate::names::Name;
 use crate::number::PRECISION_MAX;
 use crate::shape::Shape;
-use crate::source::is_source_column;
 use crate::time::{MICROSECOND, MILLISECOND, NANOSECOND, SECOND, TimeKind};
 
 /// A declared column. It is parsed from `NAME=TYPE`, in which dots separate the names of nested fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
     name: String,
-    /// The shape of a row that has only this column.
-    pub(crate) row: Shape,
+    pub(crate) path: Vec<Arc<Name>>,
+    pub(crate) declared: Declared,
+}
+
+/// A declared type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Declared {
+    /// In lower case and without spaces.
+    pub(crate) text: String,
+    pub(crate) shape: Shape,
+}
+
+impl Declared {
+    pub(crate) fn parse(text: &str) -> Result<Declared, ColumnError> {
+        if text.matches('<').count() >= COLUMN_DEPTH_MAX {
+            return Err(ColumnError::TooLarge);
+        }
+        let text = text.replace(' ', "").to_lowercase();
+        Ok(Declared { shape: parse_type(&text)?, text })
+    }
+
+    /// Whether the column, or each of its items, is JSON text.
+    pub(crate) fn is_json(&self) -> bool {
+        std::iter::successors(Some(&self.shape), |shape| shape.item()).any(|shape| *shape == Shape::Json)
+    }
 }
 
 /// Why a declaration is invalid.
@@ -43,15 +64,6 @@ pub enum ColumnError {
         "a column has at most {COLUMN_DEPTH_MAX} levels, and a field name at most {NAME_BYTES_MAX} bytes"
     )]
     TooLarge,
-    /// The table already has the column, with a type that cannot become the declared one.
-    #[error(
-        "column {name:?} already exists with another type, which cannot be converted to the declared one; remove \
-         the declaration, or write a new table with another --to"
-    )]
-    Conflict {
-        /// The name in the declaration.
-        name: String,
-    },
 }
 
 impl FromStr for Column {
@@ -67,9 +79,8 @@ impl FromStr for Column {
         if depth > COLUMN_DEPTH_MAX || path.iter().any(|part| part.len() > NAME_BYTES_MAX) {
             return Err(ColumnError::TooLarge);
         }
-        let leaf = parse_type(&declared.replace(' ', "").to_lowercase())?;
-        let row = path.iter().rfold(leaf, |shape, part| Shape::of_fields(vec![(Name::plain(part), shape)]));
-        Ok(Column { name: name.trim().to_owned(), row })
+        let path = path.iter().map(|part| Name::plain(part)).collect();
+        Ok(Column { name: name.trim().to_owned(), path, declared: Declared::parse(declared)? })
     }
 }
 
@@ -77,31 +88,6 @@ impl Column {
     /// The name as it was declared.
     pub fn name(&self) -> &str {
         &self.name
-    }
-
-    /// Checks the declaration against an existing table.
-    ///
-    /// # Errors
-    /// [`ColumnError::Conflict`] if the declaration could never take effect.
-    pub fn check(&self, schema: &Schema) -> Result<(), ColumnError> {
-        let is_possible = can_become(&Type::Struct(schema.as_struct().clone()), &self.row);
-        if is_possible { Ok(()) } else { Err(ColumnError::Conflict { name: self.name.clone() }) }
-    }
-}
-
-fn can_become(existing: &Type, declared: &Shape) -> bool {
-    match (existing, declared) {
-        (Type::Struct(columns), Shape::Struct(fields)) => fields.list.iter().all(|(name, shape)| {
-            let mut columns = columns.fields().iter().filter(|column| !is_source_column(column));
-            let column = columns.find(|column| Name::of_column(column).text == name.text);
-            column.is_none_or(|column| can_become(&column.field_type, shape))
-        }),
-        (Type::List(list), Shape::List(shape)) => can_become(&list.element_field.field_type, shape),
-        (Type::Map(map), Shape::Map(shape)) => can_become(&map.value_field.field_type, shape),
-        (Type::Primitive(existing), _) => declared
-            .column_type()
-            .is_some_and(|declared| *existing == declared || widened(existing, &declared) == Some(declared)),
-        _ => false,
     }
 }
 

@@ -140,7 +140,7 @@ impl Chunk<'_> {
     }
 
     fn add_row(&mut self, record: &Record, key: Option<Bytes>, row: Decoded) {
-        let (mut members, shape) = match (row.value.unwrap_or(Value::Null), row.shape) {
+        let (members, shape) = match (row.value.unwrap_or(Value::Null), row.shape) {
             (Value::Object(members), shape @ (None | Some(Shape::Struct(_)))) => (members, shape),
             (Value::Null, shape @ (None | Some(Shape::Struct(_)))) => (Vec::new(), shape),
             (value, shape) => {
@@ -148,20 +148,19 @@ impl Chunk<'_> {
                 (vec![(name.clone(), value)], shape.map(|shape| Shape::of_fields(vec![(name, shape)])))
             }
         };
+        let has_shape = shape.is_some();
         if shape.as_ref() != self.parsed.shapes.last() {
             self.parsed.shapes.extend(shape);
         }
         let is_keyed = self.options.mode != Mode::Append;
         let unchanged = members.iter().filter(|(_, value)| is_keyed && debezium::is_placeholder(value));
         let unchanged = unchanged.map(|(name, _)| name.clone()).collect();
-        for column in &self.options.columns {
-            column.row.convert_members(&mut members);
-        }
         let Record { partition, offset, timestamp_ms, .. } = *record;
         let source = Source { partition, offset, timestamp_ms, key, headers: record.headers.clone() };
         self.parsed.rows.push(Row {
             source,
             members,
+            shape: has_shape.then(|| self.parsed.shapes.len() - 1),
             bytes: record.value.as_ref().map_or(0, Bytes::len),
             unchanged,
         });

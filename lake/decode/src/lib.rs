@@ -7,11 +7,13 @@
 mod avro;
 mod batch;
 mod binary;
+mod cell;
 mod column;
 mod connect;
 mod debezium;
 mod decoder;
 mod evolve;
+mod fit;
 mod json;
 mod key;
 mod limits;
@@ -22,6 +24,7 @@ mod protobuf;
 mod registry;
 mod shape;
 mod source;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -29,11 +32,12 @@ mod unchanged;
 mod undecodable;
 mod value;
 
-pub use batch::Rows;
+pub use batch::{Rows, find_unfit, refit};
 pub use column::{Column, ColumnError};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
-pub use evolve::{Evolution, Rewrite};
+pub use evolve::{Constraints, Evidence, Evolution, Rewrite};
 pub use key::{KEY_SCHEMA_HEADER, Key, KeyEncoding, KeyFormat, KeyReader};
+pub use names::siblings;
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};
 pub use source::{field, initial_schema};

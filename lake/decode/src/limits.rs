@@ -3,6 +3,12 @@
 /// Payload columns of a table, counting every leaf of a nested column. Query engines slow down beyond this.
 pub(crate) const COLUMNS_MAX: usize = 1_000;
 
+/// Top-level fields get columns beyond [`COLUMNS_MAX`], up to this many. PostgreSQL allows 1,600; more names than this are data.
+pub(crate) const TOP_LEVEL_COLUMNS_MAX: usize = 2_000;
+
+/// The columns of one field, including its siblings. Each of its values is compared with all of them.
+pub(crate) const FIELD_COLUMNS_MAX: usize = 12;
+
 /// Levels of structs, lists and maps in a column.
 pub(crate) const COLUMN_DEPTH_MAX: usize = 16;
 

@@ -2,12 +2,16 @@
 //!
 //! A column is normally named after its field. If it cannot be, or if the field is identified by a Protobuf number, the column's
 //! comment records the field. The schema alone therefore determines the mapping, for every writer and after every restart.
+//! If several columns have the same field, those after the first are its siblings, for values of other types.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use iceberg::spec::NestedField;
+use iceberg::spec::{NestedField, NestedFieldRef, Schema};
 
+use crate::column::Declared;
+use crate::evolve::children;
+use crate::source::is_source_column;
 use crate::value::quoted;
 
 /// Iceberg's metadata columns, and the partition field. Engines reject a table with a top-level column of one of these names.
@@ -27,6 +31,56 @@ const RESERVED: &[&str] = &[
 
 const TAG_PREFIX: &str = "Protobuf field ";
 const SOURCE_PREFIX: &str = "Source field ";
+const DECLARED_PREFIX: &str = "Declared as ";
+const BLANK_NOTE: &str = "Only empty strings so far";
+const JSON_NOTE: &str = "Any value, as JSON text";
+
+/// How a column is filled. It is the first sentence of the column's comment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Note {
+    None,
+    /// The first value other than `""` determines the type.
+    Blank,
+    /// For values that no type fits, or that would exceed a limit.
+    Json,
+    /// It takes all values of its field.
+    Declared(Declared),
+}
+
+impl Note {
+    pub(crate) fn of_column(column: &NestedField) -> Note {
+        Note::split(column.doc.as_deref()).0
+    }
+
+    /// The note of a comment, and the text after it.
+    fn split(comment: Option<&str>) -> (Note, &str) {
+        let comment = comment.unwrap_or_default();
+        match comment.split_once(". ").unwrap_or((comment, "")) {
+            (BLANK_NOTE, rest) => (Note::Blank, rest),
+            (JSON_NOTE, rest) => (Note::Json, rest),
+            (first, rest) => match first.strip_prefix(DECLARED_PREFIX).map(Declared::parse) {
+                Some(Ok(declared)) => (Note::Declared(declared), rest),
+                _ => (Note::None, comment),
+            },
+        }
+    }
+
+    /// The comment with this note in place of its own.
+    pub(crate) fn replace_in(&self, comment: Option<&str>) -> Option<String> {
+        let note = match self {
+            Note::None => String::new(),
+            Note::Blank => BLANK_NOTE.to_owned(),
+            Note::Json => JSON_NOTE.to_owned(),
+            Note::Declared(declared) => format!("{DECLARED_PREFIX}{}", declared.text),
+        };
+        let parts = [note, Note::split(comment).1.to_owned()];
+        parts.into_iter().filter(|part| !part.is_empty()).reduce(|note, rest| format!("{note}. {rest}"))
+    }
+
+    pub(crate) fn is_json(&self) -> bool {
+        *self == Note::Json || matches!(self, Note::Declared(declared) if declared.is_json())
+    }
+}
 
 /// How a record identifies one of its fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,7 +105,7 @@ impl Name {
 
     /// The field that a column was created for.
     pub(crate) fn of_column(column: &NestedField) -> Name {
-        let comment = column.doc.as_deref().unwrap_or_default();
+        let (_, comment) = Note::split(column.doc.as_deref());
         let (tag, source) = comment.split_once(SOURCE_PREFIX).unwrap_or((comment, ""));
         let tag = tag.strip_prefix(TAG_PREFIX).and_then(|tag| {
             let (number, message) = tag.trim_end_matches(['.', ' ']).split_once(" of ")?;
@@ -74,17 +128,38 @@ impl Name {
 pub(crate) struct ColumnIndex {
     by_text: HashMap<Box<str>, (usize, Option<Tag>)>,
     by_tag: HashMap<Tag, usize>,
+    /// By the position of their field's first column.
+    pub(crate) siblings: BTreeMap<usize, Vec<usize>>,
 }
 
 impl ColumnIndex {
+    pub(crate) fn new(columns: &[NestedFieldRef]) -> ColumnIndex {
+        let mut index = ColumnIndex::default();
+        columns.iter().enumerate().for_each(|(position, column)| index.insert(column, position));
+        index
+    }
+
     pub(crate) fn insert(&mut self, column: &NestedField, position: usize) {
-        let Name { text, tag, .. } = Name::of_column(column);
+        let name = Name::of_column(column);
+        if let Some(first) = self.find(&name) {
+            return self.siblings.entry(first).or_default().push(position);
+        }
+        let Name { text, tag, .. } = name;
         if let Some(tag) = &tag {
             self.by_tag.insert(tag.clone(), position);
         }
         self.by_text.entry(text).or_insert((position, tag));
     }
 
+    /// All columns of a field.
+    pub(crate) fn columns(&self, name: &Name) -> impl Iterator<Item = usize> + use<'_> {
+        let first = self.find(name);
+        first
+            .into_iter()
+            .chain(first.and_then(|first| self.siblings.get(&first)).into_iter().flatten().copied())
+    }
+
+    /// The first column of a field.
     pub(crate) fn find(&self, name: &Name) -> Option<usize> {
         if let Some(position) = name.tag.as_ref().and_then(|tag| self.by_tag.get(tag)) {
             return Some(*position);
@@ -96,6 +171,21 @@ impl ColumnIndex {
             (!is_other).then_some(*position)
         })
     }
+}
+
+/// For each column that has siblings, their full names.
+pub fn siblings(schema: &Schema) -> BTreeMap<String, Vec<String>> {
+    let payload: Vec<_> =
+        schema.as_struct().fields().iter().filter(|column| !is_source_column(column)).cloned().collect();
+    let (mut found, mut structs) = (BTreeMap::new(), vec![&payload[..]]);
+    while let Some(columns) = structs.pop() {
+        let name = |at: usize| schema.name_by_field_id(columns[at].id).unwrap_or_default().to_owned();
+        for (first, others) in ColumnIndex::new(columns).siblings {
+            found.insert(name(first), others.into_iter().map(name).collect());
+        }
+        structs.extend(columns.iter().map(|column| children(&column.field_type)));
+    }
+    found
 }
 
 /// The names that are in use within one struct, ignoring case as SQL does.

@@ -54,6 +54,16 @@ pub(crate) fn unscaled(text: &str, precision: u32, scale: u32) -> Option<i128> {
     Some(if number.is_negative { -magnitude } else { magnitude })
 }
 
+/// A number with more than `scale` decimal places, rounded half away from zero.
+pub(crate) fn rounded(text: &str, scale: u32) -> Option<String> {
+    let number = Scientific::parse(text)?;
+    let excess = usize::try_from(-number.exponent - i64::from(scale)).ok()?;
+    let Some(kept) = number.digits.len().checked_sub(excess) else { return Some("0".to_owned()) };
+    let (kept, dropped) = number.digits.split_at(kept);
+    let magnitude = format!("0{kept}").parse::<u128>().ok()?.checked_add(u128::from(dropped >= "5"))?;
+    Some(format!("{}{magnitude}e-{scale}", if number.is_negative { "-" } else { "" }))
+}
+
 /// The number, if it is a whole number in the range of a long, such as `12.0`.
 pub(crate) fn long(text: &str) -> Option<i64> {
     i64::try_from(unscaled(text, PRECISION_MAX, 0)?).ok()

@@ -8,7 +8,7 @@ use iceberg::spec::Schema;
 
 use crate::batch::{self, Rows};
 use crate::column::Column;
-use crate::evolve::{self, Evolution};
+use crate::evolve::{self, Constraints, Evidence, Evolution};
 use crate::key::Key;
 use crate::names::Name;
 use crate::shape::Shape;
@@ -47,6 +47,8 @@ pub struct Change {
 pub(crate) struct Row {
     pub(crate) source: Source,
     pub(crate) members: Members,
+    /// The position of the writer's schema in [`Parsed::shapes`].
+    pub(crate) shape: Option<usize>,
     /// The size of the record's value.
     pub(crate) bytes: usize,
     /// The fields that hold Debezium's placeholder.
@@ -83,10 +85,18 @@ impl Parsed {
         .collect()
     }
 
-    /// The schema that these rows need, or `None` if `schema` is as good as it can be. Changes that need a
-    /// [`Rewrite`](crate::Rewrite) are made only if `may_rewrite` is set; otherwise the values go to `_rest`.
-    pub fn evolve(&self, schema: &Schema, last_column_id: i32, may_rewrite: bool) -> Option<Evolution> {
-        evolve::evolve(self, schema, last_column_id, may_rewrite)
+    pub(crate) fn shape_of(&self, row: &Row) -> Option<&Shape> {
+        self.shapes.get(row.shape?)
+    }
+
+    /// The schema that the evidence calls for, or `None` if `schema` is as good as it can be.
+    pub fn evolve(
+        &self,
+        evidence: Evidence,
+        schema: &Schema,
+        constraints: &Constraints,
+    ) -> Option<Evolution> {
+        evolve::evolve(self, evidence, schema, constraints)
     }
 
     /// The rows in the columns of `schema`, with the Arrow types and field ids of `iceberg::arrow::schema_to_arrow_schema`.
@@ -94,6 +104,6 @@ impl Parsed {
     /// # Errors
     /// No record causes an error. It fails only if another program has changed a source column, or added a required column.
     pub fn to_batch(&self, schema: &Schema) -> iceberg::Result<Rows> {
-        batch::build(&self.rows, schema)
+        batch::build(self, schema)
     }
 }

@@ -15,7 +15,7 @@ use crate::time::{Temporal, TimeKind};
 use crate::value::{Members, Value};
 
 /// The scale of the column for decimals that each have a scale of their own.
-const VARIABLE_SCALE: u32 = 18;
+pub(crate) const VARIABLE_SCALE: u32 = 18;
 
 /// A column type, together with the way in which records encode it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +67,14 @@ impl Shape {
         }
     }
 
+    /// The element of a list, or the value of a map.
+    pub(crate) fn item(&self) -> Option<&Shape> {
+        match self {
+            Shape::List(item) | Shape::Map(item) => Some(item),
+            _ => None,
+        }
+    }
+
     /// `None` for a struct, a list or a map.
     pub(crate) fn column_type(&self) -> Option<PrimitiveType> {
         Some(match self {
@@ -106,7 +114,7 @@ impl Shape {
         }
     }
 
-    pub(crate) fn convert_members(&self, members: &mut Members) {
+    fn convert_members(&self, members: &mut Members) {
         for (name, member) in members {
             if let Some(shape) = self.field(&name.text) {
                 shape.convert(member);
@@ -114,7 +122,7 @@ impl Shape {
         }
     }
 
-    fn converted(&self, value: &Value) -> Option<Value> {
+    pub(crate) fn converted(&self, value: &Value) -> Option<Value> {
         match (self, value) {
             (Shape::Primitive(primitive), _) => coerced(primitive, value),
             (Shape::Json, _) => Some(Value::Text(value.to_json().into())),
@@ -193,14 +201,18 @@ fn decimal(unscaled: &Value, scale: i32) -> Option<Value> {
     text.map(|text| Value::Number(text.into()))
 }
 
-/// Converts between strings and other scalars, which is never done for an inferred column.
-fn coerced(column: &PrimitiveType, value: &Value) -> Option<Value> {
-    use PrimitiveType::{Binary, Boolean, Decimal, Double, Float, Int, Long, String};
+/// Converts between strings and other scalars, and between dates and timestamps, taking UTC for a missing offset.
+pub(crate) fn coerced(column: &PrimitiveType, value: &Value) -> Option<Value> {
+    use PrimitiveType::{Binary, Boolean, Decimal, Double, Float, Int, Long, String, Timestamp, Timestamptz};
     match (column, value) {
         (String, Value::Bool(_) | Value::Long(_) | Value::Float(_) | Value::Double(_) | Value::Number(_)) => {
             Some(Value::Text(value.to_json().trim_matches('"').into()))
         }
         (String, Value::Temporal(temporal)) => Some(Value::Text(temporal.to_string().into())),
+        (Timestamp | Timestamptz, Value::Temporal(temporal)) if temporal.kind != TimeKind::Time => {
+            let kind = if *column == Timestamp { TimeKind::Timestamp } else { TimeKind::Timestamptz };
+            Some(Value::Temporal(Temporal { kind, ..*temporal }))
+        }
         (Binary, Value::Text(text)) => Some(Value::Binary(BASE64_STANDARD.decode(&**text).ok()?.into())),
         (Boolean, Value::Text(text)) => text.parse().ok().map(Value::Bool),
         (Float | Double, Value::Text(text)) if matches!(&**text, "NaN" | "Infinity" | "-Infinity") => {

@@ -9,9 +9,10 @@ mod lossless;
 mod mock;
 mod protobuf;
 mod registry;
+mod types;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, StructArray};
+use arrow_array::{Array, RecordBatch};
 use arrow_cast::display::array_value_to_string;
 use bytes::Bytes;
 use caudal_client::Record;
@@ -49,6 +50,8 @@ struct Loaded {
     parsed: Parsed,
     rewrite: Option<Rewrite>,
     rows: Rows,
+    /// The fields that are only in `_rest`, once for each row.
+    unfit: Vec<String>,
     /// Every row with all its columns.
     cells: Vec<Value>,
 }
@@ -70,20 +73,38 @@ impl Table {
     fn load_records(&mut self, records: &[Record]) -> Loaded {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let parsed = runtime.block_on(self.decoder.parse(records));
-        let evolution = parsed.evolve(&self.schema, 0, self.may_rewrite);
-        let rewrite = evolution.and_then(|evolution| {
-            // The schema must survive the metadata file.
-            self.schema = serde_json::from_value(json!(evolution.schema)).unwrap();
-            assert_eq!(evolution.last_column_id, self.schema.highest_field_id());
-            evolution.rewrite
-        });
-        assert!(self.may_rewrite || rewrite.is_none());
-        assert_eq!(parsed.evolve(&self.schema, 0, self.may_rewrite), None, "one evolution is enough");
+        let rewrite =
+            self.evolve(&parsed, Evidence::Declarations).or(self.evolve(&parsed, Evidence::Schemas));
+        let needs_columns = parsed.to_batch(&self.schema).unwrap().needs_columns;
+        let rewrite = needs_columns.then(|| self.evolve(&parsed, Evidence::Values)).flatten().or(rewrite);
         let rows = parsed.to_batch(&self.schema).unwrap();
-        let (array, row_type) =
-            (StructArray::from(rows.batch.clone()), Type::Struct(self.schema.as_struct().clone()));
-        let cells = (0..array.len()).map(|row| cell(&array, row, &row_type)).collect();
-        Loaded { parsed, rewrite, rows, cells }
+        let mut unfit = Vec::new();
+        find_unfit(&rows.batch, &self.schema, |fields| unfit.extend(fields)).unwrap();
+        assert!(rows.has_unfit || unfit.is_empty(), "{unfit:?} would not be counted");
+        Loaded { parsed, rewrite, cells: self.cells(&rows.batch), rows, unfit }
+    }
+
+    fn evolve(&mut self, parsed: &Parsed, evidence: Evidence) -> Option<Rewrite> {
+        let constraints = Constraints { may_rewrite: self.may_rewrite, ..Constraints::default() };
+        let evolution = parsed.evolve(evidence, &self.schema, &constraints)?;
+        // The schema must survive the metadata file.
+        self.schema = serde_json::from_value(json!(evolution.schema)).unwrap();
+        assert_eq!(evolution.last_column_id, self.schema.highest_field_id());
+        assert!(self.may_rewrite || evolution.rewrite.is_none());
+        assert!(
+            parsed.evolve(evidence, &self.schema, &constraints).is_none(),
+            "{} is not final",
+            self.columns()
+        );
+        evolution.rewrite
+    }
+
+    fn cells(&self, batch: &RecordBatch) -> Vec<Value> {
+        let columns = || self.schema.as_struct().fields().iter();
+        let row = |row| {
+            columns().map(|of| (of.name.clone(), cell(&batch[&of.name], row, &of.field_type))).collect()
+        };
+        (0..batch.num_rows()).map(row).collect()
     }
 
     /// The payload columns, in the syntax of `--column`.

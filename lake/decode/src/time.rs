@@ -56,6 +56,15 @@ impl Temporal {
         range.contains(&micros).then_some(Temporal { kind, micros, nanos: nanos.rem_euclid(1_000) as u16 })
     }
 
+    /// The latest or the earliest date or timestamp.
+    pub(crate) fn bound(kind: TimeKind, is_latest: bool) -> Temporal {
+        Temporal {
+            kind,
+            micros: if is_latest { *READABLE_MICROS.end() } else { *READABLE_MICROS.start() },
+            nanos: 0,
+        }
+    }
+
     /// Parses RFC 3339, or its date, its time, or both without an offset.
     pub(crate) fn parse(kind: TimeKind, text: &str) -> Option<Temporal> {
         let time = match kind {

@@ -62,6 +62,21 @@ impl Value {
         }
     }
 
+    /// Whether the value contains no scalar, like `null`, `[]` and `{"a":[]}`.
+    pub(crate) fn is_empty(&self) -> bool {
+        match self {
+            Value::Null => true,
+            Value::List(elements) => elements.iter().all(Value::is_empty),
+            Value::Object(members) => members.iter().all(|(_, member)| member.is_empty()),
+            _ => false,
+        }
+    }
+
+    /// Whether the value says nothing about the type of its field. Many programs write `""` for a missing number.
+    pub(crate) fn is_blank(&self) -> bool {
+        matches!(self, Value::Text(text) if text.is_empty()) || self.is_empty()
+    }
+
     /// Compact JSON. Binary data is in Base64; dates, times and numbers that are not finite are strings.
     pub(crate) fn to_json(&self) -> String {
         let mut json = String::new();

@@ -2,8 +2,11 @@
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use caudal_lake_table::{Writer, now_ms};
+
+use crate::caveats::Caveats;
 
 /// The counters and gauges of one table in this process.
 #[derive(Debug, Default)]
@@ -30,9 +33,15 @@ pub(crate) struct Counters {
     pub(crate) live_files: AtomicU64,
     /// Gauge: the time of this process's last commit, in milliseconds since the epoch, or 0.
     pub(crate) last_commit_ms: AtomicU64,
+    caveats: Mutex<Caveats>,
 }
 
 impl Counters {
+    /// Those of the whole table, in the newest version that this process has seen.
+    pub(crate) fn caveats(&self) -> MutexGuard<'_, Caveats> {
+        self.caveats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Adds what the writer has done since the last call.
     pub(super) fn collect(&self, writer: &mut Writer) {
         let (activity, totals) = (writer.take_activity(), writer.version().totals());
@@ -43,6 +52,11 @@ impl Counters {
         self.conflicts.fetch_add(activity.conflicts, Relaxed);
         self.merges.fetch_add(activity.merges, Relaxed);
         self.live_files.store(totals.data_files + totals.delete_files, Relaxed);
+        let caveats = Caveats::of(writer.version());
+        let earlier = std::mem::replace(&mut *self.caveats(), caveats.clone());
+        for line in caveats.lines_since(&earlier) {
+            tracing::warn!("{line}; to convert the column, declare its type with --column");
+        }
         if activity.commits > 0 {
             self.last_commit_ms.store(now_ms().unsigned_abs(), Relaxed);
         }

@@ -105,6 +105,8 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
                     Some(gap),
                 )
             } else {
+                writer.declare(&job.decoder.parse(&[]).await).await?;
+                job.counters.collect(&mut writer);
                 return Ok((writer, topic));
             };
         if Topic::describe(job).await?.id != topic.id {

@@ -14,7 +14,8 @@ use crate::layout::Partition;
 use crate::limits::{MANIFEST_FILES, MERGE_FILES_MIN};
 use crate::manifests::{LiveManifest, NewSnapshot, read_entries};
 use crate::table::{Attempt, Table};
-use crate::version::{Progress, SEQUENCE_NUMBER, SWEEPS};
+use crate::unfit::Unfit;
+use crate::version::{Progress, SEQUENCE_NUMBER, SWEEPS, UNFIT};
 
 /// A file that has been uploaded, and that no snapshot contains yet.
 #[derive(Debug, Clone)]
@@ -40,11 +41,13 @@ pub(crate) struct Update {
     pub(crate) progress: Progress,
     pub(crate) properties: HashMap<String, String>,
     pub(crate) schema: Option<SchemaRef>,
+    /// New counts of the values that are only in `_rest`. `Some(None)` marks them as unknown.
+    pub(crate) unfit: Option<Option<Unfit>>,
 }
 
 impl Update {
     pub(crate) fn new(progress: Progress) -> Update {
-        Update { progress, properties: HashMap::new(), schema: None }
+        Update { progress, properties: HashMap::new(), schema: None, unfit: None }
     }
 }
 
@@ -106,6 +109,8 @@ impl Draft {
             written.map(|manifest| manifest.listed.manifest_path.clone()).chain([list.clone()]).collect();
 
         let mut properties = update.progress.to_properties()?;
+        let unfit = update.unfit.map_or_else(|| table.version.unfit(), |unfit| Some(unfit?.0));
+        properties.insert(UNFIT.to_owned(), serde_json::to_string(&unfit)?);
         let snapshot = Snapshot::builder()
             .with_snapshot_id(self.snapshot_id)
             .with_parent_snapshot_id(parent.map(|parent| parent.snapshot_id()))

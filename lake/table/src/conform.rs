@@ -43,7 +43,7 @@ fn columns(
     let by_id: HashMap<i32, &ArrayRef> =
         from.iter().zip(arrays).filter_map(|(field, array)| Some((field_id(field)?, array))).collect();
     let column = |field: &Field| {
-        let source = field_id(field).and_then(|id| by_id.get(replaced.get(&id).unwrap_or(&id)));
+        let source = field_id(field).and_then(|id| by_id.get(&id).or_else(|| by_id.get(replaced.get(&id)?)));
         source.map_or_else(
             || Ok(new_null_array(field.data_type(), rows)),
             |array| convert(array, field, replaced),
@@ -75,7 +75,7 @@ fn convert(array: &ArrayRef, to: &Field, replaced: &Replaced) -> Result<ArrayRef
             Arc::new(MapArray::try_new(entry.clone(), offsets, entries.as_struct().clone(), nulls, *sorted)?)
         }
         (DataType::Int64, DataType::Float64) if !is_exact(array) => {
-            return Err(Error::Inexact { column: to.name().clone() });
+            return Err(Error::Inexact { column: to.name().clone(), id: field_id(to).unwrap_or_default() });
         }
         (_, to) => cast_with_options(array, to, &CastOptions { safe: false, ..CastOptions::default() })?,
     })

@@ -55,7 +55,8 @@ impl DeleteCache {
         };
         for file in table.files().filter(is_wanted).cloned().collect::<Vec<_>>() {
             if !self.files.contains_key(&file.url) {
-                self.files.insert(file.url.clone(), Arc::new(read(&table.store, &file).await?));
+                self.files
+                    .insert(file.url.clone(), Arc::new(read(&table.store, &file.url, file.bytes).await?));
             }
             let positions = self.files[&file.url].clone();
             deletes.files.push((file, positions));
@@ -79,16 +80,16 @@ impl Deletes {
     }
 }
 
-async fn read(store: &Store, file: &LiveFile) -> Result<Positions, Error> {
+pub(crate) async fn read(store: &Store, file_url: &str, bytes: u64) -> Result<Positions, Error> {
     let schema = Arc::new(schema_to_arrow_schema(&SCHEMA)?);
-    let mut reader = FileReader::open(store, &file.url, file.bytes, Selection::default()).await?;
+    let mut reader = FileReader::open(store, file_url, bytes, Selection::default()).await?;
     let mut positions = Positions::new();
     while let Some(batch) = reader.next().await? {
         let batch = conform(&batch, &schema, &Replaced::new())?;
         let (urls, rows) = (batch.column(0).as_string::<i32>(), batch.column(1).as_primitive::<Int64Type>());
         for (url, &row) in urls.iter().flatten().zip(rows.values()) {
             let row = u32::try_from(row)
-                .map_err(|_| Error::damaged(&file.url, format!("position {row} is out of range")))?;
+                .map_err(|_| Error::damaged(file_url, format!("position {row} is out of range")))?;
             match positions.get_mut(url) {
                 Some(rows) => rows.push(row),
                 None => drop(positions.insert(url.to_owned(), vec![row])),

@@ -82,7 +82,7 @@ pub enum Error {
     )]
     Clock { url: String, seconds: i64 },
     #[error("an integer in column {column:?} cannot be represented exactly as a floating-point number")]
-    Inexact { column: String },
+    Inexact { column: String, id: i32 },
     #[error("cannot build the table's metadata: {0}")]
     Iceberg(#[from] iceberg::Error),
     #[error("cannot encode the table's metadata: {0}")]

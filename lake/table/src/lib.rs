@@ -24,6 +24,7 @@ mod store;
 mod table;
 #[cfg(test)]
 mod tests;
+mod unfit;
 mod version;
 mod writer;
 

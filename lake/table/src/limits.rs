@@ -56,6 +56,8 @@ pub(crate) const EXPIRE_SNAPSHOTS_MIN: usize = 10;
 pub(crate) const VERSIONS_KEPT: u64 = 10;
 /// The shortest and the longest time between two searches for orphans, which list all files of the table.
 pub(crate) const SWEEP_INTERVAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
+/// Each snapshot names this many fields whose values are only in `_rest`, and the metadata file has all snapshots.
+pub(crate) const UNFIT_FIELDS_MAX: usize = 100;
 /// The table's properties describe this many gaps.
 pub(crate) const GAPS_MAX: usize = 100;
 

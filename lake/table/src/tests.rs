@@ -15,4 +15,5 @@ mod releases;
 mod retries;
 mod rows;
 mod stores;
+mod types;
 mod world;

@@ -19,6 +19,8 @@ pub(crate) const SEQUENCE_NUMBER: &str = "caudal.sequence-number";
 pub(crate) const SWEEPS: &str = "caudal.sweeps";
 /// The descriptions of the most recent gaps.
 pub(crate) const GAPS: &str = "caudal.gaps";
+/// For each field, the rows in which its value is only in `_rest`, or `null` if that is unknown.
+pub(crate) const UNFIT: &str = "caudal.only-in-rest";
 const TOPIC_ID: &str = "caudal.topic-id";
 const OFFSETS: &str = "caudal.offsets";
 const REWRITES: &str = "caudal.rewrites";
@@ -177,6 +179,15 @@ impl Version {
     /// Descriptions of the most recent gaps that were accepted, oldest first.
     pub fn gaps(&self) -> Vec<String> {
         self.property(GAPS).unwrap_or_default()
+    }
+
+    /// For each field, the number of rows in which its value is only in `_rest`. `None` if no writer has counted them yet.
+    pub fn unfit(&self) -> Option<BTreeMap<String, u64>> {
+        let own = self.ancestors().find(|snapshot| has_progress(snapshot));
+        let recorded =
+            own.map_or(self.metadata.properties(), |snapshot| &snapshot.summary().additional_properties);
+        let counts = recorded.get(UNFIT).and_then(|counts| serde_json::from_str(counts).ok());
+        counts.or_else(|| (self.totals().data_files == 0).then(BTreeMap::new))
     }
 
     /// The size of the current snapshot, from its summary.

@@ -3,6 +3,7 @@
 //! A commit is valid only if the table's offsets are those at which its rows begin. That check alone fences a stale member.
 
 mod append;
+mod counts;
 mod encodings;
 mod evolve;
 mod flush;
@@ -81,6 +82,8 @@ pub struct Activity {
 /// The rows of some consecutive records.
 struct Chunk {
     batch: RecordBatch,
+    /// Whether a value may be only in `_rest`.
+    has_unfit: bool,
     /// The partition of the topic.
     source: i32,
     /// Orders the chunks of all partitions.
@@ -135,6 +138,7 @@ pub struct Writer {
     /// The columns whose old values a rewrite could not convert.
     inexact: BTreeSet<i32>,
     has_warned_of_size: bool,
+    has_declared: bool,
     cleaners: [Cleaner; 2],
     maintenance: bool,
     /// The partitioning that the table receives before its next rows.
@@ -174,6 +178,7 @@ impl Writer {
             deletes: DeleteCache::default(),
             inexact: BTreeSet::new(),
             has_warned_of_size: false,
+            has_declared: false,
             cleaners: [Cleaner::new(retention), Cleaner::new(retention)],
             maintenance,
             partition_by,
@@ -270,8 +275,7 @@ impl Writer {
     pub async fn push(&mut self, partition: i32, parsed: &Parsed, next: i64) -> Result<(), Error> {
         let KeyState { epoch, first_type, .. } = self.key_state()?;
         self.keys.set_first_type(first_type);
-        self.evolve(parsed).await?;
-        let rows = parsed.to_batch(self.table.schema())?;
+        let rows = self.rows(parsed).await?;
         let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
         if !parsed.dead_letters.is_empty() {
             let letters = parsed.dead_letters.iter().map(|letter| (&letter.record, letter.reason.as_str()));
@@ -295,7 +299,15 @@ impl Writer {
         }
         self.chunks_pushed += 1;
         let (changes, number) = (changes.collect(), self.chunks_pushed);
-        buffer.chunks.push(Chunk { batch: rows.batch, source: partition, number, epoch, changes, unchanged });
+        buffer.chunks.push(Chunk {
+            batch: rows.batch,
+            has_unfit: rows.has_unfit,
+            source: partition,
+            number,
+            epoch,
+            changes,
+            unchanged,
+        });
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Builds a column of a primitive type, and decides whether it holds a value exactly.
+//! Builds a column of a primitive type.
 
 use std::sync::Arc;
 
@@ -10,12 +10,9 @@ use arrow_array::{ArrayRef, new_null_array};
 use arrow_schema::DataType;
 use iceberg::spec::PrimitiveType;
 
-use crate::number;
-use crate::time::{DAY_MICROS, Temporal, TimeKind};
+use crate::cell::{decimal, double, float, integer, micros};
+use crate::time::{DAY_MICROS, TimeKind};
 use crate::value::Value;
-
-/// A double holds every decimal number with at most this many digits.
-const DOUBLE_DIGITS: usize = 15;
 
 pub(super) enum Leaf {
     Boolean(BooleanBuilder),
@@ -36,9 +33,6 @@ pub(super) enum Leaf {
     /// A column that another program has added, with a type that no record has. It counts its nulls.
     Unsupported(usize),
 }
-
-/// What a column stores for a value, and whether that is exactly the value.
-type Cell<T> = Option<(T, bool)>;
 
 impl Leaf {
     /// Nothing is reserved, because an array keeps its capacity while it waits for a commit, even if it has one row.
@@ -63,16 +57,25 @@ impl Leaf {
         }
     }
 
-    /// Appends the value, an approximation of it, or null. Returns whether the column holds the value exactly.
-    pub(super) fn append(&mut self, value: &Value) -> bool {
+    /// Appends the value or an approximation, and returns whether it is exact. Appends nothing if the column cannot hold it.
+    pub(super) fn append(&mut self, value: &Value) -> Option<bool> {
+        let is_null = matches!(value, Value::Null);
         macro_rules! store {
-            ($builder:expr, $cell:expr) => {{
-                let cell = $cell;
-                $builder.append_option(cell.map(|(stored, _)| stored));
-                cell.is_some_and(|(_, is_exact)| is_exact)
-            }};
+            ($builder:expr, $cell:expr) => {
+                match $cell {
+                    Some((stored, is_exact)) => {
+                        $builder.append_value(stored);
+                        Some(is_exact)
+                    }
+                    None if is_null => {
+                        $builder.append_null();
+                        Some(true)
+                    }
+                    None => None,
+                }
+            };
         }
-        let is_exact = match (self, value) {
+        match (self, value) {
             (Leaf::Boolean(builder), Value::Bool(value)) => store!(builder, Some((*value, true))),
             (Leaf::Boolean(builder), _) => store!(builder, None::<(bool, bool)>),
             (Leaf::String(builder), Value::Text(text)) => store!(builder, Some((text, true))),
@@ -93,11 +96,10 @@ impl Leaf {
             (Leaf::Time(builder), _) => store!(builder, micros(value, TimeKind::Time)),
             (Leaf::Timestamp(builder, kind), _) => store!(builder, micros(value, *kind)),
             (Leaf::Unsupported(nulls), _) => {
-                *nulls += 1;
-                false
+                *nulls += usize::from(is_null);
+                is_null.then_some(true)
             }
-        };
-        is_exact || matches!(value, Value::Null)
+        }
     }
 
     pub(super) fn finish(self, data_type: &DataType) -> ArrayRef {
@@ -116,63 +118,4 @@ impl Leaf {
             Leaf::Unsupported(nulls) => new_null_array(data_type, nulls),
         }
     }
-}
-
-fn integer<T: TryFrom<i64>>(value: &Value) -> Cell<T> {
-    let long = match value {
-        Value::Long(long) => *long,
-        Value::Number(text) => number::long(text)?,
-        _ => return None,
-    };
-    Some((T::try_from(long).ok()?, true))
-}
-
-fn double(value: &Value) -> Cell<f64> {
-    match value {
-        Value::Double(double) => Some((*double, true)),
-        Value::Float(float) => Some((f64::from(*float), true)),
-        Value::Long(long) => Some((*long as f64, *long as f64 as i128 == i128::from(*long))),
-        Value::Number(text) => {
-            let double = text.parse::<f64>().ok().filter(|double| double.is_finite())?;
-            let is_short = text.len() <= DOUBLE_DIGITS && double.is_normal();
-            Some((double, is_short || number::round_trips(text, double)))
-        }
-        _ => None,
-    }
-}
-
-fn float(value: &Value) -> Cell<f32> {
-    match value {
-        Value::Float(float) => Some((*float, true)),
-        Value::Double(double) => {
-            Some((*double as f32, double.is_nan() || f64::from(*double as f32) == *double))
-        }
-        Value::Long(long) => Some((*long as f32, *long as f32 as i128 == i128::from(*long))),
-        Value::Number(text) => {
-            let float = text.parse::<f32>().ok().filter(|float| float.is_finite())?;
-            Some((float, number::round_trips(text, float)))
-        }
-        _ => None,
-    }
-}
-
-/// A decimal is never rounded.
-fn decimal(value: &Value, precision: u32, scale: u32) -> Cell<i128> {
-    let unscaled = match value {
-        Value::Number(text) => number::unscaled(text, precision, scale),
-        Value::Long(_) => number::unscaled(&value.to_json(), precision, scale),
-        Value::Float(float) if float.is_finite() => number::unscaled(&value.to_json(), precision, scale),
-        Value::Double(double) if double.is_finite() => number::unscaled(&value.to_json(), precision, scale),
-        _ => None,
-    };
-    Some((unscaled?, true))
-}
-
-fn micros(value: &Value, kind: TimeKind) -> Cell<i64> {
-    let temporal = match value {
-        Value::Temporal(temporal) if temporal.kind == kind => *temporal,
-        Value::Text(text) => Temporal::parse(kind, text)?,
-        _ => return None,
-    };
-    Some((temporal.micros, temporal.nanos == 0))
 }

@@ -10,43 +10,108 @@ use arrow_schema::{ArrowError, DataType};
 use iceberg::spec::{NestedFieldRef, PrimitiveType, Type};
 
 use super::leaf::Leaf;
-use crate::names::{ColumnIndex, Name};
+use crate::cell::substitute;
+use crate::fit::{Fit, choose};
+use crate::names::{ColumnIndex, Name, Note};
+use crate::shape::Shape;
 use crate::value::{Members, Value};
+
+/// The state of a batch while its columns are filled.
+#[derive(Default)]
+pub(super) struct Filling {
+    /// The cells that the lists and maps of the current row may still fill.
+    pub(super) cells_left: usize,
+    pub(super) has_unfit: bool,
+    pub(super) needs_columns: bool,
+}
+
+impl Filling {
+    /// Notes that a value's cell is null. Returns whether that is exact.
+    fn omit(&mut self, value: &Value) -> bool {
+        matches!(value, Value::Null) || {
+            self.has_unfit |= !value.is_empty();
+            self.needs_columns |= !value.is_blank();
+            false
+        }
+    }
+}
 
 /// The columns of a row or of a struct.
 pub(super) struct StructColumns {
-    pub(super) index: ColumnIndex,
+    index: ColumnIndex,
     pub(super) builders: Vec<Builder>,
+    columns: Vec<(NestedFieldRef, Note)>,
+    /// For each first column, whether its field has siblings, at any depth, or no final type. Other fields take a shorter path.
+    needs_choice: Vec<bool>,
 }
 
 impl StructColumns {
     pub(super) fn new(columns: &[NestedFieldRef]) -> StructColumns {
-        let mut index = ColumnIndex::default();
-        columns.iter().enumerate().for_each(|(position, column)| index.insert(column, position));
-        StructColumns {
-            index,
-            builders: columns.iter().map(|column| Builder::new(&column.field_type)).collect(),
-        }
+        let index = ColumnIndex::new(columns);
+        let columns: Vec<_> =
+            columns.iter().map(|column| (column.clone(), Note::of_column(column))).collect();
+        let builder = |(column, note): &(NestedFieldRef, Note)| match note {
+            Note::Declared(declared) => Builder::new(&column.field_type, Some(&declared.shape)),
+            Note::Json => Builder::new(&column.field_type, Some(&Shape::Json)),
+            Note::None | Note::Blank => Builder::new(&column.field_type, None),
+        };
+        let builders: Vec<Builder> = columns.iter().map(builder).collect();
+        let needs_choice = (0..columns.len())
+            .map(|at| {
+                index.siblings.contains_key(&at)
+                    || columns[at].1 == Note::Blank
+                    || builders[at].needs_choice()
+            })
+            .collect();
+        StructColumns { index, builders, columns, needs_choice }
+    }
+
+    /// The column for a value of the field whose first column is `first`.
+    fn choose(&self, first: usize, value: &Value, shape: Option<&Shape>, filling: &mut Filling) -> usize {
+        filling.needs_columns |= matches!(self.columns[first].1, Note::Blank) && !value.is_blank();
+        let Some(siblings) = self.index.siblings.get(&first) else { return first };
+        let columns = std::iter::once(&first).chain(siblings).map(|&at| &self.columns[at]);
+        let (chosen, fit) = choose(columns.map(|(column, note)| (&*column.field_type, note)), value, shape);
+        filling.needs_columns |= fit == Fit::Text;
+        chosen.checked_sub(1).map_or(first, |sibling| siblings[sibling])
     }
 
     /// Appends one cell to every column, and returns the members, or parts of members, that the columns do not hold exactly.
     /// If a name occurs more than once, its column takes the last value and all its values are returned.
-    pub(super) fn append(&mut self, members: &[(Arc<Name>, Value)], cells_left: &mut usize) -> Members {
-        let mut slots = vec![(&Value::Null, 0_u32); self.builders.len()];
+    pub(super) fn append(
+        &mut self,
+        members: &[(Arc<Name>, Value)],
+        shape: Option<&Shape>,
+        filling: &mut Filling,
+    ) -> Members {
+        let mut slots =
+            vec![Slot { value: &Value::Null, shape: None, count: 0, first: 0 }; self.builders.len()];
         let mut is_exact = true;
         for (name, value) in members {
-            match self.index.find(name) {
-                Some(column) => slots[column] = (value, slots[column].1 + 1),
-                None => is_exact &= matches!(value, Value::Null),
-            }
+            let Some(first) = self.index.find(name) else {
+                is_exact &= filling.omit(value);
+                filling.needs_columns |= !value.is_empty();
+                continue;
+            };
+            let shape = shape.filter(|_| self.needs_choice[first]).and_then(|shape| shape.field(&name.text));
+            slots[first] = Slot { value, shape, count: slots[first].count + 1, first };
         }
         let mut remainders = Vec::new();
-        for (column, (builder, (value, count))) in self.builders.iter_mut().zip(&slots).enumerate() {
-            if let Some(remainder) = builder.append(value, cells_left) {
-                remainders.resize(slots.len(), None);
-                remainders[column] = Some(remainder);
+        for column in 0..slots.len() {
+            if self.needs_choice[column] {
+                // Siblings follow their first column, so they have not been filled yet.
+                let Slot { value, shape, .. } = slots[column];
+                let chosen = self.choose(column, value, shape, filling);
+                slots[column].value = &Value::Null;
+                slots[chosen] = Slot { value, ..slots[column] };
             }
-            is_exact &= *count <= 1;
+            let Slot { value, shape, count, first } = slots[column];
+            if let Some(remainder) = self.builders[column].append(value, shape, filling) {
+                remainders.resize(slots.len(), None);
+                remainders[first] = Some(remainder);
+            }
+            is_exact &= count <= 1;
+            filling.has_unfit |= count > 1;
         }
         if is_exact && remainders.is_empty() {
             return Vec::new();
@@ -55,7 +120,7 @@ impl StructColumns {
         let mut kept = HashSet::new();
         let inexact = members.iter().filter_map(|(name, value)| {
             let remainder = match self.index.find(name) {
-                Some(column) if slots[column].1 == 1 => remainders.get_mut(column)?.take()?,
+                Some(column) if slots[column].count == 1 => remainders.get_mut(column)?.take()?,
                 None if matches!(value, Value::Null) && !kept.contains(&name.text) => return None,
                 _ => value.clone(),
             };
@@ -66,8 +131,21 @@ impl StructColumns {
     }
 }
 
+/// What a column receives from one object.
+#[derive(Clone, Copy)]
+struct Slot<'a> {
+    value: &'a Value,
+    shape: Option<&'a Shape>,
+    /// How often the object has the field.
+    count: u32,
+    /// The position of the field's first column.
+    first: usize,
+}
+
 pub(super) enum Builder {
-    Leaf(Leaf),
+    Leaf(Leaf, PrimitiveType),
+    /// Values are converted to the declared shape first.
+    Declared(Leaf, Shape),
     Struct(StructColumns, NullBufferBuilder),
     List(Box<Repeated>),
     Map(Box<Repeated>, StringBuilder),
@@ -82,39 +160,59 @@ pub(super) struct Repeated {
 }
 
 impl Repeated {
-    fn new(item: &Type) -> Box<Repeated> {
-        let items = Builder::new(item);
+    fn new(item: &Type, declared: Option<&Shape>) -> Box<Repeated> {
+        let items = Builder::new(item, declared.and_then(Shape::item));
         let nulls = NullBufferBuilder::new(0);
         Box::new(Repeated { cells_per_item: items.cells(), items, lengths: Vec::new(), nulls })
     }
 
     /// Begins a cell with `length` items. The cell is null, and the result false, if there is no length or too few cells are left.
-    fn begin(&mut self, length: Option<usize>, cells_left: &mut usize) -> bool {
-        let length = length.filter(|length| length.saturating_mul(self.cells_per_item) <= *cells_left);
-        *cells_left -= length.unwrap_or(0) * self.cells_per_item;
+    fn begin(&mut self, wanted: Option<usize>, filling: &mut Filling) -> bool {
+        let length = wanted.filter(|length| length.saturating_mul(self.cells_per_item) <= filling.cells_left);
+        filling.cells_left -= length.unwrap_or(0) * self.cells_per_item;
+        filling.has_unfit |= length != wanted;
         self.lengths.push(length.unwrap_or(0));
         self.nulls.append(length.is_some());
         length.is_some()
     }
 
     /// Returns whether all items are held exactly.
-    fn append<'a>(&mut self, items: impl Iterator<Item = &'a Value>, cells_left: &mut usize) -> bool {
-        items.filter_map(|item| self.items.append(item, cells_left)).count() == 0
+    fn append<'a>(
+        &mut self,
+        items: impl Iterator<Item = &'a Value>,
+        shape: Option<&Shape>,
+        filling: &mut Filling,
+    ) -> bool {
+        items.filter_map(|item| self.items.append(item, shape.and_then(Shape::item), filling)).count() == 0
     }
 }
 
 impl Builder {
-    fn new(column: &Type) -> Builder {
+    fn new(column: &Type, declared: Option<&Shape>) -> Builder {
         match column {
-            Type::Primitive(primitive) => Builder::Leaf(Leaf::new(primitive)),
+            Type::Primitive(primitive) => match declared {
+                Some(shape) => Builder::Declared(Leaf::new(primitive), shape.clone()),
+                None => Builder::Leaf(Leaf::new(primitive), primitive.clone()),
+            },
             Type::Struct(fields) => {
                 Builder::Struct(StructColumns::new(fields.fields()), NullBufferBuilder::new(0))
             }
-            Type::List(list) => Builder::List(Repeated::new(&list.element_field.field_type)),
+            Type::List(list) => Builder::List(Repeated::new(&list.element_field.field_type, declared)),
             Type::Map(map) if *map.key_field.field_type == Type::Primitive(PrimitiveType::String) => {
-                Builder::Map(Repeated::new(&map.value_field.field_type), StringBuilder::with_capacity(0, 0))
+                Builder::Map(
+                    Repeated::new(&map.value_field.field_type, declared),
+                    StringBuilder::with_capacity(0, 0),
+                )
             }
-            Type::Map(_) | Type::Variant(_) => Builder::Leaf(Leaf::Unsupported(0)),
+            Type::Map(_) | Type::Variant(_) => Builder::Leaf(Leaf::Unsupported(0), PrimitiveType::Binary),
+        }
+    }
+
+    fn needs_choice(&self) -> bool {
+        match self {
+            Builder::Leaf(..) | Builder::Declared(..) => false,
+            Builder::Struct(columns, _) => columns.needs_choice.contains(&true),
+            Builder::List(repeated) | Builder::Map(repeated, _) => repeated.items.needs_choice(),
         }
     }
 
@@ -127,36 +225,59 @@ impl Builder {
     }
 
     /// Appends one cell, and returns what it does not hold exactly: some members of a struct, or else the whole value.
-    fn append(&mut self, value: &Value, cells_left: &mut usize) -> Option<Value> {
+    fn append(&mut self, value: &Value, shape: Option<&Shape>, filling: &mut Filling) -> Option<Value> {
         let is_exact = match (self, value) {
-            (Builder::Leaf(leaf), _) => leaf.append(value),
+            (Builder::Leaf(leaf, _) | Builder::Declared(leaf, _), Value::Null) => {
+                leaf.append(value).is_some()
+            }
+            (Builder::Leaf(leaf, column), _) => leaf.append(value).unwrap_or_else(|| {
+                let substitute = substitute(column, value);
+                leaf.append(substitute.as_ref().unwrap_or(&Value::Null));
+                // Text loses nothing of a number.
+                substitute.map_or_else(|| filling.omit(value), |stored| matches!(stored, Value::Text(_)))
+            }),
+            (Builder::Declared(leaf, declared), _) => {
+                let converted = declared.converted(value);
+                leaf.append(converted.as_ref().unwrap_or(value)).unwrap_or_else(|| {
+                    // A declared decimal is never rounded.
+                    let column = declared
+                        .column_type()
+                        .filter(|column| !matches!(column, PrimitiveType::Decimal { .. }));
+                    if column.and_then(|column| leaf.append(&substitute(&column, value)?)).is_none() {
+                        leaf.append(&Value::Null);
+                        filling.has_unfit = true;
+                    }
+                    false
+                })
+            }
             (Builder::Struct(columns, nulls), Value::Object(members)) => {
                 nulls.append_non_null();
-                let inexact = columns.append(members, cells_left);
+                let inexact = columns.append(members, shape, filling);
                 return (!inexact.is_empty()).then_some(Value::Object(inexact));
             }
             (Builder::Struct(columns, nulls), _) => {
                 nulls.append_null();
-                columns.append(&[], cells_left);
-                matches!(value, Value::Null)
+                columns.append(&[], None, filling);
+                filling.omit(value)
             }
             (Builder::List(list), Value::List(elements)) => {
-                list.begin(Some(elements.len()), cells_left) && list.append(elements.iter(), cells_left)
+                list.begin(Some(elements.len()), filling) && list.append(elements.iter(), shape, filling)
             }
             (Builder::Map(map, keys), Value::Object(members)) => {
                 let mut seen = HashSet::new();
                 let mut entries: Vec<_> =
                     members.iter().rev().filter(|(key, _)| seen.insert(&key.text)).collect();
                 entries.reverse();
-                map.begin(Some(entries.len()), cells_left) && {
+                filling.has_unfit |= entries.len() < members.len();
+                map.begin(Some(entries.len()), filling) && {
                     entries.iter().for_each(|(key, _)| keys.append_value(&key.text));
-                    map.append(entries.iter().map(|(_, value)| value), cells_left)
+                    map.append(entries.iter().map(|(_, value)| value), shape, filling)
                         && entries.len() == members.len()
                 }
             }
             (Builder::List(repeated) | Builder::Map(repeated, _), _) => {
-                repeated.begin(None, cells_left);
-                matches!(value, Value::Null)
+                repeated.begin(None, filling);
+                filling.omit(value)
             }
         };
         (!is_exact).then(|| value.clone())
@@ -164,7 +285,7 @@ impl Builder {
 
     pub(super) fn finish(self, data_type: &DataType) -> Result<ArrayRef, ArrowError> {
         Ok(match (self, data_type) {
-            (Builder::Leaf(leaf), _) => leaf.finish(data_type),
+            (Builder::Leaf(leaf, _) | Builder::Declared(leaf, _), _) => leaf.finish(data_type),
             (Builder::Struct(columns, mut nulls), DataType::Struct(fields)) => {
                 let arrays = columns.builders.into_iter().zip(fields);
                 let arrays = arrays.map(|(builder, field)| builder.finish(field.data_type()));

@@ -1,9 +1,12 @@
 //! Chooses the type of a primitive column.
 
+use std::borrow::Cow;
+
 use iceberg::spec::PrimitiveType::{self, Binary, Boolean, Decimal, Double, Float, Int, Long, Timestamptz};
 
+use crate::cell::{self, DOUBLE_DIGITS};
 use crate::number::{self, PRECISION_MAX};
-use crate::time::{Temporal, TimeKind};
+use crate::shape::coerced;
 use crate::value::Value;
 
 /// The type of integers beyond the range of a long.
@@ -12,126 +15,96 @@ const BIG_INTEGER: PrimitiveType = Decimal { precision: PRECISION_MAX, scale: 0 
 /// A double holds every integer up to this magnitude.
 const DOUBLE_INTEGER_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
-/// What has determined a type. A lower authority cannot change it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Authority {
-    Values,
-    Writer,
-    User,
-}
-
-pub(super) struct Leaf {
-    /// The type in the table, unless the column is new.
-    existing: Option<PrimitiveType>,
-    current: PrimitiveType,
-    authority: Authority,
-    /// The type that a long column needs for some of the values.
-    wanted: Option<PrimitiveType>,
-    /// Whether a double would round one of the values.
-    has_wide_integer: bool,
-}
-
-impl Leaf {
-    pub(super) fn new(current: PrimitiveType) -> Leaf {
-        Leaf { existing: None, current, authority: Authority::Values, wanted: None, has_wide_integer: false }
-    }
-
-    pub(super) fn existing(primitive: &PrimitiveType) -> Leaf {
-        Leaf { existing: Some(primitive.clone()), ..Leaf::new(primitive.clone()) }
-    }
-
-    pub(super) fn declare(&mut self, declared: &PrimitiveType, authority: Authority, may_rewrite: bool) {
-        if authority >= self.authority {
-            self.authority = authority;
-            if let Some(wider) = widened(&self.current, declared) {
-                self.change(wider, may_rewrite);
-            }
+/// The type of a new column: that of more than half of the scalars, or of all if `needs_all` is set, and otherwise a string.
+pub(super) fn infer(scalars: &[&Value], needs_all: bool) -> PrimitiveType {
+    let mut counts: Vec<(PrimitiveType, usize)> = Vec::new();
+    for kind in scalars.iter().map(|scalar| kind(scalar)) {
+        match counts.iter_mut().find(|(other, _)| *other == kind) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((kind, 1)),
         }
     }
-
-    pub(super) fn observe(&mut self, value: &Value) {
-        let is_new = self.existing.is_none();
-        match (&self.current, value) {
-            _ if self.authority > Authority::Values => {}
-            (Long, Value::Long(long)) => self.has_wide_integer |= long.unsigned_abs() > DOUBLE_INTEGER_MAX,
-            (Long, Value::Number(text)) if number::is_integer(text) => {
-                self.has_wide_integer = true;
-                if is_new && infer(value) == Some(BIG_INTEGER) {
-                    self.wanted = Some(BIG_INTEGER);
-                }
-            }
-            // `12.0` makes a new column a double, but is no reason to rewrite a table.
-            (Long, Value::Number(text))
-                if infer(value).is_some() && (is_new || number::long(text).is_none()) =>
-            {
-                self.wanted.get_or_insert(Double);
-            }
-            (Timestamptz, Value::Text(_)) if is_new => self.current = infer(value).unwrap_or(Timestamptz),
-            _ => {}
-        }
-    }
-
-    /// The final type, and whether the column needs a new id and a rewrite.
-    pub(super) fn finish(mut self, may_rewrite: bool) -> (PrimitiveType, bool) {
-        if let Some(wanted) = self.wanted.take().filter(|wanted| *wanted != Double || !self.has_wide_integer)
-        {
-            self.change(wanted, may_rewrite);
-        }
-        let needs_rewrite = self.needs_rewrite(&self.current);
-        (self.current, needs_rewrite)
-    }
-
-    fn change(&mut self, to: PrimitiveType, may_rewrite: bool) {
-        if may_rewrite || !self.needs_rewrite(&to) {
-            self.current = to;
-        }
-    }
-
-    /// Whether Iceberg has no promotion from the existing type to the wider type `to`.
-    fn needs_rewrite(&self, to: &PrimitiveType) -> bool {
-        match (&self.existing, to) {
-            (None, _) | (Some(Int), Long) | (Some(Float), Double) => false,
-            (Some(Decimal { scale: old, .. }), Decimal { scale: new, .. }) => old != new,
-            (Some(existing), _) => existing != to,
-        }
+    let needed = if needs_all { scalars.len() } else { scalars.len() / 2 + 1 };
+    let is_timestamp = |scalar: &&Value| cell::holds(&Timestamptz, scalar);
+    match counts.into_iter().find(|(_, count)| *count >= needed) {
+        Some((Double, _)) => number_type(scalars.iter().copied().filter(|scalar| kind(scalar) == Double)),
+        Some((PrimitiveType::String, _)) if scalars.iter().all(is_timestamp) => Timestamptz,
+        Some((kind, _)) => kind,
+        None => PrimitiveType::String,
     }
 }
 
-/// The type of a new column for a scalar.
-pub(super) fn infer(value: &Value) -> Option<PrimitiveType> {
-    Some(match value {
+/// The type of a scalar, with `Double` for all numbers.
+fn kind(scalar: &Value) -> PrimitiveType {
+    match scalar {
         Value::Bool(_) => Boolean,
-        Value::Long(_) => Long,
-        Value::Float(_) => Float,
-        Value::Double(_) => Double,
-        Value::Number(text)
-            if number::is_integer(text) && number::unscaled(text, PRECISION_MAX, 0).is_some() =>
-        {
-            BIG_INTEGER
-        }
-        Value::Number(text) if text.parse().is_ok_and(f64::is_finite) => Double,
-        Value::Text(text) if Temporal::parse(TimeKind::Timestamptz, text).is_some() => Timestamptz,
-        Value::Text(_) => PrimitiveType::String,
         Value::Binary(_) => Binary,
         Value::Temporal(temporal) => temporal.kind.column_type(),
-        Value::Null | Value::Number(_) | Value::List(_) | Value::Object(_) => return None,
-    })
+        _ if cell::holds(&Double, scalar) => Double,
+        _ => PrimitiveType::String,
+    }
 }
 
-/// The type that a column takes when its field is declared with another type, if there is one that serves both.
-pub(crate) fn widened(current: &PrimitiveType, declared: &PrimitiveType) -> Option<PrimitiveType> {
+/// Integers that a double would round take precedence over fractions, which then need a sibling.
+fn number_type<'a>(numbers: impl Iterator<Item = &'a Value>) -> PrimitiveType {
+    let (mut has_fraction, mut has_wide_integer) = (false, false);
+    for value in numbers {
+        match value {
+            Value::Long(long) => has_wide_integer |= long.unsigned_abs() > DOUBLE_INTEGER_MAX,
+            Value::Number(text) if number::is_integer(text) && cell::holds(&BIG_INTEGER, value) => {
+                return BIG_INTEGER;
+            }
+            _ => has_fraction = true,
+        }
+    }
+    if has_fraction && !has_wide_integer { Double } else { Long }
+}
+
+/// The type that a column of integers needs, if it cannot hold all the numbers. `12.0` is no reason to rewrite a table.
+pub(super) fn wanted<'a>(
+    current: &PrimitiveType,
+    values: impl Iterator<Item = &'a Value>,
+) -> Option<PrimitiveType> {
+    if !matches!(current, Int | Long) {
+        return None;
+    }
+    let unquoted = values.map(|value| coerced(&Long, value).map_or(Cow::Borrowed(value), Cow::Owned));
+    let numbers: Vec<Cow<Value>> = unquoted.filter(|value| kind(value) == Double).collect();
+    let has_misfit = numbers.iter().any(|number| !cell::holds(current, number));
+    has_misfit.then(|| number_type(numbers.iter().map(|number| &**number)))
+}
+
+/// The type that a column takes to hold the values of another type too, if there is one.
+pub(crate) fn widened(current: &PrimitiveType, other: &PrimitiveType) -> Option<PrimitiveType> {
     let digits = |primitive: &PrimitiveType| match *primitive {
+        Int => Some((i32::MAX.ilog10() + 1, 0)),
+        Long => Some((i64::MAX.ilog10() + 1, 0)),
         Decimal { precision, scale } => Some((precision.saturating_sub(scale), scale)),
         _ => None,
     };
-    match (current, declared) {
-        (Int, Long) => Some(Long),
-        (Int | Long, Float | Double) | (Float, Double) => Some(Double),
+    match (current, other) {
+        _ if current == other => Some(current.clone()),
+        (Int | Long, Int | Long) => Some(Long),
+        (Int | Long | Float | Double, Float | Double) | (Float | Double, Int | Long | Decimal { .. }) => {
+            Some(Double)
+        }
+        (Decimal { precision, .. }, Float | Double) if *precision as usize <= DOUBLE_DIGITS => Some(Double),
         _ => {
-            let (current, declared) = digits(current).zip(digits(declared))?;
-            let scale = current.1.max(declared.1);
-            let precision = current.0.max(declared.0) + scale;
+            let (current, other) = digits(current).zip(digits(other))?;
+            let scale = current.1.max(other.1);
+            let precision = current.0.max(other.0) + scale;
             (precision <= PRECISION_MAX).then_some(Decimal { precision, scale })
         }
+    }
+}
+
+/// Whether Iceberg reads files of the one type as the other.
+pub(super) fn is_promotion(from: &PrimitiveType, to: &PrimitiveType) -> bool {
+    match (from, to) {
+        (Int, Long) | (Float, Double) => true,
+        (Decimal { precision, scale }, Decimal { precision: wider, scale: same }) => {
+            precision <= wider && scale == same
+        }
+        _ => from == to,
     }
 }

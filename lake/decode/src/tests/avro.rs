@@ -153,8 +153,8 @@ fn fields_are_promoted_and_follow_their_aliases() {
     let mut table = mock.table(Mode::Append);
     table.load(&[first(&[2, 4])]);
     let loaded = table.load(&[second(&[long(1 << 40), vec![6, 2, b'x']].concat())]);
-    assert_eq!((table.columns().as_str(), &loaded.rewrite), ("a=long b=int c=int", &None));
-    assert_eq!(loaded.payload(), json!([{"a": 1_i64 << 40, "c": 3, "_rest": r#"{"b":"x"}"#}]));
+    assert_eq!((table.columns().as_str(), &loaded.rewrite), ("a=long b=int c=int b_2=string", &None));
+    assert_eq!(loaded.payload(), json!([{"a": 1_i64 << 40, "c": 3, "b_2": "x"}]));
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn changes_of(loaded: &Loaded) -> Vec<(Bytes, Option<usize>)> {
 }
 
 /// A Connect schema of a struct.
-fn structure(fields: &Value) -> Value {
+pub(super) fn structure(fields: &Value) -> Value {
     let fields = fields.as_object().unwrap().iter().map(|(name, schema)| {
         let mut schema = if schema.is_string() { json!({"type": schema}) } else { schema.clone() };
         schema["field"] = json!(name);
@@ -125,7 +125,7 @@ fn the_envelope_supplies_the_types() {
         (json!("double"), json!(1), "double", json!({"a": 1.0})),
         (decimal("6"), json!("+DE="), "decimal(6,2)", json!({"a": "-19.99"})),
         (decimal("6"), json!(19.99), "decimal(6,2)", json!({"a": "19.99"})),
-        (decimal("2"), json!("+DE="), "decimal(2,2)", json!({"_rest": r#"{"a":-19.99}"#})),
+        (decimal("2"), json!("+DE="), "decimal(2,2) a_2=double", json!({"a_2": -19.99})),
         (decimal("60"), json!("/w=="), "string", json!({"a": "-0.01"})),
         (
             variable,
@@ -134,15 +134,20 @@ fn the_envelope_supplies_the_types() {
             json!({"a": "1.500000000000000000"}),
         ),
         (named("Date"), json!(1), "date", json!({"a": "1970-01-02"})),
-        (named("MicroTime"), json!(86_400_000_000_i64), "time", json!({"_rest": r#"{"a":86400000000}"#})),
+        (named("MicroTime"), json!(86_400_000_000_i64), "time a_2=long", json!({"a_2": 86_400_000_000_i64})),
         (named("MicroTimestamp"), json!(1), "timestamp", json!({"a": "1970-01-01T00:00:00.000001"})),
         (
             named("MicroTimestamp"),
-            json!(i64::MAX),
+            json!(-9_223_372_036_832_400_000_i64),
             "timestamp",
-            json!({"_rest": r#"{"a":9223372036854775807}"#}),
+            json!({"a": "0001-01-01T00:00:00", "_rest": r#"{"a":-9223372036832400000}"#}),
         ),
-        (named("ZonedTimestamp"), json!("infinity"), "timestamptz", json!({"_rest": r#"{"a":"infinity"}"#})),
+        (
+            named("ZonedTimestamp"),
+            json!("infinity"),
+            "timestamptz",
+            json!({"a": "9999-12-31T23:59:59.999999Z", "_rest": r#"{"a":"infinity"}"#}),
+        ),
         (pairs, json!([[1, "x"]]), "string", json!({"a": r#"[[1,"x"]]"#})),
     ] {
         let mut table = table(Mode::Append);
@@ -166,7 +171,7 @@ fn a_decimal_column_follows_its_schema() {
     assert_eq!(declare(6, 2), ("value=decimal(6,2)".to_owned(), false));
     assert_eq!(declare(8, 2), ("value=decimal(8,2)".to_owned(), false));
     assert_eq!(declare(4, 3), ("value=decimal(9,3)".to_owned(), true));
-    assert_eq!(declare(38, 0), ("value=decimal(9,3)".to_owned(), false));
+    assert_eq!(declare(38, 0), ("value=decimal(9,3) value_2=decimal(38,0)".to_owned(), false));
 }
 
 #[test]

@@ -25,12 +25,12 @@ fn what_does_not_fit_is_in_rest_and_the_column_has_what_it_can_hold() {
     let mut table = Table::declaring(&[]);
     table.load(&[r#"{"n":1,"d":0.5,"at":"2026-03-06T12:00:00Z","l":[1],"o":{"a":1,"b":1}}"#]);
     for (document, expected) in [
-        (r#"{"n":"n/a"}"#, json!({})),
-        (r#"{"n":9223372036854775808}"#, json!({})),
+        (r#"{"n":""}"#, json!({})),
+        (r#"{"d":"19.90"}"#, json!({"d": 19.9})),
         (r#"{"n":1,"n":2}"#, json!({"n": 2})),
         (r#"{"d":9007199254740993}"#, json!({"d": 9007199254740992.0})),
         (r#"{"at":"2026-03-06T12:00:00.123456789Z"}"#, json!({"at": "2026-03-06T12:00:00.123456Z"})),
-        (r#"{"l":[1,"x"]}"#, json!({"l": [1, null]})),
+        (r#"{"l":[1,""]}"#, json!({"l": [1, null]})),
         (r#"{"empty":[]}"#, json!({})),
         (r#"{"empty":[],"empty":null}"#, json!({})),
     ] {
@@ -38,10 +38,10 @@ fn what_does_not_fit_is_in_rest_and_the_column_has_what_it_can_hold() {
         assert_eq!(row.as_object_mut().unwrap().remove("_rest").unwrap(), document);
         assert_eq!(row, expected);
     }
-    let loaded = table.load(&[r#"{"n":2.0,"d":0.10000000000000001,"o":{"a":2,"b":"x"}}"#]);
+    let loaded = table.load(&[r#"{"n":2.0,"d":0.10000000000000001,"o":{"a":2,"b":""}}"#]);
     assert_eq!(
         loaded.payload(),
-        json!([{"n": 2, "d": 0.1, "o": {"a": 2, "b": null}, "_rest": r#"{"o":{"b":"x"}}"#}])
+        json!([{"n": 2, "d": 0.1, "o": {"a": 2, "b": null}, "_rest": r#"{"o":{"b":""}}"#}])
     );
 }
 
@@ -50,11 +50,6 @@ fn a_fraction_in_a_long_column_needs_a_rewrite_and_a_new_id() {
     let mut table = Table::declaring(&[]);
     table.load(&[r#"{"n":12}"#]);
     let old_id = table.schema.field_id_by_name("n").unwrap();
-    // A double would round the integer.
-    assert_eq!(table.load(&[r#"{"n":0.5}"#, r#"{"n":9007199254740993}"#]).rewrite, None);
-    table.may_rewrite = false;
-    assert_eq!(table.load(&[r#"{"n":12.5}"#]).payload(), json!([{"_rest": r#"{"n":12.5}"#}]));
-    table.may_rewrite = true;
     let loaded = table.load(&[r#"{"n":12.5}"#]);
     assert_eq!(loaded.payload(), json!([{"n": 12.5}]));
     assert_eq!(loaded.rewrite.unwrap().old_ids, [(old_id + 1, old_id)].into());
@@ -75,7 +70,13 @@ fn only_a_struct_within_a_list_needs_a_rewrite_to_gain_a_field() {
 #[test]
 fn an_id_of_a_dropped_column_is_not_used_again() {
     let parsed = Table::declaring(&[]).load(&[r#"{"a":1}"#]).parsed;
-    let evolution = parsed.evolve(&initial_schema(), 50, false).unwrap();
+    let evolution = parsed
+        .evolve(
+            Evidence::Values,
+            &initial_schema(),
+            &Constraints { last_column_id: 50, ..Constraints::default() },
+        )
+        .unwrap();
     assert_eq!((evolution.schema.field_id_by_name("a"), evolution.last_column_id), (Some(51), 51));
 }
 
@@ -97,6 +98,7 @@ fn a_declared_column_converts_what_it_can_hold_exactly() {
         ("decimal(4,2)", "19.999", Value::Null, false),
         ("decimal(4,2)", "100", Value::Null, false),
         ("decimal(4,2)", "1e99999999999", Value::Null, false),
+        ("decimal(38,18)", "1e-19", Value::Null, false),
         ("int", "2147483648", Value::Null, false),
         ("long", "0.5", Value::Null, false),
         ("long", r#""007""#, Value::Null, false),
@@ -142,16 +144,4 @@ fn invalid_declarations_are_rejected() {
     ] {
         assert!(text.parse::<Column>().is_err(), "{text}");
     }
-}
-
-#[test]
-fn a_declaration_can_only_widen_an_existing_column() {
-    let mut table = Table::declaring(&[]);
-    table.load(&[r#"{"n":1,"d":0.5,"o":{"a":[1]}}"#]);
-    let check = |text: &str| text.parse::<Column>().unwrap().check(&table.schema).is_ok();
-    assert_eq!(["n=long", "n=double", "new=json", "o.a=list<long>", "o.b=date"].map(check), [true; 5]);
-    assert_eq!(
-        ["n=int", "n=float", "d=decimal(12,2)", "o=json", "o.a=list<string>", "n.a=long"].map(check),
-        [false; 6]
-    );
 }

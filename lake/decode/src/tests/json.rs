@@ -71,8 +71,9 @@ fn what_is_too_deep_for_a_column_is_kept_and_what_is_too_deep_to_parse_is_a_dead
     let mut table = Table::declaring(&[]);
     let loaded = table.load(&[nested(128), nested(17), nested(129), "[".repeat(1_000_000)]);
     loaded.assert_reasons(&["more than 128 levels"; 2]);
-    assert_eq!(loaded.payload(), json!([{"_rest": nested(128)}, {"_rest": nested(17)}]));
-    assert_eq!(table.load(&[nested(16)]).payload()[0].to_string(), nested(16));
+    let deepest = |row: usize| loaded.cells[row].pointer(&"/a".repeat(16)).unwrap();
+    assert_eq!([deepest(0), deepest(1)], [&nested(112), &nested(1)]);
+    assert_eq!(Table::declaring(&[]).load(&[nested(16)]).payload()[0].to_string(), nested(16));
 }
 
 #[test]
@@ -87,7 +88,9 @@ fn fields_beyond_the_limits_on_columns_are_kept() {
     let long_name = format!(r#"{{"{}":1}}"#, "x".repeat(256));
     let mut table = Table::declaring(&[]);
     let loaded = table.load(&[long_name.clone(), format!(r#"{{"list":[{{{}}}],"late":1}}"#, fields(1_000))]);
-    assert_eq!([&loaded.cells[0]["_rest"], &loaded.cells[1]["_rest"]], [&long_name, r#"{"late":1}"#]);
+    assert_eq!([&loaded.cells[0]["_rest"], &loaded.cells[1]["late"]], [&json!(long_name), &json!(1)]);
+    assert_eq!(table.load(&[r#"{"list":[{"late":1},{"late":2}]}"#]).unfit, ["list.late"]);
+    assert_eq!(Table::declaring(&[]).load(&[format!("{{{}}}", fields(2_001))]).unfit, ["u2000"]);
 
     // These 300 kB would fill a hundred million cells.
     let sparse = format!(r#"{{"list":[{}{{}}]}}"#, "{},".repeat(100_000));

@@ -112,7 +112,7 @@ fn object(value: impl Strategy<Value = String>) -> impl Strategy<Value = String>
 
 pub(super) fn document() -> impl Strategy<Value = String> {
     let scalar = prop_oneof![
-        select(&["null", "true", "false"][..]).prop_map(String::from),
+        select(&["null", "true", "false", r#""""#, r#""12.5""#][..]).prop_map(String::from),
         select(NUMBERS).prop_map(String::from),
         "-?[1-9][0-9]{0,44}",
         "-?[1-9][0-9]{0,9}(\\.[0-9]{1,12})?([eE][-+]?[0-9]{1,2})?",
@@ -156,8 +156,13 @@ fn is_exact(value: &Json, column: &Type, cell: &Value) -> bool {
             !text.contains("0000000001")
                 && DateTime::parse_from_rfc3339(text) == DateTime::parse_from_rfc3339(cell)
         }
-        (Json::Literal(literal), Type::Primitive(PrimitiveType::String | PrimitiveType::Boolean), _) => {
-            literal == cell
+        (Json::Literal(literal), Type::Primitive(PrimitiveType::String | PrimitiveType::Boolean), _)
+            if literal == cell =>
+        {
+            true
+        }
+        (_, Type::Primitive(PrimitiveType::String), Value::String(text)) => {
+            serde_json::from_str::<&RawValue>(text).is_ok() && Json::parse(text) == *value
         }
         _ => false,
     }
@@ -165,10 +170,11 @@ fn is_exact(value: &Json, column: &Type, cell: &Value) -> bool {
 
 /// Whether the cells of a struct and its part of `_rest` hold all its members, and nothing else.
 fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest: &[(String, Json)]) -> bool {
-    let source = |field: &NestedField| match &field.doc {
-        Some(comment) => serde_json::from_str(comment.strip_prefix("Source field ").unwrap()).unwrap(),
-        None => field.name.clone(),
-    };
+    let source =
+        |field: &NestedField| match field.doc.as_ref().and_then(|doc| doc.split_once("Source field ")) {
+            Some((_, name)) => serde_json::from_str(name).unwrap(),
+            None => field.name.clone(),
+        };
     let payload = fields.fields().iter().filter(|field| field.id > field::REST);
     let columns: Vec<(String, _)> = payload.map(|field| (source(field), field)).collect();
     let names = members.iter().chain(rest).map(|(name, _)| name).chain(columns.iter().map(|(name, _)| name));
@@ -177,12 +183,12 @@ fn is_kept(members: &[(String, Json)], fields: &StructType, cells: &Value, rest:
             let values = members.iter().filter(|(other, _)| other == name).map(|(_, value)| value.clone());
             values.skip_while(|value| *value == NULL).collect::<Vec<_>>()
         };
-        let column = columns
-            .iter()
-            .find(|(other, _)| other == name)
-            .map(|(_, field)| (&*field.field_type, &cells[&field.name]));
+        let mut filled =
+            columns.iter().filter(|(other, field)| other == name && !cells[&field.name].is_null());
+        let column = filled.next().map(|(_, field)| (&*field.field_type, &cells[&field.name]));
+        assert!(filled.next().is_none(), "{name:?} is in two columns");
         match (&named(members)[..], column, &named(rest)[..]) {
-            ([], column, []) => column.is_none_or(|(_, cell)| cell.is_null()),
+            ([], column, []) => column.is_none(),
             ([value], Some((column, cell)), []) => is_exact(value, column, cell),
             (values, _, rest) if values == rest => true,
             ([Json::Object(members)], Some((Type::Struct(fields), cell)), [Json::Object(rest)]) => {
@@ -219,10 +225,14 @@ proptest! {
             for (document, cells) in documents.iter().zip(&loaded.cells) {
                 prop_assert!(row_is_kept(document, &table.schema, cells), "{document} became {cells} in {}", table.columns());
             }
-            let replaced = loaded.rewrite.unwrap_or_default().old_ids;
-            for (id, old) in before.field_id_to_fields() {
-                let id = replaced.iter().find(|(_, old)| *old == id).map_or(id, |(new, _)| new);
-                prop_assert_eq!(table.schema.name_by_field_id(*id), before.name_by_field_id(old.id));
+            let fields = table.schema.as_struct().fields().iter().map(|column| names::Name::of_column(column).text.into());
+            let refitted = refit(&loaded.rows.batch, &table.schema, &table.schema, &fields.collect()).unwrap();
+            for (document, cells) in documents.iter().zip(table.cells(&refitted)) {
+                prop_assert!(row_is_kept(document, &table.schema, &cells), "{document} was refitted to {cells} in {}", table.columns());
+            }
+            for (id, name) in before.field_id_to_name_map() {
+                let new_id = table.schema.field_id_by_name(name);
+                prop_assert!(new_id == Some(*id) || (new_id.is_some() && loaded.rewrite.is_some()), "{name}");
             }
             let names: BTreeSet<_> = table.schema.field_id_to_name_map().values().map(|name| name.to_uppercase()).collect();
             prop_assert_eq!(names.len(), table.schema.field_id_to_fields().len(), "names differ in more than case");

@@ -83,6 +83,28 @@ async fn continue_table(world: World) {
 }
 
 #[tokio::test]
+async fn columns_of_a_release_keep_their_names_and_types_until_a_type_is_declared() {
+    for archive in archives() {
+        let world = open(&archive, Mode::Upsert).await;
+        let old = world.version("t").await.metadata.current_schema().clone();
+        let row = r#"{"n": "few", "N": 1984, "tags": true, "user": 7}"#;
+        world.member(&[0]).await.put("new", row).await;
+        let version = world.version("t").await;
+        for column in old.as_struct().fields() {
+            assert_eq!(version.metadata.current_schema().field_by_id(column.id), Some(column));
+        }
+        let rows = world.select("t", &["n_3", "N_2", "tags_2", "user_2"]).await;
+        assert!(rows.contains(&"few 1984 true 7".to_owned()), "{rows:?}");
+        assert_eq!(version.unfit(), Some([("n".to_owned(), 1)].into()));
+
+        world.member(&[0]).await.declare(&["n=string"]).await;
+        let mut rows = world.select("t", &["n", "_rest"]).await;
+        rows.dedup();
+        assert_eq!(rows, ["- -", "3 -", "4 -", "5 -", "few -", "many -"]);
+    }
+}
+
+#[tokio::test]
 async fn tables_of_a_release_are_read_continued_and_maintained() {
     for archive in archives() {
         for mode in [Mode::Append, Mode::Upsert, Mode::Debezium] {

@@ -67,7 +67,7 @@ async fn a_rewrite_never_rounds_an_integer() {
     let mut member = world.member(&[0]).await;
     member.put("k", r#"{"n": 9007199254740993}"#).await;
     member.put("k", r#"{"n": 0.5}"#).await;
-    assert_eq!(world.select("t", &["n", "_rest"]).await, [r#"- {"n":0.5}"#, "9007199254740993 -"]);
+    assert_eq!(world.select("t", &["n", "n_2"]).await, ["- 0.5", "9007199254740993 -"]);
 }
 
 #[tokio::test]

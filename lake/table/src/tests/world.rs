@@ -254,6 +254,13 @@ impl World {
 }
 
 impl Member {
+    /// Starts as `--column` does.
+    pub(super) async fn declare(&mut self, columns: &[&str]) {
+        let columns = columns.iter().map(|column| column.parse().unwrap()).collect();
+        let decoder = Decoder::new(DecodeOptions { columns, ..DecodeOptions::default() });
+        self.writer.declare(&decoder.parse(&[]).await).await.unwrap();
+    }
+
     /// Buffers the records of claimed partitions that follow their positions.
     pub(super) async fn push(&mut self, topic: &[Record]) -> Result<(), Error> {
         for (partition, position) in self.writer.positions() {

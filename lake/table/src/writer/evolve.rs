@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use caudal_lake_decode::Parsed;
+use arrow_array::RecordBatch;
+use caudal_lake_decode::{Constraints, Evidence, Parsed, Rows, refit};
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{DataContentType, Schema, SchemaRef};
 
@@ -23,40 +24,89 @@ use crate::version::Progress;
 /// writers commit in the meantime cost little to catch up with.
 struct Rewrite<'a> {
     schema: SchemaRef,
-    replaced: &'a Replaced,
+    arrow: arrow_schema::SchemaRef,
+    old_schema: SchemaRef,
+    changes: &'a caudal_lake_decode::Rewrite,
     /// The new file for each old one, unless that is empty.
     converted: HashMap<String, Option<NewFile>>,
 }
 
+impl Rewrite<'_> {
+    fn convert(&self, batch: &RecordBatch) -> Result<RecordBatch, Error> {
+        let mut batch = batch.clone();
+        if !self.changes.refitted.is_empty() {
+            batch = conform(&batch, &Arc::new(schema_to_arrow_schema(&self.old_schema)?), &Replaced::new())?;
+            batch = refit(&batch, &self.old_schema, &self.schema, &self.changes.refitted)?;
+        }
+        conform(&batch, &self.arrow, &self.changes.old_ids)
+    }
+}
+
 impl Writer {
-    /// Commits the schema that these records need, as far as that is possible.
-    pub(super) async fn evolve(&mut self, parsed: &Parsed) -> Result<(), Error> {
+    /// Stores the types that the decoder of these records declares, and converts the table's rows to them. A writer does this
+    /// only once, so that two with different declarations do not keep converting the table.
+    ///
+    /// # Errors
+    /// Errors of reading the table or of committing to it.
+    pub async fn declare(&mut self, parsed: &Parsed) -> Result<(), Error> {
+        if !self.has_declared {
+            self.recount().await?;
+            self.evolve(parsed, Evidence::Declarations).await?;
+            self.has_declared = true;
+        }
+        Ok(())
+    }
+
+    /// Commits the schema that these records need, as far as that is possible, and returns their rows in it.
+    pub(super) async fn rows(&mut self, parsed: &Parsed) -> Result<Rows, Error> {
+        self.declare(parsed).await?;
+        self.evolve(parsed, Evidence::Schemas).await?;
+        let (rows, schema_id) = (parsed.to_batch(self.table.schema())?, self.table.schema().schema_id());
+        if rows.needs_columns {
+            self.evolve(parsed, Evidence::Values).await?;
+        }
+        Ok(if self.table.schema().schema_id() == schema_id {
+            rows
+        } else {
+            parsed.to_batch(self.table.schema())?
+        })
+    }
+
+    async fn evolve(&mut self, parsed: &Parsed, evidence: Evidence) -> Result<(), Error> {
         let mut may_rewrite = true;
         while let Some(evolution) =
-            parsed.evolve(self.table.schema(), self.table.metadata().last_column_id(), may_rewrite)
+            parsed.evolve(evidence, self.table.schema(), &self.constraints(may_rewrite))
         {
-            let Some(rewrite) = evolution.rewrite else {
+            let Some(changes) = evolution.rewrite else {
                 if self.table.alter(self.table.next_metadata().add_current_schema(evolution.schema)?).await? {
                     break;
                 }
                 continue;
             };
-            may_rewrite =
-                self.is_rewritable() && rewrite.old_ids.values().all(|id| !self.inexact.contains(id));
+            may_rewrite = self.is_rewritable();
             if may_rewrite {
-                match self.rewrite(evolution.schema, &rewrite.old_ids).await {
-                    Err(error @ Error::Inexact { .. }) => {
-                        tracing::warn!(
-                            "{error}, so the column keeps its type, and values that do not fit go to _rest"
-                        );
-                        self.inexact.extend(rewrite.old_ids.values());
+                match self.rewrite(evolution.schema, &changes).await {
+                    Ok(true) => return self.recount().await,
+                    Ok(false) => {}
+                    Err(ref error @ Error::Inexact { id, .. }) => {
+                        tracing::warn!("{error}, so the column keeps its type and gets a sibling");
+                        may_rewrite = changes.old_ids.get(&id).is_some_and(|old| self.inexact.insert(*old));
                     }
                     Err(error) => self.table.recover(error).await?,
-                    Ok(()) => {}
                 }
             }
         }
         Ok(())
+    }
+
+    fn constraints(&self, may_rewrite: bool) -> Constraints {
+        let partitioning = self.table.metadata().partition_specs_iter().flat_map(|spec| spec.fields());
+        Constraints {
+            last_column_id: self.table.metadata().last_column_id(),
+            may_rewrite,
+            fixed: partitioning.map(|field| field.source_id).chain(self.inexact.iter().copied()).collect(),
+            has_unfit: self.version().unfit().is_none_or(|counts| !counts.is_empty()),
+        }
     }
 
     fn is_rewritable(&mut self) -> bool {
@@ -69,30 +119,45 @@ impl Writer {
         let is_rewritable = bytes <= REWRITE_BYTES_MAX && self.table.files().all(is_convertible);
         if !is_rewritable && !std::mem::replace(&mut self.has_warned_of_size, true) {
             tracing::warn!(
-                "new values need a rewrite of the table, but it is larger than {} GiB or has files that caudal-lake cannot \
-                 rewrite; these values go to _rest",
+                "new types need a rewrite of the table, but it is larger than {} GiB or has files that caudal-lake cannot \
+                 rewrite; their values go to sibling columns or, for new fields within lists, to _rest",
                 REWRITE_BYTES_MAX >> 30
             );
         }
         is_rewritable
     }
 
-    /// Tries to commit a schema together with all files converted to it. Gives up if the schema changes in the meantime.
-    async fn rewrite(&mut self, schema: Schema, replaced: &Replaced) -> Result<(), Error> {
-        let id = self.table.metadata().schemas_iter().map(|schema| schema.schema_id() + 1).max().unwrap_or(0);
+    /// Tries to commit a schema together with all files converted to it. Returns false if the schema changes in the meantime.
+    async fn rewrite(
+        &mut self,
+        schema: Schema,
+        changes: &caudal_lake_decode::Rewrite,
+    ) -> Result<bool, Error> {
+        // Iceberg reuses the id of an equal schema, to which a declaration can return.
+        let known = || self.table.metadata().schemas_iter();
+        let same =
+            known().find(|known| known.as_struct() == schema.as_struct()).map(|known| known.schema_id());
+        let id = same.or(known().map(|known| known.schema_id() + 1).max()).unwrap_or(0);
         let schema = Arc::new(schema.into_builder().with_schema_id(id).build()?);
         let arrow = Arc::new(schema_to_arrow_schema(&schema)?);
+        let is_refit = !changes.refitted.is_empty();
+        let mut rewrite = Rewrite {
+            schema,
+            arrow,
+            old_schema: self.table.schema().clone(),
+            changes,
+            converted: HashMap::new(),
+        };
         let chunks = self.buffers.values().flat_map(|buffer| &buffer.chunks);
-        let buffered: Vec<_> =
-            chunks.map(|chunk| conform(&chunk.batch, &arrow, replaced)).collect::<Result<_, _>>()?;
+        let buffered: Vec<_> = chunks.map(|chunk| rewrite.convert(&chunk.batch)).collect::<Result<_, _>>()?;
         let (old_schema, rewrites) = (self.table.metadata().current_schema_id(), self.progress().rewrites);
 
         let _turn = self.lake.rewriting.clone().lock_owned().await;
         let mut draft = Draft::new(&self.table)?;
-        let mut rewrite = Rewrite { schema, replaced, converted: HashMap::new() };
         let mut is_committed = false;
         while !is_committed
             && self.table.metadata().current_schema_id() == old_schema
+            && self.progress().rewrites == rewrites
             && draft.is_valid(&self.table)?
         {
             let deletes = match self.convert(&mut rewrite, &mut draft).await {
@@ -103,7 +168,11 @@ impl Writer {
                 }
             };
             let progress = Progress { rewrites: rewrites + 1, ..self.progress().clone() };
-            let update = Update { schema: Some(rewrite.schema.clone()), ..Update::new(progress) };
+            let update = Update {
+                schema: Some(rewrite.schema.clone()),
+                unfit: is_refit.then_some(None),
+                ..Update::new(progress)
+            };
             is_committed = draft.try_commit(&mut self.table, update).await?;
             if !is_committed {
                 draft.discard_files(&self.table, deletes).await;
@@ -113,13 +182,16 @@ impl Writer {
         if is_committed && self.rewrites == rewrites {
             self.rewrites += 1;
             let chunks = self.buffers.values_mut().flat_map(|buffer| &mut buffer.chunks);
-            chunks.zip(buffered).for_each(|(chunk, batch)| chunk.batch = batch);
+            for (chunk, batch) in chunks.zip(buffered) {
+                chunk.batch = batch;
+                chunk.has_unfit |= is_refit;
+            }
         }
         let unused =
             rewrite.converted.into_iter().filter(|(old, _)| !is_committed || !draft.removed.contains(old));
         let unused = unused.filter_map(|(_, new)| Some(new?.file.file_path().to_owned())).collect();
         draft.discard_files(&self.table, unused).await;
-        Ok(())
+        Ok(is_committed)
     }
 
     /// Makes the draft replace all files of the table's version. Returns the URLs of its delete files.
@@ -141,7 +213,7 @@ impl Writer {
                 let mut writer =
                     FileWriter::new(&table.store, &rewrite.schema, file.partition.clone())?.unlimited();
                 while let Some(batch) = reader.next().await? {
-                    writer.write(&conform(&batch, writer.arrow_schema(), rewrite.replaced)?).await?;
+                    writer.write(&rewrite.convert(&batch)?).await?;
                 }
                 rewrite.converted.insert(file.url.clone(), writer.finish().await?.pop());
             }

@@ -2,12 +2,14 @@
 
 use std::collections::HashSet;
 
+use super::counts::Difference;
 use super::{Buffer, KeyState, Outcome, Writer, append};
 use crate::commit::{Draft, NewFile, Update};
 use crate::dead_letters::{retried_property, stage};
 use crate::error::Error;
 use crate::limits::GAPS_MAX;
 use crate::origins;
+use crate::unfit::Unfit;
 use crate::version::{GAPS, Progress};
 
 /// The files of a commit, apart from those in its draft.
@@ -17,6 +19,7 @@ struct Written {
     retried: Option<NewFile>,
     /// The data files that its position deletes refer to.
     targets: HashSet<String>,
+    unfit: Difference,
 }
 
 impl Writer {
@@ -26,6 +29,7 @@ impl Writer {
     /// Errors of the store. The outcome is then unknown: if the commit has succeeded, the next call returns [`Outcome::Stale`].
     pub async fn commit(&mut self) -> Result<Outcome, Error> {
         self.table.refresh().await?;
+        self.recount().await?;
         loop {
             if self.is_stale() {
                 return Ok(Outcome::Stale);
@@ -78,6 +82,7 @@ impl Writer {
             let batches: Vec<_> = chunks.map(|chunk| chunk.batch.clone()).collect();
             append::write(&mut self.table, &batches, draft).await?;
         }
+        written.unfit = self.count_draft(draft).await?;
         let letters = self.buffers.values().flat_map(|buffer| buffer.dead_letters.iter().cloned()).collect();
         written.dead_letters = stage(&self.table, letters).await?.pop();
         if let Some(records) = &self.retried {
@@ -105,6 +110,7 @@ impl Writer {
                 update.properties.extend([retried_property(&self.table, file)?]);
             }
             update.properties.extend(self.committed_pass().as_ref().map(KeyState::property).transpose()?);
+            update.unfit = Some(self.version().unfit().map(|counts| written.unfit.apply(Unfit(counts))));
             if draft.try_commit(&mut self.table, update).await? {
                 return Ok(true);
             }
