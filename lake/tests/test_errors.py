@@ -101,3 +101,16 @@ def test_a_retry_neither_overwrites_newer_rows_nor_revives_deleted_ones(lake, re
     lake.call("retry-errors", *UPSERT, *registry, code=4 if has_expired else 0)
     assert lake.rows("_src_key", "n") == [(b"older", 1), (b"newer", 3), (b"twice", 6)]
     assert counts(lake) == (3, int(has_expired), 0)
+
+
+def test_a_retry_follows_keys_to_other_partitions_and_keeps_a_value_that_was_omitted_later(lake, registry):
+    lake.create(2)
+    lake.produce(*map(framed, range(3)), keys=[b'{"id":%d}' % n for n in range(3)], options=("-p", "0"))
+    values = {"n": 10}, None, framed(3), {"text": "__debezium_unavailable_value", "n": 13}
+    lake.produce(*values, keys=[{"id": n} for n in (0, 1, 3, 3)], options=("-p", "1"))
+    lake.load(*UPSERT, "--accept-errors")
+    assert "omitted" in lake.call("retry-errors", *UPSERT, *registry, code=4).stderr
+    assert counts(lake) == (3, 1, 0)
+    lake.produce({"n": 12}, keys=[{"id": 2}], options=("-p", "1"))
+    lake.load(*UPSERT)
+    assert lake.rows("n") == [(10,), (13,), (12,)]

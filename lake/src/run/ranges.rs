@@ -54,12 +54,15 @@ pub(super) fn key_hash(key: Option<&[u8]>) -> KeyHash {
 }
 
 /// What a record does to an upsert table.
+#[derive(Default)]
 pub(super) struct Effect {
-    /// The record's key as it is.
-    raw_key: KeyHash,
-    /// The key that identifies the row; the raw key if the record cannot be decoded.
+    /// The identity of the row; the raw key if the record cannot be decoded.
     pub(super) key: KeyHash,
+    /// That identity, the raw key, and `_src_key`.
+    pub(super) keys: [KeyHash; 3],
     pub(super) writes_row: bool,
+    /// Whether the row keeps some values of the previous one.
+    pub(super) is_partial: bool,
 }
 
 impl Effect {
@@ -67,13 +70,17 @@ impl Effect {
         Effect::new(record, &job.decoder.parse(std::slice::from_ref(record)).await)
     }
 
-    pub(super) fn keys(&self) -> [KeyHash; 2] {
-        [self.raw_key, self.key]
-    }
-
     pub(super) fn new(record: &Record, parsed: &Parsed) -> Effect {
-        let raw_key = key_hash(record.key.as_deref());
-        let key = parsed.changes.first().map_or(raw_key, |change| key_hash(Some(&change.key)));
-        Effect { raw_key, key, writes_row: parsed.row_count() > 0 }
+        let raw = key_hash(record.key.as_deref());
+        // The complement keeps an identity apart from another row's raw key with the same bytes.
+        let keys = parsed.changes.first().map_or([raw; 3], |change| {
+            [!key_hash(Some(&change.decoded.identity)), raw, key_hash(Some(&change.key))]
+        });
+        Effect {
+            key: keys[0],
+            keys,
+            writes_row: parsed.row_count() > 0,
+            is_partial: !parsed.unchanged().is_empty(),
+        }
     }
 }

@@ -143,6 +143,8 @@ impl Rows<'_> {
         let mut result = Comparison::default();
         // The keys whose state in the table differs from that in the topic.
         let mut differing = HashSet::new();
+        // Once keys have moved, a record in another partition may have replaced a row.
+        let has_all_changes = self.writer.is_keyed() && !self.writer.keys_have_moved();
         let mut reader = Reader::open(self.job, self.logs, [(partition, offsets.clone())].into()).await?;
         while let Some(record) = reader.next().await? {
             let Fingerprint { offset, time_ms, .. } = Fingerprint::of(&record);
@@ -152,7 +154,7 @@ impl Rows<'_> {
             } else if rows.range((offset, i64::MIN)..=(offset, i64::MAX)).next().is_some() {
                 result.is_ahead = true;
             }
-            if self.writer.is_keyed() {
+            if has_all_changes {
                 let effect = Effect::of(self.job, &record).await;
                 differing.remove(&effect.key);
                 differing.extend((effect.writes_row && !is_common).then_some(effect.key));
@@ -170,7 +172,7 @@ impl Rows<'_> {
             while !differing.is_empty()
                 && let Some(record) = reader.next().await?
             {
-                for key in Effect::of(self.job, &record).await.keys() {
+                for key in Effect::of(self.job, &record).await.keys {
                     differing.remove(&key);
                 }
             }

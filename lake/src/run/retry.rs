@@ -1,23 +1,24 @@
 //! The command `retry-errors`: moves the records that can now be decoded from the error table to the table.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+mod history;
+
+use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use caudal_client::Record;
 use caudal_lake_decode::chunks;
-use caudal_lake_table::{Fingerprint, Outcome, Writer};
+use caudal_lake_table::{Fingerprint, KeyChange, Outcome, Writer};
 
 use super::Job;
 use super::error::{BadRecord, Error};
-use super::ranges::{Effect, KeyHash, Ranges, Reader, key_hash};
+use super::ranges::Effect;
 use super::topic::{self, Topic};
+use history::History;
 
 /// The records of one commit.
 const BATCH_BYTES: usize = 32 << 20;
 /// How often in a row other writers may overtake a commit.
 const ATTEMPTS: usize = 5;
-
-const UNKNOWN_HISTORY: &str = "the topic no longer shows whether its key was changed or deleted later; produce the key's current value again";
 
 /// What happens to a record of the error table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +33,16 @@ struct Letter {
     record: Record,
     id: Fingerprint,
     effect: Effect,
+    /// Whether the table's keys may have another encoding, and so another partition.
+    is_reencoded: bool,
     verdict: Verdict,
+}
+
+impl Letter {
+    fn kept(record: &Record, reason: &str) -> Letter {
+        let (id, verdict) = (Fingerprint::of(record), Verdict::Keep(reason.to_owned()));
+        Letter { record: record.clone(), id, effect: Effect::default(), is_reencoded: false, verdict }
+    }
 }
 
 pub(super) async fn run(job: &Job) -> Result<(), Error> {
@@ -47,7 +57,7 @@ pub(super) async fn run(job: &Job) -> Result<(), Error> {
         if records.is_empty() {
             break;
         }
-        let letters = judge(job, &writer, &topic, records).await?;
+        let letters = judge(job, &mut writer, &topic, &records).await?;
         if commit(job, &mut writer, &letters).await? == Outcome::Stale {
             attempts += 1;
             if attempts == ATTEMPTS {
@@ -96,41 +106,55 @@ async fn commit(job: &Job, writer: &mut Writer, letters: &[Letter]) -> Result<Ou
     Ok(writer.commit_retry(&[loaded, obsolete].concat()).await?)
 }
 
+/// Decodes a record, and checks everything except its history.
+async fn examine(job: &Job, writer: &mut Writer, record: &Record) -> Result<Letter, Error> {
+    let parsed = job.decoder.parse(std::slice::from_ref(record)).await;
+    if parsed.truncated_at.is_some() {
+        return Ok(Letter::kept(
+            record,
+            "the source table was truncated here, but this table keeps its rows",
+        ));
+    }
+    if record.offset >= writer.progress().offset(record.partition) || writer.needs_pass() {
+        return Ok(Letter::kept(record, "the table has to catch up first; use `caudal-lake run`"));
+    }
+    let is_reencoded = match writer.admit_keys(record.partition, &parsed, job.options.accept_gap).await? {
+        Some(KeyChange::Columns(_, reason)) => return Ok(Letter::kept(record, &reason)),
+        Some(KeyChange::Encoding) => writer.allow_moved_keys().await.map(|()| true)?,
+        None => false,
+    };
+    let (id, effect) = (Fingerprint::of(record), Effect::new(record, &parsed));
+    Ok(Letter { record: record.clone(), id, effect, is_reencoded, verdict: Verdict::Load })
+}
+
 async fn judge(
     job: &Job,
-    writer: &Writer,
+    writer: &mut Writer,
     topic: &Topic,
-    records: Vec<Record>,
+    records: &[Record],
 ) -> Result<Vec<Letter>, Error> {
     let mut letters = Vec::with_capacity(records.len());
-    for record in records {
-        let parsed = job.decoder.parse(std::slice::from_ref(&record)).await;
-        let verdict = match parsed.dead_letters.first() {
-            Some(letter) => Verdict::Keep(letter.reason.clone()),
-            None if parsed.truncated_at.is_some() => {
-                Verdict::Keep("the source table was truncated here, but this table keeps its rows".to_owned())
+    let mut rest = records;
+    while let Some(chunk) = chunks(rest).next() {
+        // A chunk asks the registry only once for a schema that is still missing.
+        let parsed = job.decoder.parse(chunk).await;
+        let mut failed = parsed.dead_letters.iter().peekable();
+        for record in chunk {
+            rest = &rest[1..];
+            letters.push(match failed.next_if(|failed| failed.record == *record) {
+                Some(failed) => Letter::kept(record, &failed.reason),
+                None => examine(job, writer, record).await?,
+            });
+            if parsed.truncated_at == Some(record.offset) {
+                break;
             }
-            None if record.offset >= writer.progress().offset(record.partition) => {
-                Verdict::Keep("the table has not reached this offset; use `caudal-lake run` first".to_owned())
-            }
-            None => Verdict::Load,
-        };
-        letters.push(Letter {
-            id: Fingerprint::of(&record),
-            effect: Effect::new(&record, &parsed),
-            verdict,
-            record,
-        });
+        }
     }
-    let mut history = History::new(&letters);
-    history.read_table(writer).await?;
-    if writer.is_keyed() {
-        history.read_topic(job, writer, topic).await?;
-    }
+    let history = History::read(job, writer, topic, &letters).await?;
     let mut loaded = HashSet::new();
     for letter in letters.iter_mut().rev() {
         // After a rollback, the table may have loaded the record from the topic.
-        if history.places[&place(&letter.id)].has_row {
+        if history.has_row(&letter.id) {
             letter.verdict = Verdict::Obsolete;
         } else if writer.is_keyed() && letter.verdict == Verdict::Load {
             let key = (letter.id.partition, letter.effect.key);
@@ -138,114 +162,8 @@ async fn judge(
                 Verdict::Keep(_) if loaded.contains(&key) => Verdict::Obsolete,
                 verdict => verdict,
             };
-            loaded.extend((letter.verdict == Verdict::Load).then_some(key));
+            loaded.extend((letter.verdict == Verdict::Load && !letter.effect.is_partial).then_some(key));
         }
     }
     Ok(letters)
-}
-
-/// A partition, an offset and a timestamp.
-type Place = (i32, i64, i64);
-
-fn place(id: &Fingerprint) -> Place {
-    (id.partition, id.offset, id.time_ms)
-}
-
-#[derive(Default)]
-struct PlaceState {
-    has_row: bool,
-    /// The record that the topic has there.
-    record: Option<Fingerprint>,
-}
-
-#[derive(Default)]
-struct KeyState {
-    /// The offset and the timestamp of its row.
-    row: Option<(i64, i64)>,
-    /// The offset of its last record in the topic that the table has applied.
-    applied: Option<i64>,
-}
-
-/// What has happened to some letters and their keys. A table has no trace of deletions, so this needs the topic too.
-#[derive(Default)]
-struct History {
-    places: BTreeMap<Place, PlaceState>,
-    keys: HashMap<(i32, KeyHash), KeyState>,
-    /// For an upsert table: all records of the error table.
-    errors: BTreeSet<Place>,
-    logs: Ranges,
-    /// For each partition, the offset from which every record is in the topic or in the error table.
-    known_from: BTreeMap<i32, i64>,
-}
-
-impl History {
-    fn new(letters: &[Letter]) -> History {
-        let mut history = History::default();
-        for Letter { id, effect, .. } in letters {
-            history.places.entry(place(id)).or_default();
-            history.keys.extend(effect.keys().map(|key| ((id.partition, key), KeyState::default())));
-        }
-        history
-    }
-
-    async fn read_table(&mut self, writer: &Writer) -> Result<(), Error> {
-        let scan = writer.origins(|row| {
-            let place = (row.partition, row.offset, row.time_ms);
-            if row.is_error {
-                self.errors.extend(writer.is_keyed().then_some(place));
-                return;
-            }
-            self.places.entry(place).and_modify(|state| state.has_row = true);
-            if let Some(state) = self.keys.get_mut(&(row.partition, key_hash(row.key))) {
-                state.row = Some((row.offset, row.time_ms));
-            }
-        });
-        Ok(scan.await?)
-    }
-
-    async fn read_topic(&mut self, job: &Job, writer: &Writer, topic: &Topic) -> Result<(), Error> {
-        self.logs = topic::logs(job, &topic.partitions).await?;
-        self.known_from = self.logs.iter().map(|(&partition, log)| (partition, log.start)).collect();
-        for &(partition, offset, _) in self.errors.iter().rev() {
-            self.known_from.entry(partition).and_modify(|from| *from -= i64::from(*from == offset + 1));
-        }
-        let mut ranges = Ranges::new();
-        for &(partition, offset, _) in self.places.keys() {
-            ranges.entry(partition).or_insert(offset..writer.progress().offset(partition));
-        }
-        let mut reader = Reader::open(job, &self.logs, ranges).await?;
-        while let Some(record) = reader.next().await? {
-            let id = Fingerprint::of(&record);
-            self.places.entry(place(&id)).and_modify(|state| state.record = Some(id));
-            if !self.errors.contains(&place(&id)) {
-                for key in Effect::of(job, &record).await.keys() {
-                    self.keys.entry((id.partition, key)).and_modify(|state| state.applied = Some(id.offset));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// For a decodable letter of an upsert table.
-    fn verdict(&self, Letter { id, effect, .. }: &Letter, is_compacted: bool) -> Verdict {
-        let states = effect.keys().map(|key| &self.keys[&(id.partition, key)]);
-        let row = states.iter().filter_map(|state| state.row).max();
-        let is_applied_later = states.iter().any(|state| state.applied > Some(id.offset));
-        // The time guards against a row from before the topic was created again, whose offset says nothing.
-        if is_applied_later
-            || row.is_some_and(|(offset, time_ms)| offset > id.offset && time_ms >= id.time_ms)
-        {
-            return Verdict::Obsolete;
-        }
-        // Compaction removes a record before it removes a later tombstone of its key.
-        let is_in_topic = self.places[&place(id)].record == Some(*id);
-        let has_expired = self.logs.get(&id.partition).is_some_and(|log| id.offset < log.start);
-        let is_latest = match row {
-            // A later change would have replaced or deleted this row.
-            Some((offset, time_ms)) => offset < id.offset && (is_in_topic || time_ms <= id.time_ms),
-            None if is_in_topic => true,
-            None => has_expired && !is_compacted && id.offset >= self.known_from[&id.partition],
-        };
-        if is_latest { Verdict::Load } else { Verdict::Keep(UNKNOWN_HISTORY.to_owned()) }
-    }
 }

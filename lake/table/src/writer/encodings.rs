@@ -95,6 +95,18 @@ impl Writer {
         self.key_state().is_ok_and(|state| state.epoch > 0)
     }
 
+    /// Makes all writers look for a key's row in every partition.
+    ///
+    /// # Errors
+    /// Errors of committing to the table.
+    pub async fn allow_moved_keys(&mut self) -> Result<(), Error> {
+        while !self.keys_have_moved() {
+            let state = KeyState { epoch: 1, ..self.key_state()? };
+            self.store_key_state(&state, &[]).await?;
+        }
+        Ok(())
+    }
+
     /// Records the formats of the keys in a table of release 0.3.0.
     pub(super) async fn survey_keys(&mut self, mode: Mode) -> Result<(), Error> {
         let is_unknown = |writer: &Writer| !writer.table.metadata().properties().contains_key(KEYS);

@@ -1,6 +1,6 @@
 //! The records that a table has already passed: which they are, and a second attempt for those in the error table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::Record;
 
@@ -34,7 +34,7 @@ impl Writer {
         scan_origins(&self.errors.table, true, &mut visit).await
     }
 
-    /// Returns about `bytes_max` of the error table's records that follow `after`, in order, and claims only their partitions.
+    /// Returns about `bytes_max` of the error table's records that follow `after`, in order, and claims all partitions.
     /// Push those that are to be loaded without advancing the offsets, and then call [`Writer::commit_retry`].
     ///
     /// # Errors
@@ -48,8 +48,10 @@ impl Writer {
         self.retried = None;
         self.refresh().await?;
         let records = self.errors.read(after, bytes_max).await?;
-        for run in records.chunk_by(|a, b| a.partition == b.partition) {
-            self.claim(run[0].partition);
+        // A key can move, so a commit to any partition may supersede a record.
+        let known = self.progress().offsets.keys().copied();
+        for partition in known.chain(records.iter().map(|record| record.partition)).collect::<BTreeSet<_>>() {
+            self.claim(partition);
         }
         Ok(records)
     }
