@@ -16,7 +16,9 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => false,
+        "proto" | "proto/kafka" | "cli/input" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => {
+            false
+        }
         "client" | "display" | "store" => other == "caudal-proto",
         "cli" => matches!(
             other,
@@ -25,6 +27,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-client"
                 | "caudal-broker"
                 | "caudal-broker-balancer"
+                | "caudal-input"
                 | "caudal-stamp"
                 | "caudal-store"
                 | "caudal-transfer"

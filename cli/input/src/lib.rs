@@ -1,0 +1,78 @@
+//! Reads CSV and JSON exports as JSON records, for `caudal produce --input`.
+//!
+//! The input is read twice, because its last row can change the type of a column, and a record cannot be taken back. The first
+//! pass checks everything, and the second returns the records. CSV from a pipe is therefore copied to a temporary file. JSON needs
+//! no inference, so JSON from a pipe is read once, as it arrives.
+
+mod encoding;
+mod error;
+mod json;
+mod limits;
+mod options;
+mod source;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::sync::atomic::AtomicU64;
+
+pub use error::{Error, Problem};
+pub use options::{Charset, Declaration, Delimiter, LineRange, Mark, Options, Quotes, Totals};
+
+/// A row or a document.
+#[derive(Debug)]
+pub struct Record {
+    /// The input line on which it begins, from 1.
+    pub line: u64,
+    /// The text of the key column, if there is one.
+    pub key: Option<Vec<u8>>,
+    /// JSON on one line.
+    pub value: Vec<u8>,
+}
+
+/// What the first pass found.
+#[derive(Debug, Default)]
+pub struct Summary {
+    /// The name of the character encoding.
+    pub encoding: &'static str,
+    /// The delimiter of CSV.
+    pub delimiter: Option<char>,
+    /// The names and types of the columns of CSV.
+    pub columns: Vec<(String, &'static str)>,
+    /// Everything that was skipped, renamed or assumed.
+    pub warnings: Vec<String>,
+}
+
+/// Returns records in the order of the input.
+pub trait Reader: Send {
+    /// Appends the next records to `group`, without waiting for more input once it has any. Returns false at the end.
+    ///
+    /// # Errors
+    /// The input is invalid or cannot be read. The records before the error have been appended.
+    fn read(&mut self, group: &mut Vec<Record>) -> Result<bool, Error>;
+}
+
+/// Checks CSV, and counts its rows in `checked` meanwhile.
+///
+/// # Errors
+/// The input is invalid or ambiguous, or cannot be read.
+pub fn open_csv(
+    input: File,
+    options: &Options,
+    checked: &AtomicU64,
+) -> Result<(Summary, Box<dyn Reader>), Error> {
+    table::open(input, options, checked)
+}
+
+/// Checks JSON unless it comes from a pipe, and counts its documents in `checked` meanwhile.
+///
+/// # Errors
+/// The input is invalid, or cannot be read.
+pub fn open_json(
+    input: File,
+    options: &Options,
+    checked: &AtomicU64,
+) -> Result<(Summary, Box<dyn Reader>), Error> {
+    json::open(input, options, checked)
+}

@@ -1,0 +1,22 @@
+//! The bounds that keep memory constant.
+
+/// A row or a document. It is the size of the largest batch, and bounds what an unclosed quote can consume.
+pub(crate) const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The fields of a row; as many as Excel has columns.
+pub(crate) const COLUMNS_MAX: usize = 16_384;
+
+/// How much is read at once, and about how much is returned at once.
+pub(crate) const CHUNK_BYTES: usize = 64 * 1024;
+
+/// The rows that determine the delimiter and the header. Titles are much shorter.
+pub(crate) const SAMPLE_ROWS: usize = 100;
+
+/// Longer integers are identifiers: a double, which most readers of JSON use, would round them.
+pub(crate) const INTEGER_DIGITS_MAX: usize = 15;
+
+/// How much of a value a message quotes.
+pub(crate) const EXCERPT_CHARS: usize = 60;
+
+/// How many skipped lines a warning lists; the rest are counted.
+pub(crate) const LISTED_LINES_MAX: usize = 20;

@@ -1,0 +1,303 @@
+//! Infers the type of a column from all of its values.
+
+use std::ops::Range;
+
+use super::number::{self, Number};
+use super::value::{self, Type};
+use crate::error::{declare, excerpt};
+use crate::options::Declared;
+use crate::{Error, Mark, Problem};
+
+/// A column whose name ends with one of these words is text, so that it has the same type in an export without leading zeros.
+const IDENTIFIERS: &[&str] = &[
+    "zip",
+    "zipcode",
+    "postcode",
+    "postal",
+    "postalcode",
+    "plz",
+    "postleitzahl",
+    "phone",
+    "telephone",
+    "telefon",
+    "tel",
+    "fax",
+    "sku",
+    "ean",
+    "upc",
+    "gtin",
+    "isbn",
+    "barcode",
+    "version",
+];
+
+/// More text around a number is a sentence, not a unit.
+const UNIT_BYTES_MAX: usize = 5;
+
+/// The years 1954 to 2064, in the days that spreadsheets count.
+const SERIAL_DATES: Range<f64> = 20_000.0..60_000.0;
+
+/// How many values of one kind there are, and the first of them.
+#[derive(Default)]
+struct Seen {
+    count: u64,
+    line: u64,
+    value: String,
+}
+
+impl Seen {
+    fn add(&mut self, line: u64, value: &str) {
+        if self.count == 0 {
+            (self.line, self.value) = (line, excerpt(value));
+        }
+        self.count += 1;
+    }
+
+    fn any(&self) -> bool {
+        self.count > 0
+    }
+}
+
+/// What is known about the decimal mark outside a column.
+pub(super) struct Marks {
+    pub(super) given: Option<Mark>,
+    /// Whether any column has a decimal point, and whether any has a decimal comma.
+    pub(super) used: [bool; 2],
+    pub(super) is_comma_delimited: bool,
+}
+
+/// The evidence for a column's type. Arrays are indexed by [`Mark`].
+#[derive(Default)]
+pub(super) struct Column {
+    pub(super) name: String,
+    declared: Option<Declared>,
+    /// The fields that are not empty.
+    pub(super) values: u64,
+    numbers: u64,
+    booleans: u64,
+    placeholders: Seen,
+    identifiers: Seen,
+    doubtful: Seen,
+    texts: Seen,
+    /// Numbers that are valid with only one of the marks.
+    requires: [Seen; 2],
+    /// Numbers whose value depends on the mark.
+    ambiguous: Seen,
+    has_fraction: [bool; 2],
+    sums: [f64; 2],
+    currency: Option<&'static str>,
+    other_currency: Seen,
+}
+
+impl Column {
+    pub(super) fn new(name: String, declared: Option<Declared>) -> Column {
+        let declared = declared.or_else(|| names_identifier(&name).then_some(Declared::Text));
+        Column { name, declared, ..Column::default() }
+    }
+
+    /// Takes a trimmed field that is not empty into account.
+    pub(super) fn observe(&mut self, line: u64, text: &str) -> Result<(), Error> {
+        self.values += 1;
+        match &self.declared {
+            Some(Declared::Text) => {}
+            _ if value::is_placeholder(text) => self.placeholders.add(line, text),
+            Some(Declared::Date(format)) if value::iso_date(text, format).is_none() => {
+                return Err(self.mismatch(line, text, &format!("a date in the format {format}")));
+            }
+            Some(Declared::Date(_)) => {}
+            declared => match number::readings(text) {
+                [None, None] if declared.is_some() => return Err(self.mismatch(line, text, "a number")),
+                [None, None] => {
+                    self.booleans += u64::from(value::boolean(text).is_some());
+                    self.texts.add(line, text);
+                }
+                readings @ ([Some(number), _] | [_, Some(number)]) => {
+                    if declared.is_none() && number.is_identifier() {
+                        self.identifiers.add(line, text);
+                    } else {
+                        self.observe_number(line, text, number, readings);
+                    }
+                }
+            },
+        }
+        Ok(())
+    }
+
+    fn observe_number(
+        &mut self,
+        line: u64,
+        text: &str,
+        number: Number<'_>,
+        readings: [Option<Number<'_>>; 2],
+    ) {
+        self.numbers += 1;
+        match readings {
+            [Some(point), Some(comma)] if point.is_integer() == comma.is_integer() => {}
+            [Some(_), Some(_)] => self.ambiguous.add(line, text),
+            [Some(_), None] => self.requires[Mark::Point as usize].add(line, text),
+            [None, _] => self.requires[Mark::Comma as usize].add(line, text),
+        }
+        for (mark, reading) in readings.iter().enumerate() {
+            if let Some(reading) = reading {
+                self.has_fraction[mark] |= !reading.is_integer();
+                self.sums[mark] += reading.approximate();
+            }
+        }
+        if number.is_doubtful() {
+            self.doubtful.add(line, text);
+        }
+        if number.currency.is_some_and(|currency| *self.currency.get_or_insert(currency) != currency) {
+            self.other_currency.add(line, text);
+        }
+    }
+
+    /// Whether the text is the sum of the values so far, to the nearest cent.
+    pub(super) fn sums_to(&self, text: &str) -> bool {
+        let matches = |(reading, sum): (Option<Number<'_>>, f64)| {
+            reading.is_some_and(|total| {
+                sum != 0.0 && (total.approximate() - sum).abs() < 0.005 + sum.abs() * 1e-10
+            })
+        };
+        self.numbers > 1 && number::readings(text).into_iter().zip(self.sums).any(matches)
+    }
+
+    fn is_numeric(&self) -> bool {
+        let is_inferred = self.numbers > self.doubtful.count && !self.texts.any() && !self.identifiers.any();
+        is_inferred || self.declared == Some(Declared::Number)
+    }
+
+    /// Whether the column proves that the file uses this mark.
+    pub(super) fn uses(&self, mark: Mark) -> bool {
+        self.is_numeric() && self.requires[mark as usize].any()
+    }
+
+    pub(super) fn decide(&self, marks: &Marks, warnings: &mut Vec<String>) -> Result<Type, Error> {
+        let name = &self.name;
+        let decided = match &self.declared {
+            Some(Declared::Date(format)) => Type::Date(format.clone()),
+            _ if self.is_numeric() => self.number_type(marks, warnings)?,
+            _ if self.booleans > 0 && self.booleans + self.placeholders.count == self.values => Type::Boolean,
+            _ => {
+                warnings.extend(self.explain_text()?);
+                return Ok(Type::Text);
+            }
+        };
+        if let Seen { count: count @ 1.., line, value } = &self.placeholders {
+            warnings.push(format!(
+                "column {name:?}: values such as {value:?} on line {line} are null ({count} in all)"
+            ));
+        }
+        if let (Some(currency), None) = (self.currency, &self.declared) {
+            warnings.push(format!("column {name:?}: the currency {currency} is removed from the amounts"));
+        }
+        Ok(decided)
+    }
+
+    /// A warning if the user may expect another type. Amounts never become text because of a stray value.
+    fn explain_text(&self) -> Result<Option<String>, Error> {
+        let name = &self.name;
+        let cause = [&self.texts, &self.identifiers, &self.doubtful].into_iter().find(|seen| seen.any());
+        let Some(Seen { line, value, .. }) = cause else { return Ok(None) };
+        let has_amounts = self.has_fraction.contains(&true) || self.currency.is_some();
+        let is_mostly_numbers = self.numbers >= self.texts.count;
+        if has_amounts && is_mostly_numbers {
+            return Err(if self.texts.any() {
+                self.mismatch(*line, value, "a number like the other values")
+            } else {
+                self.ambiguous_number(
+                    &self.identifiers,
+                    "looks like an identifier, but other values are amounts",
+                )
+            });
+        }
+        // Such as `1.5 kg`, or an unknown currency.
+        let digits = value.trim_matches(|letter: char| !letter.is_ascii_digit());
+        let has_unit = value.len() - digits.len() <= UNIT_BYTES_MAX
+            && digits.contains(['.', ','])
+            && number::is_number(digits);
+        Ok(if value::looks_like_date(value) {
+            let flag = declare(name, "date:FORMAT");
+            let is_iso = value.as_bytes().get(4) == Some(&b'-');
+            (!is_iso)
+                .then(|| format!("column {name:?}: dates such as {value:?} stay text; {flag} converts them"))
+        } else {
+            (is_mostly_numbers || has_unit)
+                .then(|| format!("column {name:?} is text because of {value:?} on line {line}"))
+        })
+    }
+
+    fn number_type(&self, marks: &Marks, warnings: &mut Vec<String>) -> Result<Type, Error> {
+        let (name, mark) = (&self.name, self.mark(marks)?);
+        if self.ambiguous.any() && !self.uses(mark) && marks.given.is_none() {
+            let (value, word) = (&self.ambiguous.value, ["point", "comma"][mark as usize]);
+            warnings.push(format!("column {name:?}: {value:?} is read with the decimal {word} of other columns; --decimal overrides this"));
+        }
+        if self.declared.is_none() {
+            let names_date =
+                name.to_lowercase().split([' ', '_']).any(|word| word == "date" || word == "datum");
+            if names_date && SERIAL_DATES.contains(&(self.sums[mark as usize] / self.numbers as f64)) {
+                warnings.push(format!(
+                    "column {name:?} seems to contain a spreadsheet's serial dates, which stay numbers"
+                ));
+            }
+            if self.other_currency.any() {
+                return Err(
+                    self.ambiguous_number(&self.other_currency, "has a different currency than earlier rows")
+                );
+            }
+            if marks.is_comma_delimited && marks.used[Mark::Point as usize] && self.uses(Mark::Comma) {
+                let cause = "could be a list, because other columns have a decimal point";
+                return Err(self.ambiguous_number(&self.requires[Mark::Comma as usize], cause));
+            }
+        }
+        Ok(if self.has_fraction[mark as usize] { Type::Decimal(mark) } else { Type::Integer(mark) })
+    }
+
+    fn mark(&self, marks: &Marks) -> Result<Mark, Error> {
+        let mixed = |seen: &Seen, other| {
+            Err(Problem::MixedMarks { column: self.name.clone(), value: seen.value.clone(), other }
+                .at(seen.line))
+        };
+        let [point, comma] = &self.requires;
+        if point.any() && comma.any() {
+            let (rare, usual) = if point.count < comma.count { (point, comma) } else { (comma, point) };
+            return mixed(rare, format!("{:?} on line {}", usual.value, usual.line));
+        }
+        let own = [Mark::Point, Mark::Comma].into_iter().find(|mark| self.uses(*mark));
+        let Seen { count: 1.., line, value } = &self.ambiguous else { return Ok(own.unwrap_or(Mark::Point)) };
+        match (own, marks.given, marks.used) {
+            (Some(own), Some(given), _) if own != given => {
+                mixed(&self.requires[own as usize], "--decimal".to_owned())
+            }
+            (Some(mark), ..) | (_, Some(mark), _) => Ok(mark),
+            (.., [true, false]) => Ok(Mark::Point),
+            (.., [false, true]) => Ok(Mark::Comma),
+            _ => Err(Problem::AmbiguousMark { column: self.name.clone(), value: value.clone() }.at(*line)),
+        }
+    }
+
+    fn mismatch(&self, line: u64, text: &str, expected: &str) -> Error {
+        Problem::Mismatch { column: self.name.clone(), value: excerpt(text), expected: expected.to_owned() }
+            .at(line)
+    }
+
+    fn ambiguous_number(&self, seen: &Seen, cause: &'static str) -> Error {
+        Problem::AmbiguousNumber { column: self.name.clone(), value: seen.value.clone(), cause }.at(seen.line)
+    }
+}
+
+/// True for `Billing Zip` and `phoneNumber`, but not for `Phone sales` or `Price per SKU`.
+fn names_identifier(name: &str) -> bool {
+    let mut spaced = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(if letter.is_alphabetic() { letter } else { ' ' });
+    }
+    let spaced = spaced.to_lowercase();
+    let mut words =
+        spaced.split_whitespace().rev().skip_while(|word| ["code", "number", "no", "nr"].contains(word));
+    words.next().is_some_and(|word| IDENTIFIERS.contains(&word))
+        && !matches!(words.next(), Some("per" | "by"))
+}

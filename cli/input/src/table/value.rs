@@ -1,0 +1,95 @@
+//! The types of columns, and how a field of each is written as JSON.
+
+use jiff::fmt::strtime;
+
+use super::number::Number;
+use crate::Mark;
+
+/// These are null, except in a text column: `NA` is also Namibia.
+const PLACEHOLDERS: &[&str] =
+    &["n/a", "na", "n.a.", "#n/a", "#nv", "null", "none", "nan", r"\N", "-", "--", "–", "—"];
+
+pub(super) enum Type {
+    Text,
+    Boolean,
+    Integer(Mark),
+    Decimal(Mark),
+    /// With a format for `strptime`.
+    Date(String),
+}
+
+impl Type {
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Type::Text => "text",
+            Type::Boolean => "boolean",
+            Type::Integer(_) => "integer",
+            Type::Decimal(_) => "decimal",
+            Type::Date(_) => "date",
+        }
+    }
+
+    /// Returns `None` if the field does not have this type.
+    pub(super) fn write_json(&self, field: &str, json: &mut Vec<u8>) -> Option<()> {
+        let trimmed = field.trim();
+        match self {
+            Type::Text => write_string(without_formula(field), json),
+            _ if is_placeholder(trimmed) => json.extend_from_slice(b"null"),
+            Type::Boolean => json.extend_from_slice(boolean(trimmed)?.as_bytes()),
+            Type::Integer(mark) => Number::parse(trimmed, *mark)?.write_json(false, json),
+            Type::Decimal(mark) => Number::parse(trimmed, *mark)?.write_json(true, json),
+            Type::Date(format) => write_string(&iso_date(trimmed, format)?, json),
+        }
+        Some(())
+    }
+}
+
+pub(super) fn write_string(text: &str, json: &mut Vec<u8>) {
+    serde_json::to_writer(json, text).expect("invariant: a string can be written to a vector");
+}
+
+/// Exports write `="02134"` so that Excel keeps the zero.
+pub(super) fn without_formula(text: &str) -> &str {
+    let inner = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
+    inner.filter(|inner| !inner.contains('"')).unwrap_or(text)
+}
+
+pub(super) fn is_placeholder(text: &str) -> bool {
+    // Excel's accounting format writes `$ -`.
+    let text = text.trim_matches(['$', '€', '£', ' ']);
+    PLACEHOLDERS.iter().any(|placeholder| text.eq_ignore_ascii_case(placeholder))
+}
+
+pub(super) fn boolean(text: &str) -> Option<&'static str> {
+    ["true", "false"].into_iter().find(|word| text.eq_ignore_ascii_case(word))
+}
+
+/// A date, a local time or an instant in ISO 8601, depending on what the format contains.
+pub(super) fn iso_date(text: &str, format: &str) -> Option<String> {
+    let parsed = strtime::parse(format, text).ok()?;
+    // `%Y` also accepts `26`, as the year 26.
+    if parsed.year().is_some_and(|year| year < 100 && !text.contains(&format!("{year:04}"))) {
+        return None;
+    }
+    Some(match (parsed.offset(), parsed.hour()) {
+        (Some(offset), _) => parsed.to_timestamp().ok()?.display_with_offset(offset).to_string(),
+        (None, Some(_)) => parsed.to_datetime().ok()?.to_string(),
+        (None, None) => parsed.to_date().ok()?.to_string(),
+    })
+}
+
+/// Whether the text begins with a day, a month and a year, in any common order.
+pub(super) fn looks_like_date(text: &str) -> bool {
+    const FORMATS: [&str; 9] = [
+        "%Y-%m-%d",
+        "%Y/%m/%d",
+        "%d.%m.%Y",
+        "%d/%m/%Y",
+        "%m/%d/%Y",
+        "%d-%m-%Y",
+        "%d %b %Y",
+        "%d-%b-%Y",
+        "%b %d, %Y",
+    ];
+    FORMATS.iter().any(|format| strtime::BrokenDownTime::parse_prefix(format, text).is_ok())
+}

@@ -1,0 +1,225 @@
+//! CSV as people save it.
+
+use std::sync::atomic::AtomicU64;
+
+use super::{csv, file, options};
+use crate::limits::{CHUNK_BYTES, COLUMNS_MAX, RECORD_BYTES_MAX};
+use crate::{Error, open_csv};
+
+#[test]
+fn layouts_need_no_flags_and_skipped_lines_are_named() {
+    for (input, warning) in [
+        ("name,sum\nA,1.5\nB,2", ""),
+        ("name;sum\r\n\r\nA;1,5\r\n;\r\n  \r\nB;2\r\n\x1a", ""),
+        ("name|sum|\nA|1.5|\nB|2|\n", ""),
+        ("name,sum\nA,1.5,\nB,2,\n", ""),
+        ("name , sum\n \"A\" , \"1,5\"\nB , 2\n", ""),
+        ("sep=:\nname:sum\nA:1.5\nB:2\n", ""),
+        ("Orders\nname\tsum\nA\t1,5\nB\t2\n", "line 1 above the header"),
+        ("Orders;\nMarch;\n;\nname;sum\nA;1,5\nB;2\n", "line 2 above the header"),
+        ("Shop:,Main\nFrom:,2026-03-01\n\nname,sum\nA,1.5\nB,2\n", "line 2 above the header"),
+        ("\u{feff}\"name\",sum\nA,1.5\n\u{feff}\"name\",sum\nB,2\n", "line 3: the header is repeated"),
+        ("name,sum\nA,1.5\nB,2\nTotal:,3.50\n", "line 4: a total"),
+        ("name,sum\nA,$1.5\nB,$2\n", "currency $"),
+        ("name,sum\n----,---\nA,1.5\nB,2\n", "line 2: nothing but dashes"),
+    ] {
+        let output = csv(input, "").expect(input);
+        assert_eq!(output.text(), "{'name':'A','sum':1.5}{'name':'B','sum':2.0}", "{input}");
+        assert!(output.warnings.contains(warning), "{input}: {}", output.warnings);
+        assert_eq!(output.warnings.is_empty(), warning.is_empty(), "{input}");
+    }
+}
+
+#[test]
+fn a_column_has_one_type() {
+    for (fields, expected) in [
+        ("90210|02134", "'90210'|'02134'"),
+        ("1|9007199254740993", "'1'|'9007199254740993'"),
+        ("+14155550100|14155550101", "'+14155550100'|'14155550101'"),
+        ("612 345 678", "'612 345 678'"),
+        ("192.168.100.200", "'192.168.100.200'"),
+        ("12E3|7", "'12E3'|'7'"),
+        ("CAD-100|CAD-101", "'CAD-100'|'CAD-101'"),
+        ("=\"02134\"|=\"\"", "'02134'|null"),
+        ("+5|-0|1 234 567|N/A|", "5|0|1234567|null|null"),
+        ("12345678901234567890.10|.5|1.5E-3", "12345678901234567890.10|0.5|1.5E-3"),
+        ("1,234|1,23,456.50|1'000", "1234.0|123456.50|1000.0"),
+        ("1.234|1\u{a0}234,5 €|19,-", "1234.0|1234.5|19.0"),
+        ("1.234|0.125", "1.234|0.125"),
+        ("($1.50)|-$2|$-3|4-|−5|$ -|'-6", "-1.50|-2.0|-3.0|-4.0|-5.0|null|-6.0"),
+        ("TRUE|false|NULL", "true|false|null"),
+        ("NA|true|DE", "'NA'|'true'|'DE'"),
+        ("01.02.2026|2026-02-01|19%", "'01.02.2026'|'2026-02-01'|'19%'"),
+    ] {
+        let rows: String = fields.split('|').map(|field| format!("x\t{field}\n")).collect();
+        let expected: String = expected.split('|').map(|value| format!("{{'a':'x','b':{value}}}")).collect();
+        assert_eq!(csv(format!("a\tb\n{rows}"), "").expect(fields).text(), expected);
+    }
+}
+
+#[test]
+fn names_and_other_columns_are_taken_into_account() {
+    for (input, expected) in [
+        (
+            "Billing Zip,phoneNumber,Price per SKU\n9,8,7",
+            "{'Billing Zip':'9','phoneNumber':'8','Price per SKU':7}",
+        ),
+        ("a;b\n1.234;2,5", "{'a':1234,'b':2.5}"),
+        ("a;b\n1.234;2.5", "{'a':1.234,'b':2.5}"),
+        ("a,a,a_2,,\"x\ny\"\n1,2,3,4,5", "{'a':1,'a_3':2,'a_2':3,'column_4':4,'x y':5}"),
+        (",a\n0,x", "{'column_1':0,'a':'x'}"),
+        ("item,2025,2026\nx,1,2", "{'item':'x','2025':1,'2026':2}"),
+        ("note\na\nb;c\nd", "{'note':'a'}{'note':'b;c'}{'note':'d'}"),
+        (
+            "a,b\nTotal Wine,5\n5\" nail,5\nx,10",
+            "{'a':'Total Wine','b':5}{'a':'5\\' nail','b':5}{'a':'x','b':10}",
+        ),
+        ("a,b\n1,x\n2,y\n3,", "{'a':1,'b':'x'}{'a':2,'b':'y'}{'a':3,'b':null}"),
+        ("a,b\n", ""),
+    ] {
+        assert_eq!(csv(input, "").expect(input).text(), expected);
+    }
+}
+
+#[test]
+fn assumptions_are_named() {
+    for (input, warning) in [
+        ("a;b\n1.234;2,5", "decimal comma of other columns"),
+        ("a,b\nx,1\ny,N/A", "\"N/A\" on line 3 are null"),
+        ("a,b\nx,1\ny,two", "text because of \"two\" on line 3"),
+        ("a,b\nx,RM12.50", "text because of \"RM12.50\""),
+        ("a,Order Date\nx,46082", "serial dates"),
+        ("a,a\nx,y", "becomes \"a_2\""),
+        ("a:b\nx:y", "only one column"),
+    ] {
+        let warnings = csv(input, "").expect(input).warnings;
+        assert!(warnings.contains(warning), "{input}: {warnings}");
+    }
+}
+
+#[test]
+fn an_ambiguity_names_its_line_and_the_flag_that_settles_it() {
+    for (input, line, flag, ending) in [
+        ("a;b\nx;7\ny;1.234", 3, "--decimal comma", "1234}"),
+        ("a;b\nx;7\ny;1,234", 3, "--decimal comma", "1.234}"),
+        ("a;b\nx;1.5\ny;1,5", 3, "--column b=text", "'1,5'}"),
+        ("a,b\n1.5,\"1,2\"", 2, "--column b=text", "'1,2'}"),
+        ("a,b\nx,$1\ny,€2", 3, "--column b=number", "2}"),
+        ("a,b\nx,1.5\ny,002.5", 3, "--column b=number", ":2.5}"),
+        ("a,b\nx,1.5\ny,#DIV/0!", 3, "--null #DIV/0!", "null}"),
+        ("a,b\n,kg\nx,1.5", 2, "--skip-lines 2", "1.5}"),
+        ("a;b, EUR\nx;1,5", 1, "--delimiter ;", "1.5}"),
+        ("x,1\ny,2", 1, "--names a,b", "1}{'a':'y','b':2}"),
+        ("a,1\nx,2", 1, "--header-line 1", "'1':2}"),
+        ("a,\nx,y\nz,w", 2, "--header-line 1", "'w'}"),
+        ("Order,,Buyer\na,b,c\n1,2,3", 1, "--header-line 2", "'c':3}"),
+        ("a,b\nx,1\nSubtotal,1\ny,2\nTotal,3", 3, "--totals skip", "1}{'a':'y','b':2}"),
+        ("a,b\nx,1\ny,2\n,3", 4, "--totals skip", "2}"),
+        ("a,b\nx,1\ny,2\nTotal,9", 4, "--totals keep", "9}"),
+        ("a,b,c\n1,2,3\nEnd of report,,", 3, "--totals skip", "3}"),
+        ("a,b\r\n\r\n\"x\r\ny\",1\r\nz", 5, "--ragged", "null}"),
+        ("a,b,c\n1,x,\n2,y, z,\n", 3, "--skip-lines 3-", "'x','c':null}"),
+        ("a,b\n1,x\n2,y,z\n3,w", 3, "--skip-lines 3", "'x'}{'a':3,'b':'w'}"),
+        ("a,b\n1,\"x\n2,y\n", 2, "--quotes none", "'y'}"),
+        ("a,b\n1,\"x\n2,\"y\"\n", 2, "--quotes none", "'\\'y\\''}"),
+        ("a,b\n1,\"x\\\"y\"", 2, "--quotes backslash", "'x\\'y'}"),
+    ] {
+        let error = csv(input, "").expect_err(input);
+        let name = flag.split(' ').next().unwrap();
+        assert!(
+            error.starts_with(&format!("input line {line}: ")) && error.contains(name),
+            "{input}: {error}"
+        );
+        let text = csv(input, flag).expect(input).text();
+        assert!(text.ends_with(ending), "{input}: {text}");
+    }
+}
+
+#[test]
+fn the_last_row_can_determine_a_type_or_the_encoding() {
+    let rows = format!("90210,{}\n", "x".repeat(100)).repeat(2_000);
+    let output = csv([b"code,name\n", rows.as_bytes(), b"02134,Jos\xe9"].concat(), "").unwrap();
+    let values = output.values();
+    assert!(values[0]["code"] == "90210" && values[2_000]["name"] == "José");
+    assert!(output.warnings.contains("Windows-1252") && output.warnings.contains("\"02134\" on line 2002"));
+
+    let error = csv(["code,né\n".as_bytes(), rows.as_bytes(), b"02134,Jos\xe9"].concat(), "").unwrap_err();
+    assert!(error.starts_with("input line 2002: the text is not valid UTF-8"), "{error}");
+}
+
+#[test]
+fn a_character_can_span_two_reads() {
+    for padding in CHUNK_BYTES - 6..CHUNK_BYTES - 1 {
+        assert!(csv(format!("a\n{}😀", "x".repeat(padding)), "").unwrap().text().ends_with("x😀'}"));
+    }
+}
+
+#[test]
+fn other_code_pages_are_not_taken_for_windows_1252() {
+    for (label, word) in [("windows-1251", "Москва"), ("macintosh", "Müller"), ("windows-1250", "Wrocław")]
+    {
+        let input =
+            [b"a\n", &*encoding_rs::Encoding::for_label(label.as_bytes()).unwrap().encode(word).0].concat();
+        assert!(csv(&input, "").unwrap_err().contains("--encoding"));
+        assert_eq!(csv(&input, &format!("--encoding {label}")).unwrap().values()[0]["a"], word);
+    }
+}
+
+#[test]
+fn dates_are_converted_only_with_a_format() {
+    for (field, format, expected) in [
+        ("1/2/2026", "%m/%d/%Y", "2026-01-02"),
+        ("01.02.26 13:05", "%d.%m.%y %H:%M", "2026-02-01T13:05:00"),
+        ("2026-03-01 12:00:00 -0500", "%F %T %z", "2026-03-01T12:00:00-05:00"),
+    ] {
+        assert_eq!(
+            csv(format!("a\n{field}"), &format!("--column a=date:{format}")).unwrap().values()[0]["a"],
+            expected
+        );
+    }
+    assert!(csv("a\n1/2/2026", "").unwrap().warnings.contains("--column 'a=date:FORMAT'"));
+    for input in ["a\n30.02.2026", "a\n01.02.26"] {
+        assert!(csv(input, "--column a=date:%d.%m.%Y").unwrap_err().contains("is not a date"));
+    }
+}
+
+#[test]
+fn a_key_is_the_text_of_its_field() {
+    let output =
+        csv("ID,b,c\n007,1,2\n=\"8\",1,2", "--key-column id --column c=number --column *=text").unwrap();
+    assert_eq!(output.keys(), ["007", "8"]);
+    assert!(output.text().starts_with("{'ID':'007','b':'1','c':2}"));
+}
+
+#[test]
+fn unusable_input_is_rejected_with_its_cause() {
+    for (input, flags, cause) in [
+        (&b""[..], "", "is empty"),
+        (b"PK\x03\x04\x14\0", "", ".xlsx"),
+        (b"\x1f\x8b\x08\0", "", "gzip -dc"),
+        (b"[\n {\"a\": 1}]", "", "--input json"),
+        (b"<!DOCTYPE html>", "", "HTML"),
+        (b"\xff\xfea\0\n\0b", "", "line 2: the text is not valid UTF-16LE"),
+        (b"a,b\nx,y\nb,a\ny,x", "", "line 3: the header is repeated"),
+        (b"a,b\n,1", "--key-column a", "line 2: the key column"),
+        (b"a,b\nx,1", "--key-column c", "the columns are [\"a\", \"b\"]"),
+        (b"a,b\nx,1", "--column a=number", "is not a number"),
+        (b"a,b\nx,1", "--header-line 3", "no row begins"),
+        (b"a\n1.234\n1.5", "--decimal comma", "different decimal mark"),
+        ("a,".repeat(COLUMNS_MAX).as_bytes(), "", "more than 16384 fields"),
+        (format!("\"{}", "x".repeat(RECORD_BYTES_MAX)).as_bytes(), "--delimiter ,", "16 MiB"),
+    ] {
+        let error = csv(input, flags).expect_err(cause);
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn a_file_that_is_truncated_after_the_check_is_an_error() {
+    let input = file("a\n1\n2345\n");
+    let (_, mut reader) = open_csv(input.try_clone().unwrap(), &options(""), &AtomicU64::new(0)).unwrap();
+    input.set_len(6).unwrap();
+    let mut records = Vec::new();
+    assert!(matches!(reader.read(&mut records), Err(Error::Changed)));
+    assert_eq!(records.len(), 1);
+}
