@@ -51,6 +51,12 @@ pub(crate) enum InputError {
         "the input is UTF-16, which cannot be split into lines: convert it with `iconv -f UTF-16 -t UTF-8`"
     )]
     Utf16,
+    /// CSV or JSON is invalid or ambiguous.
+    #[error(transparent)]
+    Export(#[from] caudal_input::Error),
+    /// The input ended while records were being skipped.
+    #[error("--skip-records is larger than the number of records in the input ({0})")]
+    TooFewRecords(u64),
     /// Reading failed.
     #[error("cannot read the input: {0}")]
     Io(#[from] io::Error),

@@ -8,6 +8,7 @@ use std::task::Poll;
 use caudal_client::{Delivery, ErrorKind, NewHeader, NewRecord, Producer, Receipt};
 
 use super::ledger::{Ledger, Lines};
+use super::resume::{Resume, Sequence};
 use super::run::Defaults;
 use crate::clock;
 use crate::context::{STDOUT_IS_TERMINAL, print_exact};
@@ -18,6 +19,8 @@ use crate::format::{Input, Printer, View};
 struct Batch {
     /// The delivery of the first record. The other records have the same outcome.
     delivery: Delivery,
+    /// The number of the first record in the [`Sequence`].
+    number: u64,
     first: u64,
     last: u64,
     records: u64,
@@ -35,6 +38,7 @@ pub(super) struct Flight {
     batches: BTreeMap<String, BTreeMap<i32, VecDeque<Batch>>>,
     waiting: u64,
     hopeless: bool,
+    sequence: Sequence,
     /// The results of all other records.
     pub(super) ledger: Ledger,
 }
@@ -42,7 +46,16 @@ pub(super) struct Flight {
 impl Flight {
     pub(super) fn new(producer: Producer, defaults: Defaults, printer: Option<Printer>) -> Flight {
         let (batches, ledger) = (BTreeMap::new(), Ledger::default());
-        Flight { producer, defaults, printer, batches, waiting: 0, hopeless: false, ledger }
+        Flight {
+            producer,
+            defaults,
+            printer,
+            batches,
+            waiting: 0,
+            hopeless: false,
+            sequence: Sequence::default(),
+            ledger,
+        }
     }
 
     /// How many records are sent but not answered.
@@ -53,6 +66,12 @@ impl Flight {
     /// Whether an error has occurred that would also affect all further records.
     pub(super) fn is_hopeless(&self) -> bool {
         self.hopeless
+    }
+
+    /// Where to continue, if `skipped` records came before the first one.
+    pub(super) fn resume(&self, skipped: u64) -> Resume {
+        let pending = self.batches.values().flat_map(BTreeMap::values).flatten();
+        self.sequence.resume(skipped, pending.map(|batch| batch.number))
     }
 
     /// Sends one record. If that fails, the ledger gets the error.
@@ -80,8 +99,10 @@ impl Flight {
                 let partition = input.partition;
                 let lines = Lines { topic, partition, first: line, last: line, records: 1, bytes };
                 self.ledger.fail(lines, &error);
+                self.sequence.fail(self.sequence.next, 1, error.kind());
             }
         }
+        self.sequence.next += 1;
     }
 
     /// Adds the values that the command line gives for every record.
@@ -120,6 +141,7 @@ impl Flight {
             }
             _ => queue.push_back(Batch {
                 delivery,
+                number: self.sequence.next,
                 first: line,
                 last: line,
                 records: 1,
@@ -160,12 +182,13 @@ impl Flight {
         outcome: Result<Receipt, caudal_client::Error>,
     ) -> Result<(), Failure> {
         self.waiting -= batch.records;
-        let Batch { first, last, records, bytes, kept, .. } = batch;
+        let Batch { number, first, last, records, bytes, kept, .. } = batch;
         let lines = |topic| Lines { topic, partition: Some(partition), first, last, records, bytes };
         match outcome {
             Err(error) => {
                 self.hopeless |= error.kind() != ErrorKind::Invalid;
                 self.ledger.fail(lines(topic), &error);
+                self.sequence.fail(number, records, error.kind());
                 Ok(())
             }
             Ok(receipt) => {

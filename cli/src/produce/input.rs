@@ -4,8 +4,10 @@ use std::cell::Cell;
 use std::io::{BufReader, Cursor, Read};
 use std::thread;
 
+use caudal_input::Record;
 use tokio::sync::mpsc;
 
+use super::export::Export;
 use super::saved;
 use crate::failure::Failure;
 use crate::format::{Input, InputError, Parser, Steps};
@@ -22,6 +24,7 @@ const GROUP_BYTES: usize = 256 * 1024;
 /// How many groups may wait for the sender. The thread waits if there are that many.
 const GROUPS_WAITING: usize = 4;
 
+pub(super) type Receiver = mpsc::Receiver<Result<Vec<Input>, InputError>>;
 type Groups = mpsc::Sender<Result<Vec<Input>, InputError>>;
 
 /// Starts to read. If there is an error, it is the last message. The channel closes at the end of the input. `warn` gets
@@ -30,12 +33,30 @@ pub(super) fn read<R: Read + Send + 'static>(
     input: R,
     steps: Steps,
     warn: impl Fn(&str) + Send + 'static,
-) -> Result<mpsc::Receiver<Result<Vec<Input>, InputError>>, Failure> {
+) -> Result<Receiver, Failure> {
+    spawn(move |groups| open(input, steps, &warn, groups))
+}
+
+/// Like [`read`], for CSV and JSON.
+pub(super) fn read_export(mut export: Export) -> Result<Receiver, Failure> {
+    spawn(move |groups| {
+        loop {
+            let (records, has_more) = export.read();
+            let input =
+                |Record { line, key, value }| Input { line, key, value: Some(value), ..Input::default() };
+            if groups.blocking_send(Ok(records.into_iter().map(input).collect())).is_err() || !has_more? {
+                return Ok(());
+            }
+        }
+    })
+}
+
+fn spawn(read: impl FnOnce(&Groups) -> Result<(), InputError> + Send + 'static) -> Result<Receiver, Failure> {
     let (groups, receiver) = mpsc::channel(GROUPS_WAITING);
     thread::Builder::new()
         .name("stdin".to_owned())
         .spawn(move || {
-            if let Err(error) = open(input, steps, &warn, &groups) {
+            if let Err(error) = read(&groups) {
                 drop(groups.blocking_send(Err(error)));
             }
         })

@@ -3,9 +3,11 @@
 //! A thread reads and parses the input ([`input`]), the SDK sends the records, and the [`ledger`] knows which input lines wait
 //! for which batch.
 
+mod export;
 mod flight;
 mod input;
 mod ledger;
+mod resume;
 mod run;
 mod saved;
 
@@ -26,6 +28,9 @@ const EXAMPLES: &str = r"Examples:
   caudal produce orders -f '%k\t%v\n' -z zstd < orders.tsv
   caudal produce orders -f '%K{big32}%V{big32}%k%v' < orders.bin
   caudal produce users -f '%k %v\n' --tombstone --print '%k %p@%o\n' < changes.txt
+  caudal produce orders --input csv --dry-run < orders.csv
+  caudal produce orders --input csv --key-column 'Order ID' --column Date=date:%d.%m.%Y < orders.csv
+  caudal produce contacts --input json --key-column id < contacts.json
 
 Formats (input, and --print):
   %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and header count
@@ -68,6 +73,8 @@ pub(crate) struct Args {
     /// Print each acknowledged record in this format
     #[arg(long, value_name = "FORMAT", value_parser = Printer::new, allow_hyphen_values = true)]
     print: Option<Printer>,
+    #[command(flatten)]
+    export: export::ExportArgs,
 }
 
 /// Codecs by name.

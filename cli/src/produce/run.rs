@@ -1,6 +1,8 @@
 //! Runs `caudal produce`: sends the input lines, waits for acknowledgements, and prints a summary.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use caudal_client::{Acks, Producer};
 use serde::Serialize;
@@ -9,6 +11,8 @@ use super::Args;
 use super::flight::Flight;
 use super::input;
 use super::ledger::{FailedRange, Ledger};
+use super::resume::Resume;
+use crate::bench::Progress;
 use crate::clock;
 use crate::context::{Context, tell};
 use crate::counted::counted;
@@ -45,10 +49,11 @@ struct Document<'a> {
     seconds: f64,
     failed_records: u64,
     failed: &'a [FailedRange],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resume: Option<Resume>,
 }
 
-/// Runs the command. It handles SIGINT itself, so that it can report how far it got.
-pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+fn validate(context: &Context, args: &Args) -> Result<(), Failure> {
     if args.print.is_some() && args.acks == Acks::None {
         return Err(Failure::usage(
             "--print cannot be used with --acks none: it prints only acknowledged records",
@@ -59,6 +64,17 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     }
     if args.key.is_some() && args.format.has_key {
         return Err(Failure::usage("-k cannot be used with a format that contains %k: choose one"));
+    }
+    args.export.validate()
+}
+
+/// Runs the command. It handles SIGINT itself, so that it can report how far it got.
+pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    validate(context, &args)?;
+    if args.export.dry_run
+        && let Some(export) = args.export.open(context).await?
+    {
+        return export.preview(context).await;
     }
     let client = context.connect().await?;
     if !args.format.has_topic {
@@ -81,24 +97,45 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         tombstone: args.tombstone,
     };
     let said = context.clone();
-    let mut groups = input::read(io::stdin(), args.format, move |warning| said.note(warning))?;
+    let (skipped, mut groups) = match args.export.open(context).await? {
+        Some(export) => (Some(export.skipped), input::read_export(export)?),
+        None => (None, input::read(io::stdin(), args.format, move |warning| said.note(warning))?),
+    };
+    let (is_export, acknowledged) = (skipped.is_some(), Arc::new(AtomicU64::new(0)));
+    let progress = (is_export && args.print.is_none())
+        .then(|| Progress::start(context, "producing", acknowledged.clone()));
     let mut flight = Flight::new(producer.clone(), defaults, args.print);
     let began = clock::now();
     let ended = tokio::select! {
-        ended = pump(&mut groups, &mut flight, &producer) => ended?,
+        ended = pump(&mut groups, &mut flight, &producer, is_export, &acknowledged) => ended?,
         _ = tokio::signal::ctrl_c() => Ended::Interrupted,
     };
+    drop(progress);
+    if is_export && matches!(ended, Ended::Interrupted) {
+        context.note("waiting for the records in flight; press Ctrl-C again to exit at once");
+        tokio::select! {
+            drained = drain(&mut flight, &producer) => drained?,
+            _ = tokio::signal::ctrl_c() => {}
+        }
+    }
+    let is_complete = matches!(ended, Ended::AtEnd) && flight.ledger.code().is_none();
+    let resume =
+        skipped.filter(|_| !is_complete && !matches!(ended, Ended::Misread(InputError::TooFewRecords(_))));
+    let resume = resume.map(|skipped| flight.resume(skipped));
     let seconds = clock::now().duration_since(began).as_secs_f64();
     let waiting = flight.waiting();
-    summarize(context, &mut flight.ledger, ended, waiting, seconds)
+    summarize(context, &mut flight.ledger, ended, waiting, seconds, resume)
 }
 
-/// Sends all input, and waits for every acknowledgement.
+/// Sends all input, and waits for every acknowledgement. An export stops at its first failure, so that it can be continued.
 async fn pump(
-    groups: &mut tokio::sync::mpsc::Receiver<Result<Vec<crate::format::Input>, InputError>>,
+    groups: &mut input::Receiver,
     flight: &mut Flight,
     producer: &Producer,
+    is_export: bool,
+    acknowledged: &AtomicU64,
 ) -> Result<Ended, Failure> {
+    let export_failed = |flight: &Flight| is_export && flight.ledger.failed_records() > 0;
     let ended = loop {
         tokio::select! {
             group = groups.recv() => match group {
@@ -107,6 +144,9 @@ async fn pump(
                 Some(Ok(records)) => {
                     for record in records {
                         flight.send(record).await;
+                        if export_failed(flight) {
+                            break;
+                        }
                     }
                     // `send` does not wait while there is room, so this lets the sending task run.
                     tokio::task::yield_now().await;
@@ -114,16 +154,22 @@ async fn pump(
             },
             settled = flight.settle() => settled?,
         }
-        if flight.is_hopeless() {
+        acknowledged.store(flight.ledger.records, Ordering::Relaxed);
+        if flight.is_hopeless() || export_failed(flight) {
             break Ended::Failed;
         }
     };
+    drain(flight, producer).await?;
+    Ok(ended)
+}
+
+async fn drain(flight: &mut Flight, producer: &Producer) -> Result<(), Failure> {
     // The ledger gets each failure from its own delivery.
     drop(producer.flush().await);
     while flight.waiting() > 0 {
         flight.settle().await?;
     }
-    Ok(ended)
+    Ok(())
 }
 
 fn summarize(
@@ -132,6 +178,7 @@ fn summarize(
     ended: Ended,
     waiting: u64,
     seconds: f64,
+    resume: Option<Resume>,
 ) -> Result<(), Failure> {
     let (records, bytes, partitions) = (ledger.records, ledger.bytes, ledger.partitions());
     let failed_records = ledger.failed_records();
@@ -142,12 +189,25 @@ fn summarize(
     let size = show_size(bytes);
     let (sent, places) = (counted(records, "record"), counted(partitions as u64, "partition"));
     context.note(&format!("{sent}, {size}, {places} acknowledged in {seconds:.2} s"));
+    let is_drained = resume.is_some() && waiting == 0;
+    if let Some(resume) = &resume {
+        tell(&resume.advice());
+    }
     if context.json {
         let failed = ledger.failed();
-        context.print_json(&Document { records, bytes, partitions, seconds, failed_records, failed })?;
+        context.print_json(&Document {
+            records,
+            bytes,
+            partitions,
+            seconds,
+            failed_records,
+            failed,
+            resume,
+        })?;
     }
     let partly = |code| if records > 0 { Code::Partly } else { code };
     match ended {
+        Ended::Interrupted if is_drained => Err(Failure::interrupted()),
         Ended::Interrupted => {
             let unknown = counted(waiting, "record");
             context.note(&format!("{unknown} in flight when interrupted: the outcome is unknown"));

@@ -1,0 +1,247 @@
+//! `--input csv|json`: its flags, the check of the input, and the preview. `caudal_input` does the reading.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use caudal_input::{
+    Charset, Declaration, Delimiter, LineRange, Mark, Options, Quotes, Reader, Record, Summary, Totals,
+};
+use serde::Serialize;
+
+use crate::bench::Progress;
+use crate::context::{Context, print};
+use crate::counted::counted;
+use crate::failure::Failure;
+use crate::format::InputError;
+use crate::table::Table;
+
+/// How many records `--dry-run` shows.
+const PREVIEW_RECORDS: usize = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Kind {
+    Csv,
+    Json,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "CSV and JSON")]
+pub(super) struct ExportArgs {
+    /// Produce each row of CSV, or each document or array element of JSON, as a JSON record
+    #[arg(long, value_enum, value_name = "TYPE", conflicts_with_all = ["format", "tombstone"])]
+    input: Option<Kind>,
+    /// Use this column or top-level field as the key
+    #[arg(long, value_name = "NAME", requires = "input", conflicts_with_all = ["key", "format", "tombstone"])]
+    key_column: Option<String>,
+    /// Check the input, and show its columns and first records without producing them
+    #[arg(long, alias = "preview", requires = "input", conflicts_with_all = ["print", "format", "tombstone"])]
+    pub(super) dry_run: bool,
+    /// Omit the first N records, to continue after a failure
+    #[arg(long, value_name = "N", requires = "input", conflicts_with_all = ["format", "tombstone"])]
+    skip_records: Option<u64>,
+    /// Character encoding, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
+    #[arg(long, value_name = "NAME", requires = "input", conflicts_with_all = ["format", "tombstone"])]
+    encoding: Option<Charset>,
+    #[command(flatten)]
+    csv: Option<CsvArgs>,
+}
+
+#[derive(Debug, Default, Clone, clap::Args)]
+#[command(next_help_heading = "CSV")]
+struct CsvArgs {
+    /// Field delimiter: one character, or tab [default: detected]
+    #[arg(long, value_name = "CHAR")]
+    delimiter: Option<Delimiter>,
+    /// How quotes are escaped: double, backslash, or none if fields are never quoted [default: double]
+    #[arg(long, value_name = "STYLE")]
+    quotes: Option<Quotes>,
+    /// Line number of the header [default: detected]
+    #[arg(long, value_name = "LINE", value_parser = clap::value_parser!(u64).range(1..))]
+    header_line: Option<u64>,
+    /// Column names, if there is no header
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', conflicts_with = "header_line")]
+    names: Vec<String>,
+    /// Type of a column, or of all (*): text, number or date:FORMAT; can be repeated
+    #[arg(long = "column", value_name = "NAME=TYPE")]
+    columns: Vec<Declaration>,
+    /// Decimal mark, for numbers such as 1,234: point or comma [default: detected]
+    #[arg(long, value_name = "MARK")]
+    decimal: Option<Mark>,
+    /// Read this value as null; can be repeated
+    #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
+    nulls: Vec<String>,
+    /// Omit the rows that begin on these lines, such as 2,7-9,500-
+    #[arg(long, value_name = "LINES", value_delimiter = ',')]
+    skip_lines: Vec<LineRange>,
+    /// What to do with rows that look like totals or a footer: skip or keep
+    #[arg(long, value_name = "ACTION")]
+    totals: Option<Totals>,
+    /// Accept rows with missing fields, or extra empty ones, at their end
+    #[arg(long)]
+    ragged: bool,
+}
+
+impl ExportArgs {
+    pub(super) fn validate(&self) -> Result<(), Failure> {
+        if self.csv.is_some() && self.input != Some(Kind::Csv) {
+            return Err(Failure::usage(
+                "the CSV options, such as --delimiter and --column, require --input csv",
+            ));
+        }
+        Ok(())
+    }
+
+    fn options(&self) -> Options {
+        let csv = self.csv.clone().unwrap_or_default();
+        Options {
+            key_column: self.key_column.clone(),
+            encoding: self.encoding,
+            delimiter: csv.delimiter,
+            quotes: csv.quotes.unwrap_or_default(),
+            header_line: csv.header_line,
+            names: csv.names,
+            columns: csv.columns,
+            decimal: csv.decimal,
+            nulls: csv.nulls,
+            skip_lines: csv.skip_lines,
+            totals: csv.totals,
+            ragged: csv.ragged,
+        }
+    }
+
+    /// Checks stdin and prints the warnings. Returns `None` without `--input`.
+    pub(super) async fn open(&self, context: &Context) -> Result<Option<Export>, Failure> {
+        let open = match self.input {
+            Some(Kind::Csv) => caudal_input::open_csv,
+            Some(Kind::Json) => caudal_input::open_json,
+            None => return Ok(None),
+        };
+        let stdin = io::stdin()
+            .as_fd()
+            .try_clone_to_owned()
+            .map_err(|error| Failure::io("cannot read stdin", error))?;
+        let options = self.options();
+        let (summary, reader) =
+            check(context, move |checked| Ok(open(stdin.into(), &options, checked)?)).await?;
+        for warning in &summary.warnings {
+            context.note(&format!("warning: {warning}"));
+        }
+        Ok(Some(Export { summary, reader, skipped: self.skip_records.unwrap_or(0), count: 0 }))
+    }
+}
+
+/// Reads the input on another thread, and shows the count that `work` keeps.
+async fn check<T: Send + 'static>(
+    context: &Context,
+    work: impl FnOnce(&AtomicU64) -> Result<T, InputError> + Send + 'static,
+) -> Result<T, Failure> {
+    let checked = Arc::new(AtomicU64::new(0));
+    let _progress = Progress::start(context, "checking", checked.clone());
+    let outcome = tokio::select! {
+        outcome = tokio::task::spawn_blocking(move || work(&checked)) => outcome,
+        _ = tokio::signal::ctrl_c() => {
+            context.note("interrupted; nothing was produced");
+            return Err(Failure::interrupted());
+        }
+    };
+    let outcome = outcome.map_err(|error| Failure::io("cannot read the input", error.into()))?;
+    outcome.map_err(|error| Failure::refused(format!("{error}; nothing was produced")))
+}
+
+/// An input that has passed the check.
+pub(super) struct Export {
+    summary: Summary,
+    reader: Box<dyn Reader>,
+    /// The value of `--skip-records`.
+    pub(super) skipped: u64,
+    /// The records read so far, including skipped ones.
+    count: u64,
+}
+
+#[derive(Serialize)]
+struct Preview {
+    dry_run: bool,
+    records: u64,
+    encoding: &'static str,
+    delimiter: Option<char>,
+    columns: Vec<PreviewColumn>,
+    warnings: Vec<String>,
+    preview: Vec<PreviewRecord>,
+}
+
+#[derive(Serialize)]
+struct PreviewColumn {
+    name: String,
+    r#type: &'static str,
+}
+
+#[derive(Serialize)]
+struct PreviewRecord {
+    line: u64,
+    key: Option<String>,
+    value: String,
+}
+
+impl Export {
+    /// The next records, and either whether more may follow or the error after them.
+    pub(super) fn read(&mut self) -> (Vec<Record>, Result<bool, InputError>) {
+        let mut group = Vec::new();
+        let outcome = self.reader.read(&mut group);
+        let omitted = self.skipped.saturating_sub(self.count).min(group.len() as u64);
+        self.count += group.len() as u64;
+        group.drain(..omitted as usize);
+        match outcome {
+            Ok(false) if self.count < self.skipped => (group, Err(InputError::TooFewRecords(self.count))),
+            outcome => (group, outcome.map_err(InputError::from)),
+        }
+    }
+
+    fn into_preview(mut self, checked: &AtomicU64) -> Result<Preview, InputError> {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let (mut preview, mut has_more) = (Vec::new(), true);
+        while has_more {
+            let (group, outcome) = self.read();
+            has_more = outcome?;
+            checked.store(self.count, Ordering::Relaxed);
+            for Record { line, key, value } in group.into_iter().take(PREVIEW_RECORDS - preview.len()) {
+                preview.push(PreviewRecord { line, key: key.as_deref().map(text), value: text(&value) });
+            }
+        }
+        let Summary { encoding, delimiter, columns, warnings } = self.summary;
+        let columns = columns.into_iter().map(|(name, r#type)| PreviewColumn { name, r#type }).collect();
+        Ok(Preview {
+            dry_run: true,
+            records: self.count - self.skipped,
+            encoding,
+            delimiter,
+            columns,
+            warnings,
+            preview,
+        })
+    }
+
+    /// Runs `--dry-run`.
+    pub(super) async fn preview(self, context: &Context) -> Result<(), Failure> {
+        let document = check(context, move |checked| self.into_preview(checked)).await?;
+        if context.json {
+            return context.print_json(&document);
+        }
+        if !document.columns.is_empty() {
+            let mut table = Table::new(&["column", "type"]);
+            for column in document.columns {
+                table.row([column.name, column.r#type.to_owned()]);
+            }
+            print(format!("{}\n", table.render()).as_bytes())?;
+        }
+        for PreviewRecord { key, value, .. } in document.preview {
+            print(format!("{}{value}\n", key.map(|key| key + "\t").unwrap_or_default()).as_bytes())?;
+        }
+        let delimiter =
+            document.delimiter.map(|delimiter| format!(", delimiter {delimiter:?}")).unwrap_or_default();
+        let records = counted(document.records, "record");
+        context.note(&format!("dry run: {records} would be produced ({}{delimiter})", document.encoding));
+        Ok(())
+    }
+}

@@ -1,0 +1,37 @@
+"""CSV and JSON exports become tables."""
+
+import json
+import re
+import shlex
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+
+GUIDE = Path(__file__).parents[2] / "docs/guides/csv.md"
+
+
+def test_the_guide_leads_from_an_export_to_its_sum(lake):
+    page = GUIDE.read_text(encoding="utf-8")
+    blocks = dict(re.findall(r"```(\w+)\n(.*?)```", page, re.DOTALL))
+    export = blocks["csv"].replace("\n", "\r\n").encode("cp1252")
+    script = blocks["sh"].replace(" < orders.csv", "").replace(" orders", f" {lake.topic}")
+    create, preview, produce, load, query = (shlex.split(line)[1:] for line in script.splitlines())
+    lake.broker.must(*create)
+    for command in (preview, produce, produce):
+        lake.broker.must(*command, stdin=export)
+    lake.call(load[0], *load[2:])
+    with lake.duckdb() as connection:
+        [(total,)] = connection.execute(query[-1].replace("caudal-lake/caudal/orders", lake.location)).fetchall()
+    assert total == Decimal("1224.99")
+    assert f"The sum is {total}" in page
+    rows = sorted(lake.rows("Order ID", "Date", "Postcode", "_rest"))
+    assert rows == [(1001, date(2026, 3, 1), "02134", None), (1002, date(2026, 3, 14), "90210", None)]
+
+
+def test_exports_need_no_declarations(lake):
+    lake.create()
+    export = '\ufeffCode,Total,Note\r\n90210,5,"Two\nlines"\r\n02134,19.99,\r\n10001,N/A,"a, b"'
+    lake.broker.must("produce", lake.topic, "--input", "csv", stdin=export.encode())
+    lake.broker.must("produce", lake.topic, "--input", "json", stdin=json.dumps([{"Total": 0.5}], indent=2).encode())
+    lake.load()
+    assert lake.rows("Code", "Total", "Note") == [("90210", 5, "Two\nlines"), ("02134", 19.99, None), ("10001", None, "a, b"), (None, 0.5, None)]
