@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import math
 import os
 import platform
 import re
@@ -12,6 +13,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+SECTOR_BYTES = 512
 LOOK_SECONDS = 0.1
 LOOKS_MAX = 20
 QUIET_CORES = 0.25
@@ -86,6 +88,16 @@ def memory_bytes(pids: Iterable[int]) -> int:
     """RssAnon: the page cache does not count."""
     statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in pids)
     return sum(1024 * int(kib) for kib in re.findall(r"RssAnon:\s*(\d+)", statuses))
+
+
+def disk_writes(directory: Path) -> tuple[float, float]:
+    """The write requests and bytes that a directory's block device has completed, for all processes. NaN without such a device."""
+    device = directory.stat().st_dev
+    try:
+        fields = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
+    except OSError:
+        return math.nan, math.nan
+    return int(fields[4]), int(fields[6]) * SECTOR_BYTES
 
 
 def _busy_seconds() -> float:

@@ -26,7 +26,7 @@ STARTED = time.monotonic()
 
 
 def log(row: Row, step: str, system: str, sample: Sample) -> Sample:
-    fleet = ("records/s", "p50", "p99", "p99.9", "broker cores", "client cores")
+    fleet = ("records/s", "p50", "p99", "p99.9", "broker cores", "client cores", "disk writes/s", "disk MB/s", "memory")
     names = [*(fleet if row.workload == "fleet" else (*row.metrics, "broker CPU")), "compiling"]
     values = ", ".join(f"{name} {number(sample[name])}" for name in names if sample.get(name))
     note = "" if sample.get("sustained", True) else "; not sustained"

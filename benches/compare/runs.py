@@ -42,8 +42,9 @@ def saturating(row: Row) -> Row:
 
 
 class Runs:
-    def __init__(self, binary: Path, packages: Packages, scratch: Path) -> None:
+    def __init__(self, binary: Path, packages: Packages, scratch: Path, kafka_settings: str = "") -> None:
         self.binary, self.packages, self.scratch = binary, packages, scratch
+        self.kafka_settings = KAFKA_TIMING + kafka_settings
         self.java: JavaLoad | None = None
         self.running: dict[Deployment, Servers] = {}
         self.topics = (f"t{number}" for number in itertools.count())
@@ -74,7 +75,7 @@ class Runs:
                 load.run("pipelined", row, settings, min(seconds / 2, FILL_SECONDS_MAX))
             quiet = settled and machine.settle()
             with around or nullcontext():
-                report, costs = usage.observe(partial(drive, load, row, settings, seconds), servers.pids, load, warming_up=not settled)
+                report, costs = usage.observe(partial(drive, load, row, settings, seconds), servers, load, warming_up=not settled)
             load.delete()
             machine.wait_for_deletion(self.scratch, used)
         except FAILURES:
@@ -110,7 +111,7 @@ class Runs:
         directory = Path(tempfile.mkdtemp(prefix=system, dir=self.scratch))
         if system == KAFKA:
             # One warm cluster serves the rows with and without TLS.
-            return Kafka(directory, count, self.packages, KAFKA_TIMING, tls=count > 1)
+            return Kafka(directory, count, self.packages, self.kafka_settings, tls=count > 1)
         if system == NATS:
             return Nats(directory, count, self.packages, synced)
         if system == REDIS:

@@ -1,4 +1,4 @@
-"""Samples the CPU time and memory of servers and client during a run."""
+"""Samples the CPU time and memory of servers and client, and the writes to their disk, during a run."""
 
 import os
 import time
@@ -7,20 +7,22 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from benches.compare import machine
 from benches.compare.loads import CaudalBench, JavaLoad, Report
+from benches.compare.servers import Servers
 
 INTERVAL_SECONDS = 0.2
 # Among the hundreds of threads of a saturated cluster, JIT compilers would get little time.
 WARM_UP_NICE = -8
 
 
-def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | JavaLoad, warming_up: bool) -> tuple[Report, dict[str, float]]:
+def observe(work: Callable[[], Report], servers: Servers, load: CaudalBench | JavaLoad, warming_up: bool) -> tuple[Report, dict[str, float]]:
     """Returns the report and the costs. If the report says when its measurement started, only that period counts."""
+    pids = servers.pids
     compilers = machine.compiler_threads([*pids, load.process.pid] if isinstance(load, JavaLoad) else [])
     if warming_up:
         machine.set_priority(compilers, WARM_UP_NICE)
 
     def read() -> tuple[float, ...]:
-        return time.time(), machine.cpu_seconds(pids), load.cpu_seconds(), machine.stat_seconds(compilers)
+        return time.time(), machine.cpu_seconds(pids), load.cpu_seconds(), machine.stat_seconds(compilers), *machine.disk_writes(servers.folder)
 
     readings, memory, done = [read()], 0, False
     pool = ThreadPoolExecutor(1)
@@ -36,7 +38,7 @@ def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | Jav
     inside = [reading for reading in readings if 0 <= reading[0] - report.get("started_ms", 0) / 1000 <= report["seconds"]]
     windowed = len(inside) > 1
     first, *_, last = inside if windowed else readings
-    elapsed, broker, client, compiling = (after - before for before, after in zip(first, last))
+    elapsed, broker, client, compiling, writes, written = (after - before for before, after in zip(first, last))
     records = max(1, report["records"] * (elapsed / report["seconds"] if windowed else 1))
     return report, {
         "broker CPU": broker * 1e6 / records,
@@ -45,4 +47,6 @@ def observe(work: Callable[[], Report], pids: list[int], load: CaudalBench | Jav
         "client cores": client / elapsed,
         "memory": memory / 1e6,
         "compiling": compiling / elapsed,
+        "disk writes/s": writes / elapsed,
+        "disk MB/s": written / 1e6 / elapsed,
     }
