@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use caudal_broker_base::ids::NodeId;
 use uuid::Uuid;
 
-use super::{Fatal, paths};
+use super::{Fatal, is_no_space, paths};
 pub use identity::{Home, Identity};
 
 /// What a folder may hold before it is a data folder: the remains of an interrupted start, what a new file system contains,
@@ -282,7 +282,11 @@ fn lock(root: &Path) -> Result<(LockFile, fs::File), FolderError> {
         Err(fs::TryLockError::Error(source)) => return Err(io(source)),
     }
     file.set_len(0).map_err(io)?;
-    writeln!(file, "{}", std::process::id()).map_err(io)?;
+    match writeln!(file, "{}", std::process::id()) {
+        // The id only serves an error message, and a broker must be able to start on a full disk.
+        Err(error) if is_no_space(&error) => {}
+        written => written.map_err(io)?,
+    }
     let file_id = file.metadata().map(|facts| file_id(&facts)).map_err(io)?;
     Ok((LockFile { path, file_id }, file))
 }
