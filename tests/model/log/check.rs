@@ -23,8 +23,11 @@ impl World {
         let found = reader.entries(start.first_index, last.next(), usize::MAX).expect("entries are read");
         assert_eq!(found.len() as u64, last.next().0 - start.first_index.0);
         let first = (start.first_index.0 - FIRST.0) as usize;
+        let synced = &self.entries[..(self.synced.next().0 - FIRST.0) as usize];
         let history = std::iter::once(&self.entries)
             .chain(&self.histories)
+            // A truncated history may come back only until an entry that replaces it is synced.
+            .filter(|history| history.starts_with(synced))
             .find(|history| {
                 history.len() >= count && history[first..count].iter().map(stored).eq(found.iter().cloned())
             })

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use caudal_broker::ids::{Index, Offset};
-use caudal_broker::log::{Disk, Entry, Fs, MetaLog, OffsetRange, ReadError, Recovered, SegmentFacts, paths};
+use caudal_broker::log::{Disk, Entry, Fs, OffsetRange, ReadError, Recovered, SegmentFacts, paths};
 use caudal_harness::lying_fs::ROOT;
 
 use super::entries::stored;
@@ -123,7 +123,7 @@ impl World {
     pub(crate) fn lose_new_end_and_check(&mut self) {
         let newest = *self.segments().last().expect("there is one");
         self.stop();
-        let meta = MetaLog::open(self.shared_fs(), Path::new(ROOT)).expect("the meta log opens");
+        let meta = self.open_meta().expect("the meta log opens");
         let record = meta.partitions()[&PARTITION].clone();
         drop(meta);
         let frames = self.entries_within(&newest, FRAMES_AT, u64::MAX);
@@ -159,7 +159,7 @@ impl World {
     }
 
     fn open_damaged(&self) -> Result<Recovered, Option<String>> {
-        let meta = MetaLog::open(self.shared_fs(), Path::new(ROOT)).expect("the meta log opens");
+        let meta = self.open_meta().expect("the meta log opens");
         self.open(&Disk::new(self.shared_fs(), ROOT.into(), meta))
     }
 

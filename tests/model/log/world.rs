@@ -144,11 +144,16 @@ impl World {
         panic!("the log never opens");
     }
 
+    /// With small files, because reading them is most of the cost of a start.
+    pub(super) fn open_meta(&self) -> Result<MetaLog, String> {
+        MetaLog::open_with(self.shared_fs(), Path::new(ROOT), 64 * 1024).map_err(|error| error.to_string())
+    }
+
     /// What a start does before it opens logs.
     pub(super) fn replay(&self) -> Result<Disk, String> {
         let replayed =
             journal::replay(&self.shared_fs(), Path::new(ROOT)).map_err(|error| error.to_string())?;
-        let mut meta = MetaLog::open(self.shared_fs(), Path::new(ROOT)).map_err(|error| error.to_string())?;
+        let mut meta = self.open_meta()?;
         replayed.finish(&mut meta).map_err(|error| error.to_string())?;
         Ok(Disk::new(self.shared_fs(), ROOT.into(), meta))
     }

@@ -8,6 +8,9 @@ use caudal_broker::log::{Disk, paths};
 
 use super::*;
 
+/// No frame of these tests lies beyond this position.
+const FRAMES_END: usize = 8192;
+
 #[derive(Debug, Clone, Copy)]
 enum Damage {
     Delete,
@@ -97,7 +100,7 @@ impl Crashed {
         for ((path, acknowledged), before) in self.segments.iter().zip(before) {
             let after = self.world.content(path);
             let is_overwritten = |&at: &usize| before[at] != after[at] && before[at] == acknowledged[at];
-            assert_eq!((0..acknowledged.len()).find(is_overwritten), None, "{}", path.display());
+            assert_eq!((0..FRAMES_END).find(is_overwritten), None, "{}", path.display());
         }
         disk
     }
