@@ -136,6 +136,11 @@ def load(broker, history, partitions, per_second=2000, timeout="10s", options=()
     return [Producer(broker, history, [partition], per_second, timeout, options) for partition in range(partitions)]
 
 
+def wide_load(broker, history, partitions, per_second=2000):
+    """Three producers. Two have one partition each, whose segments fill up; the third writes small batches to all others."""
+    return [Producer(broker, history, some, per_second, "10s") for some in ([0], [1], range(2, partitions))]
+
+
 def wait_for_acks(broker, producers, each):
     """Until every producer has so many acknowledgements: a fault before that would have no effect."""
     until = time.monotonic() + PATIENCE

@@ -101,6 +101,7 @@ def full(binary, folder, history):
 
 def failed(binary, folder, history):
     with one_bad_disk(binary, folder, BACKED) as (cluster, broker, disk):
+        disk.stop_backing()
         producers = clients.load(cluster, history, PARTITIONS, per_second=10_000)
         try:
             until = time.monotonic() + 2 * PATIENCE

@@ -21,10 +21,10 @@ import tempfile
 import time
 
 from testbed import Broken, Broker, Cluster, lifeline, loopback_settings
-from tests.faults import clients, image, seeded
+from tests.faults import clients, image, journal, seeded
 from tests.faults.clients import finish
 
-PARTITIONS = 3
+PARTITIONS = 24
 KINDS = ("one", "two", "three", "reborn", "starting")
 CONTROL_ROUNDS = 4  # at most: the first loss ends them
 SMALL_SEGMENTS = ("-c", "segment.bytes=1048576", "-c", "max.message.bytes=65536")
@@ -85,10 +85,12 @@ def blow(kind, cluster, disks, producers, history):
 def rounds(cluster, disks, history, count):
     cluster.start()
     clients.create_topic(cluster, PARTITIONS, *SMALL_SEGMENTS)
-    reader, producers = clients.Reader(cluster), clients.load(cluster, history, PARTITIONS)
+    reader, producers = clients.Reader(cluster), clients.wide_load(cluster, history, PARTITIONS, per_second=1000)
     try:
         for number in range(count):
             clients.wait_for_more_acks(cluster, producers, 50)
+            for broker in cluster.brokers:
+                journal.wait_until_in_use(broker)
             time.sleep(random.uniform(0.0, 1.0))
             kind, before = KINDS[number % len(KINDS)], sum(producer.acked for producer in producers)
             nodes = blow(kind, cluster, disks, producers, history)
@@ -98,6 +100,7 @@ def rounds(cluster, disks, history, count):
             print(f"round {number + 1}/{count} {kind}: {what}", flush=True)
             cluster.wait_until_well()
         finish(cluster, producers, [reader], history)
+        journal.check_replayed(*cluster.brokers)
     finally:
         reader.close()
         for producer in producers:
@@ -111,7 +114,7 @@ def without_syncs(cluster, disks, history, checker):
     for disk in disks:
         disk.sync()  # so that there is something to lose from
     for _ in range(CONTROL_ROUNDS):
-        producers = clients.load(cluster, history, PARTITIONS)
+        producers = clients.wide_load(cluster, history, PARTITIONS, per_second=1000)
         clients.wait_for_more_acks(cluster, producers, 200)
         everyone = list(zip(cluster.brokers, disks))
         cut(everyone)

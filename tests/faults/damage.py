@@ -8,7 +8,7 @@ With the SEED of an earlier run and the number at which it ended as FIRST it goe
 
 A trial damages one file of a broker that runs, was stopped, or was killed: bits flip, a range becomes zeros or noise, the file is
 cut short, deleted, loses its header, or changes names with another. Most trials hit a segment with records. The others hit an
-index, the meta log, the identity, or a log of the cluster's own. Then that broker is made to lead, a consumer reads everything,
+index, the meta log, the journal, the identity, or a log of the cluster's own. Then that broker is made to lead, a consumer reads everything,
 alone or in a group, and the broker must say that nothing is damaged any more. A scrub looks for what the consumer did not meet.
 Producers write, and a consumer follows, through all of it. Needs no root.
 
@@ -39,7 +39,7 @@ TRIALS_OF_A_CLUSTER = 60
 HEADER = 4096
 STATES = ("runs", "runs", "stopped", "killed")
 # Files that are no segments with records. The ids of the cluster's own topics begin with zeros.
-OTHER_FILES = ("meta.*", "identity*", "topics/*/*/*/*.idx", "topics/00000000-*/*/*/*.log", "topics/00000000-*/0/*/*.log")
+OTHER_FILES = ("meta.*", "journal.?", "identity*", "topics/*/*/*/*.idx", "topics/00000000-*/*/*/*.log", "topics/00000000-*/0/*/*.log")
 
 
 def unusable():

@@ -4,8 +4,8 @@ usage: python3 -m tests.faults.disk_full CAUDAL CHECK_HISTORY [ext4|xfs|btrfs]..
 
 Without names of file systems it uses ext4 and XFS.
 A producer tries for its delivery timeout before it gives up: here for some seconds.
-The disk is filled twice: by the broker's own records beside a filler file, and, while the broker is down, to the last
-byte. The broker says that it is full, and makes room by deletion and retention. btrfs is filled while a snapshot
+The disk is filled twice: by the broker's own records beside a filler file, and, after a power cut, before the journal
+is replayed. The broker says that it is full, and makes room by deletion and retention. btrfs is filled while a snapshot
 shares all blocks, so that nothing can be written in its place. XFS is filled while a copy shares the blocks, and
 then frozen. On another ext4 a compacted topic fills the disk, and cleaning frees it. In the end every acknowledged record must be there.
 """
@@ -21,9 +21,9 @@ import urllib.error
 import urllib.request
 
 from testbed import PATIENCE, Broken, Broker, lifeline, wait_until
-from tests.faults import clients, image, keyed
+from tests.faults import clients, image, journal, keyed
 
-PARTITIONS = 3
+PARTITIONS, MANY_PARTITIONS = 3, 32
 IMAGE, LEFT, COMPACTED_LEFT = 512, 24, 12  # MiB
 DELIVERY_TIMEOUT = "15s"
 
@@ -31,7 +31,7 @@ DELIVERY_TIMEOUT = "15s"
 def fill(disk, leave):
     """Takes all room but so many MiB. The name of the file that takes it."""
     path = os.path.join(disk.mount, "filler")
-    with open(path, "wb") as filler:
+    with open(path, "ab") as filler:
         # Room that is freed or promised meanwhile, and the file's own blocks, make the number a guess: step by step.
         while True:
             room = os.statvfs(disk.mount)
@@ -85,23 +85,37 @@ def why_not_ready(broker):
 
 def says_that_it_is_full(broker):
     """To whoever sends it requests, and to people."""
-    said = why_not_ready(broker)
+    said = broker.wait_until("the broker is not ready", lambda: why_not_ready(broker))
     _, health, _ = broker.run("cluster", "health")
     if "the disk is full" not in said or "largest topics" not in said or b"writes are rejected" not in health:
         raise Broken(f"nobody hears of the full disk: {said} {health.decode()}")
     print(f"it says so: {said.strip()}")
 
 
+def cut_power_under_load(broker, disk, history):
+    broker.must("topic", "add-partitions", clients.TOPIC, "-n", str(MANY_PARTITIONS - PARTITIONS))
+    producers = clients.wide_load(broker, history, MANY_PARTITIONS)
+    clients.wait_for_acks(broker, producers, 500)
+    journal.wait_until_in_use(broker)
+    disk.cut_power()
+    broker.kill()
+    for producer in producers:
+        producer.kill()
+    disk.power_on()
+
+
 def run(broker, disk, history):
     broker.start()
-    broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
+    # A large segment that doubles its reservation could take all the space that is freed below.
+    small = ("-c", "segment.bytes=1MiB", "-c", "max.message.bytes=64KiB")
+    broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS), *small)
     for topic in ("deleted", "shortened"):
-        small = ("-c", "segment.bytes=1MiB", "-c", "max.message.bytes=64KiB")
         broker.must("topic", "create", topic, *small)
         broker.must("produce", topic, stdin=b"".join(os.urandom(500).hex().encode() + b"\n" for _ in range(8000)))
     filler = fill(disk, LEFT)
     wait_until("a warning before the disk is full", lambda: "disk-nearly-full" in broker.run("cluster", "health")[2])
     write_until_full(broker, history)
+    journal.wait_until_empty(broker)
     fill(disk, 0)
     says_that_it_is_full(broker)
     broker.must("topic", "delete", "deleted", "--yes")
@@ -113,12 +127,15 @@ def run(broker, disk, history):
     os.remove(filler)
     after(broker, history, "room again")
 
-    broker.kill()
+    cut_power_under_load(broker, disk, history)
     filler = fill(disk, 0)
     broker.start()
+    journal.check_replayed(broker)
+    # The replay has freed the journal's space.
+    fill(disk, 0)
     print(f"started on a full disk: {clients.scan(broker, history)} read")
     # More logs than fit into what a start may free of the room that is taken ahead.
-    code, _, error = broker.run("topic", "create", "late", "-p", "64")
+    code, _, error = broker.run("topic", "create", "late", "-p", "128")
     if code != 1 or "space on the disk" not in error or "late" not in error:
         raise Broken(f"a topic without room ended with {code}: {error}")
     print(f"a topic created on a full disk: {error.strip()}")
@@ -176,6 +193,9 @@ def run_compacted(broker, disk, history):
     broker.start()
     broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
     after(broker, history, "another topic")
+    # This empties the journal, which would otherwise free its space later, for the cleaner.
+    broker.stop()
+    broker.start()
     table = keyed.Table()
     keyed.create(broker, min_compaction_lag_ms="1d")
     keyed.Producer(broker, table, 1000).finish()
@@ -213,7 +233,7 @@ def wait_until_made(broker, topic):
 
 
 def after(broker, history, what):
-    producers = clients.load(broker, history, PARTITIONS, per_second=1000)
+    producers = clients.load(broker, history, PARTITIONS, per_second=300)
     clients.wait_for_acks(broker, producers, 100)
     codes = [producer.finish() for producer in producers]
     if any(codes):

@@ -9,21 +9,40 @@ must believe the disk and not the cache. That is tested with the cache still the
 restart must still be there when the image is mounted afresh.
 """
 
+import contextlib
+import glob
 import os
 import sys
 import tempfile
 import time
 
 from testbed import PATIENCE, Broken, Broker, lifeline
-from tests.faults import clients, image
+from tests.faults import clients, image, journal
 
-PARTITIONS = 3
+PARTITIONS = 64
 IMAGE, BACKED = 512, 16  # MiB
 EXIT_DISK_FAILED = 5
 
 
-def fill_until_it_stops(broker, history):
-    producers = clients.load(broker, history, PARTITIONS, per_second=20_000)
+def segments(broker, partitions):
+    return glob.glob(f"{broker.data}/topics/*/{partitions}/*/*.log")
+
+
+def lose_journaled_pages(broker, disk):
+    """Their writeback fails too. Half of them are then evicted, and the others stay in the cache."""
+    with contextlib.suppress(RuntimeError):
+        disk.sync()
+    for path in segments(broker, "2?"):
+        with open(path, "rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def fill_until_it_stops(broker, disk, history):
+    producers = clients.wide_load(broker, history, PARTITIONS)
+    clients.wait_for_acks(broker, producers, 50)
+    journal.wait_until_in_use(broker)
+    # These partitions get only small writes, so the journal will have the only copy of their records.
+    disk.stop_backing(segments(broker, "[23]?"))
     until = time.monotonic() + 2 * PATIENCE
     while broker.process.poll() is None and time.monotonic() < until:
         time.sleep(0.05)
@@ -33,10 +52,7 @@ def fill_until_it_stops(broker, history):
         raise Broken("the disk failed and the broker goes on")
     if broker.process.returncode != EXIT_DISK_FAILED:
         raise Broken(f"exit code {broker.process.returncode}, not {EXIT_DISK_FAILED}:\n{broker.tail()}")
-    acked = sum(producer.acked for producer in producers)
-    if acked == 0:
-        raise Broken("nothing was acknowledged before the disk failed")
-    return acked
+    return sum(producer.acked for producer in producers)
 
 
 def main():
@@ -51,8 +67,9 @@ def main():
             try:
                 broker.start()
                 broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
-                acked = fill_until_it_stops(broker, history)
+                acked = fill_until_it_stops(broker, disk, history)
                 print(f"the disk failed after {acked} acknowledgements; the broker said:\n{broker.tail().strip()}")
+                lose_journaled_pages(broker, disk)
                 disk.back_everything()
                 broker.start()
                 read = clients.scan(broker, history)
@@ -62,6 +79,7 @@ def main():
                 broker.start()
                 print(f"mounted afresh: {clients.scan(broker, history)} read")
                 broker.stop()
+                journal.check_replayed(broker)
             finally:
                 broker.close()
         code, said = history.check(checker)

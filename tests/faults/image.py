@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import re
 import shutil
 import struct
 import subprocess
@@ -31,7 +32,7 @@ def unusable():
     """Why images cannot be used here, or nothing."""
     if os.geteuid() != 0:
         return "needs root"
-    for tool in ("mkfs.ext4", "dumpe2fs", "losetup", "fallocate", "mount", "umount", "strace"):
+    for tool in ("mkfs.ext4", "dumpe2fs", "filefrag", "fsfreeze", "losetup", "fallocate", "mount", "umount", "strace"):
         if shutil.which(tool) is None:
             return f"needs {tool}"
     try:
@@ -45,8 +46,8 @@ class Image:
     """A mounted image, `with` which something is done. `mount` is the folder where it is mounted."""
 
     def __init__(self, mebibytes, backed_mebibytes=None, kind="ext4"):
-        """With `backed_mebibytes`, of each run of free blocks only so many have memory behind them: a write to the
-        others fails as late as it can, when the kernel writes its pages back. The file system's own blocks and its
+        """With `backed_mebibytes`, of each run of free blocks only so many have memory behind them. After `stop_backing`,
+        a write to the others fails as late as it can, when the kernel writes its pages back. The file system's own blocks and its
         journal all have theirs."""
         self.folder = tempfile.mkdtemp(prefix="caudal-image-")
         self.mount = os.path.join(self.folder, "mount")
@@ -77,7 +78,7 @@ class Image:
         return self
 
     def _hollow_out(self):
-        """Fills the image's file, digs holes into its free blocks, and leaves no memory to fill them with."""
+        """Fills the image's file, and digs holes into its free blocks."""
         with open(self.file, "r+b") as image:
             os.posix_fallocate(image.fileno(), 0, self.mebibytes << 20)
         keep = self.backed_mebibytes << 8
@@ -88,10 +89,22 @@ class Image:
                 first, _, last = blocks.partition("-")
                 first, last = int(first) + keep, int(last or first)
                 if first <= last:
-                    span = ["-o", str(first << 12), "-l", str((last - first + 1) << 12)]
-                    run("fallocate", "--punch-hole", *span, self.file)
-        used = os.stat(self.file).st_blocks * 512
-        run("mount", "-o", f"remount,size={used >> 10}k", self.backing)
+                    self._punch(first, last)
+
+    def _punch(self, first, last):
+        run("fallocate", "--punch-hole", "-o", str(first << 12), "-l", str((last - first + 1) << 12), self.file)
+
+    def stop_backing(self, files=()):
+        """Leaves no memory for the remaining holes, or for the blocks that these files have reserved but not written."""
+        try:
+            run("fsfreeze", "--freeze", self.mount)
+            extents = run("filefrag", "-v", "-b4096", *files) if files else ""
+            for first, last in re.findall(r"\.\. *\d+: *(\d+)\.\. *(\d+):.*unwritten", extents):
+                self._punch(int(first), int(last))
+            used = os.stat(self.file).st_blocks * 512
+            run("mount", "-o", f"remount,size={used >> 10}k", self.backing)
+        finally:
+            run("fsfreeze", "--unfreeze", self.mount)
 
     def _one_block_per_request(self):
         """The loop device reports a short write as a whole one: a request that begins on memory and ends in a hole

@@ -2,7 +2,7 @@
 
 usage: python3 -m tests.faults.powercut CAUDAL CHECK_HISTORY [ROUNDS] [SEED]
 
-The broker's folder lies on an ext4 of its own, which is shut down under it (EXT4_IOC_SHUTDOWN without a flush of the
+The broker's folder lies on an ext4 of its own, which is shut down under it (EXT4_IOC_SHUTDOWN without a flush of its own
 journal): what was not synced is gone, as after a power cut. Then the broker is killed, the image is mounted again and
 the broker starts on what the disk holds. Kinds of rounds, in turn:
   load     the power goes while producers write
@@ -19,9 +19,9 @@ import tempfile
 import time
 
 from testbed import Broken, Broker, lifeline
-from tests.faults import clients, image, seeded
+from tests.faults import clients, image, journal, seeded
 
-PARTITIONS = 3
+PARTITIONS = 64
 KINDS = ("load", "reborn", "starting", "load")
 CONTROL_ROUNDS = 8  # at most: the first loss ends them
 # So that segments are sealed and prepared in the middle of it all.
@@ -37,8 +37,9 @@ def rounds(binary, disk, history, folder, count, wrap=(), is_enough=lambda: Fals
         disk.sync()  # so that a broker without syncs has something to lose from
         for number in range(count):
             kind = KINDS[number % len(KINDS)]
-            producers = clients.load(broker, history, PARTITIONS)
+            producers = clients.wide_load(broker, history, PARTITIONS)
             clients.wait_for_acks(broker, producers, 50)
+            journal.wait_until_in_use(broker)
             time.sleep(random.uniform(0.0, 1.5))
             if kind == "reborn":
                 broker.kill()
@@ -65,6 +66,8 @@ def rounds(binary, disk, history, folder, count, wrap=(), is_enough=lambda: Fals
             if is_enough():
                 break
         broker.stop()
+        if not wrap:
+            journal.check_replayed(broker)
     finally:
         broker.close()
     return acked

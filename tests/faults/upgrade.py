@@ -11,6 +11,7 @@ The release founds the cluster, because one that only today's brokers found star
 
 For releases before 0.3.0, another cluster rejects compaction while a broker of the release remains, and that attempt does not prevent
 a downgrade. After compaction was used, the release rejects the data directory and leaves it unchanged.
+Every release does the same after `caudal cluster upgrade` and a crash that leaves records in the journal.
 
 Releases are built from the history of this clone. `CAUDAL_FROM=COMMIT` selects one of them, and `CAUDAL_RELEASED` names a
 prebuilt binary of it.
@@ -25,9 +26,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from testbed import PATIENCE, Broken, Cluster, in_folder, lifeline
+from testbed import PATIENCE, Broken, Broker, Cluster, in_folder, lifeline
 from testbed.broker import without_kafka
-from tests.faults import clients, keyed, released, seeded
+from tests.faults import clients, journal, keyed, released, seeded
 from tests.faults.clients import finish
 from tests.faults.group import Group, Sheet
 
@@ -160,7 +161,7 @@ def rejects_directory(broker, old):
     before = contents()
     command = [old, "serve", "--data-dir", broker.data, *without_kafka(old), *(f"--set={setting}" for setting in broker.settings)]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, preexec_fn=lifeline.tie)
-    print(f"after compaction, the release exits with {done.returncode}: {done.stderr.strip()}")
+    print(f"the release exits with {done.returncode}: {done.stderr.strip()}")
     after = contents()
     changed = [path for path in before.keys() | after.keys() if before.get(path) != after.get(path)]
     if done.returncode <= 0 or "format" not in done.stderr or changed:
@@ -214,12 +215,42 @@ def compact_after_upgrade(commit, new):
             cluster.close()
 
 
+def journal_after_upgrade(commit, new, checker):
+    old = released.binary(commit)
+    with tempfile.TemporaryDirectory(prefix="caudal-upgrade-") as directory:
+        broker, history = Broker(old, Path(directory, "data"), Path(directory, "log")), clients.History(Path(directory, "history"))
+        try:
+            broker.start()
+            broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
+            broker.stop()
+            broker.binary = new
+            broker.start()
+            producers = clients.wide_load(broker, history, PARTITIONS)
+            clients.wait_for_acks(broker, producers, 500)
+            if journal.metric(broker, "enabled"):
+                raise Broken("the journal is enabled before `cluster upgrade`")
+            broker.wait_until("level 4 is active", lambda: broker.json("cluster", "upgrade", "--yes")["format_level"] >= 4)
+            journal.wait_until_in_use(broker)
+            for process in (broker, *producers):
+                process.kill()
+            rejects_directory(broker, old)
+            broker.start()
+            journal.check_replayed(broker)
+            clients.scan(broker, history)
+        finally:
+            broker.close()
+        code, report = history.check(checker)
+    if code != 0:
+        sys.exit(f"FAILED: {report}")
+
+
 def main():
     binary, checker, count, seed = seeded.arguments(1)
     for commit in released.releases():
         # Each alone can be repeated.
         random.seed(seed)
         upgrade(commit, binary, checker, count)
+        journal_after_upgrade(commit, binary, checker)
         if released.LEVELS[commit] < COMPACTION_LEVEL:
             compact_after_upgrade(commit, binary)
 
