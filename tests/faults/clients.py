@@ -3,6 +3,7 @@
 The history is the format of `tests/harness/history_text.rs`; the binary `check-history` checks it.
 """
 
+import math
 import random
 import signal
 import subprocess
@@ -55,10 +56,10 @@ class Producer:
 
     numbers = 0
 
-    def __init__(self, broker, history, partitions, per_second, timeout, options=()):
+    def __init__(self, broker, history, partitions, per_second, timeout, options=(), records=math.inf):
         Producer.numbers += 1
         self.number, self.history, self.partitions, self.per_second = Producer.numbers, history, partitions, per_second
-        self.acked, self.stopping = 0, False
+        self.acked, self.stopping, self.records_max = 0, False, records
         # Between which moments nothing was acknowledged, where that took long.
         self.silences, self.heard = [], time.monotonic()
         pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -81,7 +82,7 @@ class Producer:
     def _feed(self):
         place, step = 0, 0.01
         try:
-            while not self.stopping:
+            while not self.stopping and place < self.records_max:
                 records = [self._record(place + n) for n in range(max(1, int(self.per_second * step)))]
                 place += len(records)
                 self.history.add("".join(f"send\t{self.number}\t{record}" for record in records).encode())

@@ -135,9 +135,8 @@ def ruin(broker, partition, trial):
 
 def fill(cluster, history):
     """Several segments for each partition, quickly. How many records each has."""
-    producers = clients.load(cluster, history, PARTITIONS, per_second=20_000)
-    clients.wait_for_acks(cluster, producers, 9000)
-    if any(producer.finish() for producer in producers):
+    producers = [clients.Producer(cluster, history, [partition], 20_000, "10s", records=10_000) for partition in range(PARTITIONS)]
+    if any(producer.wait() for producer in producers):
         raise Broken("the first records were not taken")
     cluster.wait_until_well()
     return [producer.acked for producer in producers]
