@@ -4,6 +4,7 @@
 #   run.sh [PYTEST_ARGUMENT…]           DuckDB and PyIceberg, on tables in a directory
 #   run.sh minio [PYTEST_ARGUMENT…]     the same on S3; needs minio in PATH, or micromamba to install it
 #   run.sh spark [PYTEST_ARGUMENT…]     Spark; needs a JDK and Maven
+#   run.sh postgres [PYTEST_ARGUMENT…]  PostgreSQL through Debezium; needs PostgreSQL, a JDK, Maven and kcat
 #   run.sh rest [PYTEST_ARGUMENT…]      Apache's REST catalog server; needs a JDK, Maven, openssl, ip and network namespaces
 #
 # CAUDAL_LAKE_FAULTS is the number of faults in test_faults.py. CAUDAL_BIN and CAUDAL_LAKE_BIN: see setup.sh.
@@ -31,6 +32,13 @@ minio)
         micromamba create --quiet --yes --prefix "$lake_target/minio" --channel conda-forge minio-server
     fi
     set -- --minio "${@:2}"
+    ;;
+postgres)
+    # shellcheck source=tests/engines/jars.sh
+    source "$root/tests/engines/jars.sh"
+    fetch connect
+    fetch debezium
+    export ENGINE_JARS=$kept
     ;;
 spark)
     # shellcheck source=tests/engines/jars.sh

@@ -5,6 +5,7 @@ mod credentials;
 mod destination;
 mod engines;
 mod faulty;
+mod keys;
 mod maintenance;
 mod mock_catalog;
 mod model;

@@ -10,7 +10,9 @@ use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt};
 
+use super::keys::admit;
 use super::world::{World, record};
+use crate::KeyChange;
 
 fn archives() -> Vec<PathBuf> {
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/compat/releases");
@@ -119,5 +121,20 @@ async fn tables_of_a_release_move_into_a_catalog() {
         let world = open(&archive, Mode::Upsert).await.in_catalog();
         world.connect().0.register("t").await.unwrap();
         continue_table(world).await;
+    }
+}
+
+#[tokio::test]
+async fn the_keys_of_a_release_are_found_in_another_encoding() {
+    for archive in archives() {
+        let world = open(&archive, Mode::Debezium).await;
+        let (mut member, before) = (world.member(&[1]).await, world.select("t", &[]).await.len());
+        let renamed = admit(&mut member, world.mode, &record(1, 3, r#"{"code":"a"}"#, None)).await;
+        assert!(matches!(renamed, Some(KeyChange::Columns(3, _))), "{renamed:?}");
+        let moved = record(1, 3, r#"{"schema":null,"payload":{"id":"a"}}"#, None);
+        assert_eq!(admit(&mut member, world.mode, &moved).await, Some(KeyChange::Encoding));
+        member.writer.begin_pass().await.unwrap();
+        member.load(&[moved]).await.unwrap();
+        assert_eq!(world.select("t", &[]).await.len(), before - 1);
     }
 }
