@@ -4,6 +4,7 @@ import json
 import os
 import random
 from pathlib import Path
+from time import time_ns
 
 import pytest
 
@@ -12,6 +13,7 @@ from lake.tests.harness import as_bytes
 from lake.tests.test_upserts import UNCHANGED
 
 registry = test_registry.registry
+START_MS = time_ns() // 10**6
 UPSERT = ("--mode", "upsert")
 
 
@@ -22,7 +24,7 @@ def key(number, kind="int32", field="id", name="Key"):
 
 def produce(lake, *records):
     """Each record is a partition, a timestamp, a key and a value."""
-    lines = (f"{partition} {4 * 10**12 + time} {as_bytes(key).hex()} {as_bytes(value).hex()}\n" for partition, time, key, value in records)
+    lines = (f"{partition} {START_MS + time} {as_bytes(key).hex()} {as_bytes(value).hex()}\n" for partition, time, key, value in records)
     lake.broker.must("produce", lake.topic, "--tombstone", "-f", r"%p %d %k{hex} %v{hex}\n", stdin="".join(lines).encode())
 
 
@@ -88,7 +90,7 @@ def test_binary_integers_are_not_mistaken_for_registered_keys(lake, registry):
     assert lake.rows("n") == [(1,)] * 3
 
 
-@pytest.mark.parametrize("other", [key(1, field="number"), key(1, name="Other")])
+@pytest.mark.parametrize("other", [key(1, field="number"), key("1", "string"), key(1, name="Other")])
 def test_other_key_columns_stop_the_table(lake, other):
     lake.create()
     produce(lake, (0, 1, key(1), {"n": 1}), (0, 2, other, {"n": 2}))

@@ -13,7 +13,7 @@ use siphasher::sip::SipHasher13;
 use crate::connect::Envelopes;
 use crate::decoder::Mode;
 use crate::json::JsonParser;
-use crate::limits::SCHEMAS_CACHED_MAX;
+use crate::limits::{KEY_SCHEMAS_MISSING_MAX, SCHEMAS_CACHED_MAX};
 use crate::registry::{Frame, Registry, SchemaId, WriterSchema};
 use crate::shape::{Decoded, Shape};
 use crate::value::Value;
@@ -30,6 +30,17 @@ pub struct Key {
     pub identity: Bytes,
     /// How the key was written.
     pub encoding: Arc<KeyEncoding>,
+}
+
+impl Key {
+    /// If the key was decoded, but its `bytes` could also be a big-endian integer: the identity of that integer.
+    pub fn identity_as_long(&self, bytes: &[u8]) -> Option<Bytes> {
+        (self.encoding.format.is_fixed && Kind::of_bytes(bytes, true) == Kind::Long).then(|| {
+            let mut identity = BytesMut::new();
+            identity::write(bytes, None, &mut identity);
+            identity.freeze()
+        })
+    }
 }
 
 /// Everything about a key except its values.
@@ -66,6 +77,7 @@ pub struct KeyReader {
     json: JsonParser,
     envelope: Option<Envelope>,
     schemas: HashMap<SchemaId, Option<Arc<WriterSchema>>>,
+    missing_schemas: usize,
     /// The signature of the current key, followed by the kinds of its values.
     signature: Vec<u8>,
     last: Option<(Vec<u8>, Arc<KeyEncoding>)>,
@@ -81,6 +93,7 @@ impl KeyReader {
             json: JsonParser::default(),
             envelope: None,
             schemas: HashMap::new(),
+            missing_schemas: 0,
             signature: Vec::new(),
             last: None,
             identities: BytesMut::new(),
@@ -118,11 +131,15 @@ impl KeyReader {
 
     async fn decode_frame(&mut self, frame: &Frame<'_>) -> Option<(Decoded, Origin)> {
         if !self.schemas.contains_key(&frame.id) {
+            if frame.payload.len() == 3 && self.missing_schemas >= KEY_SCHEMAS_MISSING_MAX {
+                return None;
+            }
             if self.schemas.len() == SCHEMAS_CACHED_MAX {
                 self.schemas.clear();
             }
             // A binary integer also begins with a zero byte, so a missing schema is not an error.
             let schema = Box::pin(self.registry.as_ref()?.schema(frame.id)).await;
+            self.missing_schemas += usize::from(schema.is_err());
             self.schemas.insert(frame.id, schema.ok());
         }
         let schema = self.schemas[&frame.id].clone()?;
@@ -190,7 +207,8 @@ impl KeyReader {
 
     fn identify(&mut self, bytes: &[u8], mut decoded: Decoded, origin: &Origin) -> Key {
         let length = self.signature.len();
-        let kind = decoded.value.as_ref().map_or_else(|| Kind::of_bytes(bytes), Kind::of);
+        let kind =
+            decoded.value.as_ref().map_or_else(|| Kind::of_bytes(bytes, self.registry.is_some()), Kind::of);
         self.signature.push(kind as u8);
         if let Some(Value::Object(members)) = &decoded.value {
             self.signature.extend(members.iter().map(|(_, value)| Kind::of(value) as u8));

@@ -61,3 +61,6 @@ pub(crate) const SCHEMAS_CACHED_MAX: usize = 1_000;
 
 /// Characters that describe an invalid schema. They can quote the schema, and are stored with every record that uses it.
 pub(crate) const PROBLEM_CHARS_MAX: usize = 300;
+
+/// After this many missing schemas in a batch, keys of eight bytes are taken for integers, each of which might cost a request.
+pub(crate) const KEY_SCHEMAS_MISSING_MAX: usize = 4;

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::DataType;
+use bytes::Bytes;
 use caudal_lake_decode::{KEY_SCHEMA_HEADER, Key, KeyReader, Mode, Registry, field};
+use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher13;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use uuid::Uuid;
@@ -47,12 +49,28 @@ pub(crate) struct StoredRow {
     pub(crate) encoding: Option<u32>,
 }
 
+/// What the first keys of a table have decided about the identity of later ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyRules {
+    /// The first record type that keys had. Keys without a type name belong to it.
+    pub(crate) first_type: Option<String>,
+    /// Keys are binary integers, even those that a registered schema happens to decode.
+    pub(crate) are_longs: bool,
+}
+
+impl KeyRules {
+    /// The identity of a key that must not be decoded.
+    pub(crate) fn as_long(&self, key: &Key, bytes: &[u8]) -> Option<Bytes> {
+        if self.are_longs { key.identity_as_long(bytes) } else { None }
+    }
+}
+
 /// The indexes of data files.
 pub(crate) struct KeyCache {
     mode: Mode,
     registry: Option<Registry>,
     hasher: SipHasher13,
-    first_type: Option<String>,
+    rules: KeyRules,
     budget: Arc<Semaphore>,
     indexes: HashMap<String, (Index, OwnedSemaphorePermit)>,
     has_warned: bool,
@@ -65,24 +83,26 @@ impl KeyCache {
             mode,
             registry,
             hasher,
-            first_type: None,
+            rules: KeyRules::default(),
             budget,
             indexes: HashMap::new(),
             has_warned: false,
         }
     }
 
-    /// Sets the record type whose keys equal those without a type name.
-    pub(crate) fn set_first_type(&mut self, name: Option<String>) {
-        if self.first_type != name {
-            self.first_type = name;
+    pub(crate) fn set_rules(&mut self, rules: KeyRules) {
+        if self.rules != rules {
+            self.rules = rules;
             self.indexes.clear();
         }
     }
 
-    pub(crate) fn hash(&self, key: &Key) -> KeyHash {
+    pub(crate) fn hash(&self, key: &Key, bytes: &[u8]) -> KeyHash {
         let mut hash = self.hasher.hash(&key.identity);
-        if let Some((name, first)) = key.encoding.format.name.as_ref().zip(self.first_type.as_ref())
+        if let Some(identity) = self.rules.as_long(key, bytes) {
+            hash = self.hasher.hash(&identity);
+        } else if let Some((name, first)) =
+            key.encoding.format.name.as_ref().zip(self.rules.first_type.as_ref())
             && name != first
         {
             hash = self.hasher.hash(&[&hash.as_bytes()[..], name.as_bytes()].concat());
@@ -152,7 +172,8 @@ impl KeyCache {
 
     async fn read(&self, store: &Store, file: &LiveFile) -> Result<Index, Error> {
         let mut index = Index::with_capacity(CACHED_KEYS_MAX.min(file.rows as usize));
-        self.scan(store, file, |row, key| index.push((self.hash(key), row, key.encoding.id))).await?;
+        self.scan(store, file, |row, key, bytes| index.push((self.hash(key, bytes), row, key.encoding.id)))
+            .await?;
         index.sort_unstable();
         Ok(index)
     }
@@ -162,7 +183,7 @@ impl KeyCache {
         &self,
         store: &Store,
         file: &LiveFile,
-        mut visit: impl FnMut(u32, &Key),
+        mut visit: impl FnMut(u32, &Key, &[u8]),
     ) -> Result<(), Error> {
         let columns: &[i32] =
             if self.registry.is_some() { &[field::KEY, field::HEADERS] } else { &[field::KEY] };
@@ -177,7 +198,7 @@ impl KeyCache {
             for (row, key) in keys.as_binary::<i32>().iter().enumerate() {
                 let Some(key) = key else { continue };
                 let header = headers.and_then(|headers| schema_header(headers, row));
-                visit(first + row as u32, &decoder.read_stored(key, header).await);
+                visit(first + row as u32, &decoder.read_stored(key, header).await, key);
             }
             first += batch.num_rows() as u32;
         }

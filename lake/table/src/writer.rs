@@ -273,8 +273,8 @@ impl Writer {
     /// # Errors
     /// Errors of committing the schema. The records are then not buffered.
     pub async fn push(&mut self, partition: i32, parsed: &Parsed, next: i64) -> Result<(), Error> {
-        let KeyState { epoch, first_type, .. } = self.key_state()?;
-        self.keys.set_first_type(first_type);
+        let KeyState { epoch, rules, .. } = self.key_state()?;
+        self.keys.set_rules(rules);
         let rows = self.rows(parsed).await?;
         let Some(buffer) = self.buffers.get_mut(&partition) else { return Ok(()) };
         if !parsed.dead_letters.is_empty() {
@@ -284,7 +284,11 @@ impl Writer {
             buffer.dead_letters.push(batch);
         }
         let changes = parsed.changes.iter().map(|change| {
-            (self.keys.hash(&change.decoded), change.decoded.encoding.id, change.row.map(|row| row as u32))
+            (
+                self.keys.hash(&change.decoded, &change.key),
+                change.decoded.encoding.id,
+                change.row.map(|row| row as u32),
+            )
         });
         let unchanged = parsed.unchanged();
         buffer.bytes += rows.batch.get_array_memory_size() + CHANGE_BYTES * (changes.len() + unchanged.len());

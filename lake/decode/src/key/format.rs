@@ -21,6 +21,8 @@ pub(super) enum Kind {
     Bytes,
     /// Bytes that a schema registry may be able to decode.
     Undecoded,
+    /// Eight such bytes that the registry cannot decode: a big-endian integer.
+    Long,
 }
 
 impl Kind {
@@ -35,8 +37,9 @@ impl Kind {
         }
     }
 
-    pub(super) fn of_bytes(bytes: &[u8]) -> Kind {
+    pub(super) fn of_bytes(bytes: &[u8], has_registry: bool) -> Kind {
         match bytes {
+            [0, _, _, _, _, _, _, _] if has_registry => Kind::Long,
             [0, _, _, _, _, ..] => Kind::Undecoded,
             [b'"', .., b'"'] => Kind::String,
             [b'-' | b'0'..=b'9', rest @ ..] if rest.iter().all(u8::is_ascii_digit) => Kind::Number,
@@ -78,6 +81,11 @@ impl KeyFormat {
     /// Whether the key has named fields.
     pub fn has_fields(&self) -> bool {
         self.columns.iter().any(|column| column.field.is_some())
+    }
+
+    /// Whether the key is a binary integer that only appears to begin with a schema id.
+    pub fn is_long(&self) -> bool {
+        matches!(self.columns[..], [KeyColumn { kind: Kind::Long, .. }])
     }
 
     /// If keys of the format `new` find the rows of this one: what is then known about both.

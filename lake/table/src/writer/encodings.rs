@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Writer;
 use crate::error::Error;
+use crate::keys::KeyRules;
 use crate::limits::KEY_FORMATS_MAX;
 use crate::version::GAPS;
 
@@ -23,8 +24,7 @@ const KEYS: &str = "caudal.keys";
 pub(super) struct KeyState {
     /// Each format with the id of its current encoding, if that is known.
     formats: Vec<(KeyFormat, Option<u32>)>,
-    /// The first record type that keys had. Keys without a type name belong to it.
-    pub(super) first_type: Option<String>,
+    pub(super) rules: KeyRules,
     /// Rises when an ordered pass begins and whenever it commits. Above 0, a key's row can be in any partition.
     pub(super) epoch: u64,
     /// During an ordered pass: where it continues. The offsets can be below the table's, and are empty before its first commit.
@@ -54,10 +54,10 @@ pub struct Pass {
 impl KeyState {
     /// The current encoding of the format that includes `new`.
     fn find(&mut self, new: &KeyFormat) -> Option<&mut Option<u32>> {
-        if self.first_type.is_none() {
-            self.first_type.clone_from(&new.name);
+        if self.rules.first_type.is_none() {
+            self.rules.first_type.clone_from(&new.name);
         }
-        let is_first = |format: &KeyFormat| format.name.is_none() || format.name == self.first_type;
+        let is_first = |format: &KeyFormat| format.name.is_none() || format.name == self.rules.first_type;
         let mut alike = self.formats.iter_mut().filter(|(known, _)| is_first(known) == is_first(new));
         alike.find_map(|(known, encoding)| {
             *known = known.unify(new)?;
@@ -67,6 +67,8 @@ impl KeyState {
 
     /// Returns whether the format has been added.
     fn add(&mut self, encoding: &KeyEncoding) -> bool {
+        self.rules.are_longs |=
+            encoding.format.is_long() && self.formats.iter().all(|(known, _)| !known.is_fixed);
         let has_space = encoding.format.is_fixed || self.formats.len() < KEY_FORMATS_MAX;
         self.formats.extend(has_space.then(|| (encoding.format.clone(), Some(encoding.id))));
         has_space
@@ -116,8 +118,12 @@ impl Writer {
         let (mut state, mut last) = (KeyState::default(), None);
         let files = self.table.files().filter(|file| file.content == DataContentType::Data);
         for file in files.cloned().collect::<Vec<_>>() {
-            let scan = self.keys.scan(&self.table.store, &file, |_, key| {
-                if last.replace(key.encoding.clone()).is_none_or(|last| !Arc::ptr_eq(&last, &key.encoding)) {
+            let scan = self.keys.scan(&self.table.store, &file, |_, key, bytes| {
+                if state.rules.as_long(key, bytes).is_none()
+                    && last
+                        .replace(key.encoding.clone())
+                        .is_none_or(|last| !Arc::ptr_eq(&last, &key.encoding))
+                {
                     match state.find(&key.encoding.format) {
                         Some(id) => *id = id.filter(|id| *id == key.encoding.id),
                         None => _ = state.add(&key.encoding),
@@ -168,6 +174,9 @@ impl Writer {
             }
             let (mut state, mut gaps) = (old.clone(), Vec::new());
             for run in parsed.changes.chunk_by(|a, b| Arc::ptr_eq(&a.decoded.encoding, &b.decoded.encoding)) {
+                if run.iter().all(|change| state.rules.as_long(&change.decoded, &change.key).is_some()) {
+                    continue;
+                }
                 let (new, offset) = (&run[0].decoded.encoding, run[0].offset);
                 if state.last.is_none() || self.pass.is_some() {
                     state.last = Some((new.id, run[0].timestamp_ms));

@@ -30,7 +30,7 @@ impl Writer {
     /// Adds data files and delete files to the draft. Returns the data files that the deletes refer to.
     pub(super) async fn write_upserts(&mut self, draft: &mut Draft) -> Result<HashSet<String>, Error> {
         let layout = SplitWriter::prepare(&mut self.table).await?;
-        self.keys.set_first_type(self.key_state()?.first_type);
+        self.keys.set_rules(self.key_state()?.rules);
         let table = &self.table;
         let mut targets = HashSet::new();
         let have_moved = self.keys_have_moved();
