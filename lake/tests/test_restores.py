@@ -1,6 +1,7 @@
 """A table continues in a restored topic or a standby's copy, unless it is ahead of it."""
 
 import json
+import os
 import shutil
 import signal
 from contextlib import closing
@@ -13,6 +14,7 @@ from testbed import Broker
 from tests.engines.checks import wait_until
 
 UPSERT = ("--mode", "upsert")
+long = pytest.mark.skipif(not os.environ.get("CAUDAL_LONG"), reason="waits for the cleaner or for another broker; set CAUDAL_LONG")
 
 
 class Source(Lake):
@@ -99,6 +101,7 @@ def test_an_upsert_table_can_be_ahead_by_a_deletion(source):
     assert "ahead" in source.load(*UPSERT, code=1)
 
 
+@long
 def test_compaction_may_remove_the_last_record_but_not_an_unseen_tombstone(source):
     late = Source(source.broker, source.programs, source.topic, f"{source.to}-late")
     source.create()
@@ -115,6 +118,7 @@ def test_compaction_may_remove_the_last_record_but_not_an_unseen_tombstone(sourc
     assert "differs" in late.load(*UPSERT, code=1)
 
 
+@long
 def test_a_failover_continues_only_a_table_that_is_not_ahead(source, tmp_path):
     standby, settings = source.broker, [f"{name}.listen=127.0.0.1:0" for name in (*Broker.LISTENERS, "kafka")]
     with closing(Broker(standby.binary, tmp_path / "main", tmp_path / "main.log", settings=settings)) as main:
@@ -140,6 +144,7 @@ def test_a_failover_continues_only_a_table_that_is_not_ahead(source, tmp_path):
     assert "ahead" in ahead.load(code=1)
 
 
+@long
 def test_an_older_data_directory_stops_the_table_although_the_topic_has_its_id(source, tmp_path):
     with closing(Broker(source.broker.binary, tmp_path / "data", tmp_path / "own.log")) as broker:
         source.broker = broker
