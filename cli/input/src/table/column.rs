@@ -78,6 +78,7 @@ pub(super) struct Column {
     placeholders: Seen,
     identifiers: Seen,
     doubtful: Seen,
+    rounded: Seen,
     texts: Seen,
     /// Numbers that are valid with only one of the marks.
     requires: [Seen; 2],
@@ -143,6 +144,9 @@ impl Column {
                 self.sums[mark] += reading.approximate();
             }
         }
+        if number.is_rounded() {
+            self.rounded.add(line, text);
+        }
         if number.is_doubtful() {
             self.doubtful.add(line, text);
         }
@@ -185,6 +189,11 @@ impl Column {
         if let Seen { count: count @ 1.., line, value } = &self.placeholders {
             warnings.push(format!(
                 "column {name:?}: values such as {value:?} on line {line} are null ({count} in all)"
+            ));
+        }
+        if let (Seen { count: 1.., line, value }, None) = (&self.rounded, &self.declared) {
+            warnings.push(format!(
+                "column {name:?}: a spreadsheet may have rounded {value:?} on line {line}; if it is an id, export it as text"
             ));
         }
         if let (Some(currency), None) = (self.currency, &self.declared) {

@@ -10,6 +10,9 @@ const CURRENCIES: &[&str] = &[
     "AUD", "NZD", "SEK", "NOK", "DKK", "PLN", "CZK", "HUF", "INR", "BRL", "MXN", "ZAR",
 ];
 
+/// Those of a currency and an exponent.
+const LETTERS_MAX: usize = 4;
+
 const MINUS_SIGNS: [char; 3] = ['-', '−', '–'];
 
 /// Thousands separators other than the point and the comma.
@@ -30,6 +33,9 @@ pub(super) struct Number<'a> {
 /// The text as a number with a decimal point, and as one with a decimal comma.
 pub(super) fn readings(text: &str) -> [Option<Number<'_>>; 2] {
     let Some((signs, digits)) = strip_signs(text) else { return [None, None] };
+    if is_digits(digits) {
+        return [Some(Number { integer: digits, ..signs }); 2];
+    }
     [Mark::Point, Mark::Comma].map(|mark| signs.with_digits(digits, mark))
 }
 
@@ -40,7 +46,8 @@ pub(super) fn is_number(text: &str) -> bool {
 /// Separates the digits from the sign and the currency, which may surround them in any order.
 fn strip_signs(mut text: &str) -> Option<(Number<'_>, &str)> {
     let mut number = Number::default();
-    if !text.bytes().any(|byte| byte.is_ascii_digit()) {
+    let has_words = text.bytes().filter(u8::is_ascii_alphabetic).nth(LETTERS_MAX).is_some();
+    if has_words || !text.bytes().any(|byte| byte.is_ascii_digit()) {
         return None;
     }
     while !matches!(text.as_bytes(), [b'0'..=b'9'] | [b'0'..=b'9' | b'.' | b',', .., b'0'..=b'9']) {
@@ -157,6 +164,12 @@ impl<'a> Number<'a> {
     /// Whether it could also be a phone number or an IP address, such as `612 345 678`.
     pub(super) fn is_doubtful(&self) -> bool {
         self.is_integer() && self.currency.is_none() && self.integer.matches([' ', '.']).count() > 1
+    }
+
+    /// Whether it has the form that Excel gives to integers of twelve or more digits, such as `1.23457E+15`.
+    pub(super) fn is_rounded(&self) -> bool {
+        let power = self.exponent.strip_prefix("E+").and_then(|power| power.parse::<usize>().ok());
+        power.is_some_and(|power| power >= 11 && power > self.fraction.len())
     }
 
     /// The approximate value, for recognizing totals.

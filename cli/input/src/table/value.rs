@@ -55,6 +55,13 @@ pub(super) fn without_formula(text: &str) -> &str {
 }
 
 pub(super) fn is_placeholder(text: &str) -> bool {
+    if text
+        .as_bytes()
+        .first()
+        .is_some_and(|first| first.is_ascii_alphanumeric() && !matches!(first, b'n' | b'N'))
+    {
+        return false;
+    }
     // Excel's accounting format writes `$ -`.
     let text = text.trim_matches(['$', '€', '£', ' ']);
     PLACEHOLDERS.iter().any(|placeholder| text.eq_ignore_ascii_case(placeholder))

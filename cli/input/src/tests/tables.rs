@@ -89,6 +89,7 @@ fn assumptions_are_named() {
         ("a,b\nx,1\ny,two", "text because of \"two\" on line 3"),
         ("a,b\nx,RM12.50", "text because of \"RM12.50\""),
         ("a,Order Date\nx,46082", "serial dates"),
+        ("a,Id\nx,1.23457E+15", "may have rounded \"1.23457E+15\" on line 2"),
         ("a,a\nx,y", "becomes \"a_2\""),
         ("a:b\nx:y", "only one column"),
     ] {
