@@ -6,7 +6,7 @@
 //! <root>/meta.a  meta.b                        the meta log
 //! <root>/meta.seen                             how far it was synced
 //! <root>/journal.a  journal.b                  the journal
-//! <root>/meta.journal                          how far that was synced
+//! <root>/meta.replay                           how far that was synced
 //! <root>/reserve                               disk space that is taken in advance
 //! <root>/reserve.clean                         the same for one clean file
 //! <root>/rebuilt.txt                           a note for people: the list of topics was rebuilt
@@ -48,9 +48,9 @@ pub fn journal_paths(root: &Path) -> [PathBuf; 2] {
     ["journal.a", "journal.b"].map(|name| root.join(name))
 }
 
-/// How far the journal was synced. Its name keeps it out of `rm journal*`.
+/// How far the journal was synced. Its name keeps it out of `rm *journal*`.
 pub fn journal_mark_path(root: &Path) -> PathBuf {
-    root.join("meta.journal")
+    root.join("meta.replay")
 }
 
 /// The reserve: disk space that is taken in advance.

@@ -17,7 +17,7 @@ type Writes = BTreeMap<u64, Bytes>;
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     root: PathBuf,
-    /// The content of `meta.journal` before the journal was read.
+    /// The content of `meta.replay` before the journal was read.
     mark: Option<Vec<u8>>,
     /// By the path that the broker gives the segment.
     writes: BTreeMap<PathBuf, Writes>,
