@@ -67,6 +67,11 @@ async fn plan(admin: &Admin, lost: &[i32]) -> Result<Planned, Failure> {
     // The list shows the last known leader, even if it is gone, so the controller is asked about every partition.
     let states = admin.partition_states(None, true).await?;
     for state in states.into_iter().filter(|state| state.topic != CONTROL_TOPIC) {
+        // A single broker's list is exact, and its controller hears nothing from healthy partitions.
+        let is_healthy = state.leader_node.is_some() && state.closed.is_empty();
+        if nodes.len() == 1 && state.replicas.len() == 1 && is_healthy {
+            continue;
+        }
         let details = match admin.recovery_details(&state.topic, state.partition).await {
             Err(error) if error.reason() == Some(Reason::MajorityIntact) => continue,
             details => details?,

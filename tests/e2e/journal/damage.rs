@@ -33,6 +33,8 @@ fn restart_and_recover(setup: &mut Setup) -> Vec<String> {
     assert_eq!(reports[0].1.matches("value-").count(), served.len(), "the dump shows what a start finds");
     setup.command(&format!("{RECOVER} --yes"));
     healthy(&setup.cluster);
+    let (code, _, notes) = run(&setup.cluster, &RECOVER.split(' ').collect::<Vec<_>>(), "");
+    assert!(code == 0 && notes.contains("no partition needs recovery"), "{notes}");
     served
 }
 
