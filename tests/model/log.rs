@@ -171,6 +171,16 @@ fn entries_wait_for_room_that_a_full_disk_took_back() {
     }
 }
 
+#[test]
+fn a_disk_without_space_for_another_file_only_delays_the_next_segment() {
+    let mut world = World::new(0);
+    world.disk_of_test().fail(Op::Create, ".log", 0, Fault::NoSpace);
+    world.run(&Step::Append { count: 20, bytes: 300 });
+    world.settle();
+    world.rest();
+    assert_eq!(world.synced, world.last().0);
+}
+
 /// A write that found no room halfway leaves whole frames after the end. None of them stay where a new leader's entries take the
 /// place of its own, nor where these go to the next segment.
 #[test]

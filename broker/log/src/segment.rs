@@ -124,7 +124,7 @@ pub enum HeaderError {
 pub fn create(fs: &dyn Fs, dir: &Path, header: &SegmentHeader, bytes: u64) -> io::Result<()> {
     let made = make(fs, dir, header, bytes).and_then(|file| file.sync()).and_then(|()| fs.sync_dir(dir));
     if made.as_ref().is_err_and(is_no_space) {
-        fs.remove_file(&paths::segment_path(dir, header.sequence))?;
+        crate::disk::present(fs.remove_file(&paths::segment_path(dir, header.sequence)))?;
     }
     made
 }
