@@ -37,7 +37,7 @@ pub(crate) fn open(
     let mut columns = declared_columns(names, &options)?;
 
     let mut body = Body::new(text(), layout.clone(), &options);
-    let remaining = check(&mut body, &mut columns, key, &options, checked)?;
+    let remaining = check(&mut body, &mut columns, key, &options, checked, &mut warnings)?;
     warnings.extend(body.headers.warning("the header is repeated"));
     warnings.extend(body.rules.warning("nothing but dashes"));
     warnings.extend(body.totals.warning("a total or a footer; --totals keep overrides this"));
@@ -124,7 +124,9 @@ fn check(
     key: Option<usize>,
     options: &Options,
     checked: &AtomicU64,
+    warnings: &mut Vec<String>,
 ) -> Result<u64, Error> {
+    let (mut previous_key, mut repeated_at) = (String::new(), None);
     let (mut row, mut next, mut count) = (Row::default(), Row::default(), 0);
     let mut has_next = body.read(&mut next)?;
     while has_next {
@@ -150,8 +152,19 @@ fn check(
                 return Err(Problem::EmptyKey(column.name.clone()).at(row.line));
             }
         }
+        if let Some(index) = key.filter(|_| repeated_at.is_none()) {
+            let text = value::without_formula(row.trimmed(index));
+            repeated_at = (previous_key == text).then_some(row.line);
+            text.clone_into(&mut previous_key);
+        }
         count += 1;
         checked.store(count, Ordering::Relaxed);
+    }
+    if let Some(line) = repeated_at {
+        warnings.push(format!(
+            "line {line} repeats the key of the previous row; an upsert table or a compacted topic keeps only the last \
+             row of each key, so choose a unique --key-column for those"
+        ));
     }
     Ok(count)
 }

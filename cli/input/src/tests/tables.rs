@@ -185,6 +185,15 @@ fn dates_are_converted_only_with_a_format() {
 }
 
 #[test]
+fn adjacent_rows_with_the_same_key_cause_one_warning() {
+    let input = "order,item\nA,pen\nB,ink\nB,pad\nC,cap\nC,nib";
+    let output = csv(input, "--key-column order").unwrap();
+    assert!(output.warnings.starts_with("line 4 repeats the key"), "{output:?}");
+    assert_eq!((output.warnings.lines().count(), output.records.len()), (1, 5));
+    assert_eq!(csv(input, "--key-column item").unwrap().warnings, "");
+}
+
+#[test]
 fn a_key_is_the_text_of_its_field() {
     let output =
         csv("ID,b,c\n007,1,2\n=\"8\",1,2", "--key-column id --column c=number --column *=text").unwrap();
