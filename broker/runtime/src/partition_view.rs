@@ -126,6 +126,23 @@ impl PartitionView {
         self.state.load_full()
     }
 
+    /// Whether this broker is the ready leader, in an epoch that `is_expected`, and a reader's offset is its end. This is the
+    /// usual state of most partitions of a fetch, and cheap to check.
+    pub fn ends_at(
+        &self,
+        offset: Offset,
+        visibility: Visibility,
+        is_expected: impl FnOnce(Term) -> bool,
+    ) -> bool {
+        let state = self.state.load();
+        state.ready
+            && state.closed.is_none()
+            && offset == self.visible_end(visibility)
+            && offset >= self.log_start()
+            && !self.is_gone()
+            && is_expected(state.epoch)
+    }
+
     /// The topic's configuration.
     pub fn config(&self) -> Arc<TopicConfig> {
         self.config.load_full()

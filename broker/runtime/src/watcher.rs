@@ -49,7 +49,15 @@ pub struct Watchers {
 #[derive(Debug, Default)]
 struct List {
     next: u64,
-    waiting: BTreeMap<u64, (Arc<Watcher>, u32)>,
+    /// Most partitions have one watcher, which then needs no memory of its own.
+    first: Option<(u64, (Arc<Watcher>, u32))>,
+    others: BTreeMap<u64, (Arc<Watcher>, u32)>,
+}
+
+impl List {
+    fn len(&self) -> usize {
+        usize::from(self.first.is_some()) + self.others.len()
+    }
 }
 
 impl Watchers {
@@ -58,16 +66,23 @@ impl Watchers {
         let mut list = self.list.lock();
         let key = list.next;
         list.next += 1;
-        list.waiting.insert(key, (Arc::clone(watcher), number));
-        self.count.store(list.waiting.len(), Ordering::SeqCst);
+        let waiting = (Arc::clone(watcher), number);
+        if list.first.is_none() {
+            list.first = Some((key, waiting));
+        } else {
+            list.others.insert(key, waiting);
+        }
+        self.count.store(list.len(), Ordering::SeqCst);
         key
     }
 
     /// Removes a watcher, if it has not been woken.
     pub fn remove(&self, key: u64) {
         let mut list = self.list.lock();
-        list.waiting.remove(&key);
-        self.count.store(list.waiting.len(), Ordering::SeqCst);
+        if list.first.take_if(|(first, _)| *first == key).is_none() {
+            list.others.remove(&key);
+        }
+        self.count.store(list.len(), Ordering::SeqCst);
     }
 
     /// Whether no request waits. To be called after the change has been stored.
@@ -80,7 +95,7 @@ impl Watchers {
         let mut list = self.list.lock();
         self.count.store(0, Ordering::SeqCst);
         // One by one, so that the map keeps its memory for the next watcher.
-        while let Some((_, (watcher, number))) = list.waiting.pop_first() {
+        while let Some((_, (watcher, number))) = list.first.take().or_else(|| list.others.pop_first()) {
             watcher.hit(number);
         }
     }
@@ -100,6 +115,19 @@ mod tests {
         watcher.take(&mut hits);
         assert_eq!(hits, [7]);
         assert!(watchers.is_empty());
+    }
+
+    #[test]
+    fn a_late_removal_does_not_affect_later_watchers() {
+        let (watchers, watcher, mut hits) = (Watchers::default(), Watcher::new(), Vec::new());
+        let woken = watchers.add(&watcher, 0);
+        watchers.wake();
+        let keys = [1, 2, 3].map(|number| watchers.add(&watcher, number));
+        watchers.remove(woken);
+        watchers.remove(keys[1]);
+        watchers.wake();
+        watcher.take(&mut hits);
+        assert_eq!(hits, [0, 1, 3]);
     }
 
     #[test]

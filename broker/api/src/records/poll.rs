@@ -18,6 +18,7 @@ use tokio::time::{Sleep, sleep};
 use super::partition::PartitionHandle;
 use super::read_ahead::{ReadAhead, Wanted};
 use super::reading::{self, Failure};
+use crate::topics::locate;
 use crate::{RequestContext, limits};
 
 /// One item of a request.
@@ -34,7 +35,7 @@ pub struct Item {
 
 impl Item {
     /// Watches a partition whose result is [`PollResult::Nothing`]; it need not be read until it wakes `watcher` with `number`.
-    /// Returns `None` if there would be another result.
+    /// Returns `None` if there may be another result.
     pub fn watch_if_idle(
         &self,
         context: &RequestContext,
@@ -45,10 +46,17 @@ impl Item {
         let view = &self.view.as_ref().ok()?.0;
         // Before the check: an earlier change wakes nothing.
         let watch = view.watch(context.shard, watcher, number);
-        let is_idle =
-            matches!(reading::readable(context, view, self.offset, self.epoch, visibility), Ok(None))
-                && matches!(reading::serves(&context.views, view, &view.state()), Ok(true));
-        is_idle.then_some(watch)
+        self.is_idle(context, visibility).then_some(watch)
+    }
+
+    /// Whether a read would certainly return [`PollResult::Nothing`].
+    fn is_idle(&self, context: &RequestContext, visibility: Visibility) -> bool {
+        self.view.as_ref().is_ok_and(|PartitionHandle(view)| {
+            view.ends_at(self.offset, visibility, |epoch| locate::check_epoch(self.epoch, epoch).is_ok())
+                && context.shows_topic(&view.topic)
+ // Reports a missing permission that is not enforced yet.
+ && context.on_topic(&view.topic).is_ok()
+        })
     }
 
     fn unread(&self) -> PollResult {
@@ -247,6 +255,9 @@ impl Poll<'_> {
 
     /// Reads one item.
     async fn read(&self, item: &Item, round: &mut Round) -> Result<PollResult, Refusal> {
+        if item.is_idle(self.context, self.visibility) {
+            return Ok(PollResult::Nothing);
+        }
         let view = &item.view.as_ref().map_err(Clone::clone)?.0;
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch, self.visibility)?
         else {

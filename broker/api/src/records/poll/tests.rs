@@ -6,8 +6,10 @@ use std::task::{self, Context, Waker};
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId, Term, TopicId};
 use caudal_broker_node::Published;
 use caudal_broker_runtime::partition_view::PartitionView;
+use caudal_broker_runtime::tls::Mode;
 
 use super::*;
+use crate::access::Security;
 use crate::server::detached;
 
 const SHARD: ShardId = ShardId(0);
@@ -113,4 +115,25 @@ async fn a_partition_without_a_leader_or_with_an_error_is_not_idle() {
         item.watch_if_idle(&context, Visibility::ALL, &watcher, 0).is_some()
     });
     assert_eq!(is_idle, [true, false, false]);
+}
+
+#[tokio::test]
+async fn a_partition_is_idle_only_at_the_end_that_its_reader_may_see() {
+    let context = detached().unwrap();
+    let mut item = poll_of(&context).items.remove(0);
+    view(&item).publish(Published { last_stable: Offset(1), high_watermark: Offset(2), ..leading() });
+    for offset in 0..4 {
+        item.offset = Offset(offset);
+        assert_eq!(item.is_idle(&context, Visibility::COMMITTED_RECORDS), offset == 1);
+        assert_eq!(item.is_idle(&context, Visibility::ALL), offset == 2);
+    }
+}
+
+#[tokio::test]
+async fn an_empty_partition_needs_permission_too() {
+    let context = detached().unwrap();
+    let security = Security::new(Mode::Required, Arc::clone(&context.views), context.clock, None, 1);
+    let context = RequestContext { security: Arc::new(security), ..context };
+    let results = Poll { min_bytes: 0, ..poll_of(&context) }.run().await;
+    assert!(results.iter().all(|result| matches!(result, PollResult::Refused(Refusal::Access(_)))));
 }
