@@ -1,8 +1,8 @@
 //! The values that a query of a field's first column misses, for the log, the summary, `status` and the metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_lake_decode::siblings;
+use caudal_lake_decode::{declared_names, siblings};
 use caudal_lake_table::Version;
 use indicatif::HumanCount;
 use serde::Serialize;
@@ -14,35 +14,55 @@ pub(crate) struct Caveats {
     pub(crate) only_in_rest: Option<BTreeMap<String, u64>>,
     /// For each column, those that hold its field's values of other types.
     pub(crate) siblings: BTreeMap<String, Vec<String>>,
+    #[serde(skip)]
+    declared: BTreeSet<String>,
 }
 
 impl Caveats {
     pub(crate) fn of(version: &Version) -> Caveats {
-        Caveats { only_in_rest: version.unfit(), siblings: siblings(version.metadata.current_schema()) }
+        let schema = version.metadata.current_schema();
+        Caveats {
+            only_in_rest: version.unfit(),
+            siblings: siblings(schema),
+            declared: declared_names(schema),
+        }
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.lines_since(&Caveats::default())
+        self.lines_since(&Caveats::default(), "")
+    }
+
+    /// Whether this field or column, or a map that contains it, has a declared type.
+    fn is_declared(&self, name: &str) -> bool {
+        self.declared.contains(name)
+            || name.match_indices('.').any(|(end, _)| self.declared.contains(&name[..end]))
     }
 
     /// Describes new siblings, and the counts that have gained a digit, so that a steady trickle does not flood the log.
-    pub(crate) fn lines_since(&self, earlier: &Caveats) -> Vec<String> {
+    /// `advice` ends the lines about fields without a declared type.
+    pub(crate) fn lines_since(&self, earlier: &Caveats, advice: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for (column, &rows) in self.only_in_rest.iter().flatten() {
             let before =
                 earlier.only_in_rest.as_ref().and_then(|counts| counts.get(column)?.checked_ilog10());
             if rows.checked_ilog10() > before {
+                let advice = if self.is_declared(column) { "" } else { advice };
                 let unit = if rows == 1 { "row" } else { "rows" };
                 lines.push(format!(
-                    "column {column:?}: the value is only in _rest in {} {unit}",
+                    "column {column:?}: the value is only in _rest in {} {unit}{advice}",
                     HumanCount(rows)
                 ));
             }
         }
         for (column, siblings) in &self.siblings {
             if earlier.siblings.get(column) != Some(siblings) {
+                let is_declared = siblings.iter().chain([column]).any(|name| self.is_declared(name));
+                let advice = if is_declared { "" } else { advice };
                 let names: Vec<_> = siblings.iter().map(|name| format!("{name:?}")).collect();
-                lines.push(format!("column {column:?}: values of other types are in {}", names.join(", ")));
+                lines.push(format!(
+                    "column {column:?}: values of other types are in {}{advice}",
+                    names.join(", ")
+                ));
             }
         }
         lines
@@ -53,5 +73,5 @@ impl Caveats {
 fn a_count_is_logged_when_it_appears_and_when_it_gains_a_digit() {
     let of = |rows| Caveats { only_in_rest: Some([("a.b".to_owned(), rows)].into()), ..Caveats::default() };
     assert_eq!(of(1).lines(), [r#"column "a.b": the value is only in _rest in 1 row"#]);
-    assert_eq!([9, 10].map(|rows| of(rows).lines_since(&of(1)).len()), [0, 1]);
+    assert_eq!([9, 10].map(|rows| of(rows).lines_since(&of(1), "").len()), [0, 1]);
 }

@@ -11,6 +11,7 @@ mod cell;
 mod column;
 mod connect;
 mod debezium;
+mod declarations;
 mod decoder;
 mod evolve;
 mod fit;
@@ -34,6 +35,7 @@ mod value;
 
 pub use batch::{Rows, find_unfit, refit};
 pub use column::{Column, ColumnError};
+pub use declarations::{DeclarationError, declared_names};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
 pub use evolve::{Constraints, Evidence, Evolution, Rewrite};
 pub use key::{KEY_SCHEMA_HEADER, Key, KeyEncoding, KeyFormat, KeyReader};

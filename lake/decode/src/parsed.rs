@@ -1,5 +1,6 @@
 //! The decoded records of one chunk.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,6 +9,7 @@ use iceberg::spec::Schema;
 
 use crate::batch::{self, Rows};
 use crate::column::Column;
+use crate::declarations::{self, DeclarationError};
 use crate::evolve::{self, Constraints, Evidence, Evolution};
 use crate::key::Key;
 use crate::names::Name;
@@ -87,6 +89,22 @@ impl Parsed {
 
     pub(crate) fn shape_of(&self, row: &Row) -> Option<&Shape> {
         self.shapes.get(row.shape?)
+    }
+
+    /// Checks the declarations against a table. `partitioning` has the ids of the columns that partition it, and `is_all_null`
+    /// tells whether a field's column is known to be null in every row.
+    ///
+    /// # Errors
+    /// See [`DeclarationError`].
+    pub fn check_declarations(
+        &self,
+        schema: &Schema,
+        partitioning: &BTreeSet<i32>,
+        is_all_null: impl Fn(&str) -> bool,
+    ) -> Result<(), DeclarationError> {
+        self.declared
+            .iter()
+            .try_for_each(|column| declarations::check(column, schema, partitioning, &is_all_null))
     }
 
     /// The schema that the evidence calls for, or `None` if `schema` is as good as it can be.

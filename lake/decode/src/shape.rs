@@ -11,7 +11,7 @@ use crate::json::JsonParser;
 use crate::limits::{COLUMN_DEPTH_MAX, SCHEMA_FIELDS_MAX};
 use crate::names::Name;
 use crate::number::{self, PRECISION_MAX};
-use crate::time::{Temporal, TimeKind};
+use crate::time::{DAY_MICROS, Temporal, TimeKind};
 use crate::value::{Members, Value};
 
 /// The scale of the column for decimals that each have a scale of their own.
@@ -212,6 +212,10 @@ pub(crate) fn coerced(column: &PrimitiveType, value: &Value) -> Option<Value> {
         (Timestamp | Timestamptz, Value::Temporal(temporal)) if temporal.kind != TimeKind::Time => {
             let kind = if *column == Timestamp { TimeKind::Timestamp } else { TimeKind::Timestamptz };
             Some(Value::Temporal(Temporal { kind, ..*temporal }))
+        }
+        (PrimitiveType::Date, Value::Temporal(temporal)) if temporal.kind != TimeKind::Time => {
+            let is_midnight = temporal.micros % DAY_MICROS == 0 && temporal.nanos == 0;
+            is_midnight.then_some(Value::Temporal(Temporal { kind: TimeKind::Date, ..*temporal }))
         }
         (Binary, Value::Text(text)) => Some(Value::Binary(BASE64_STANDARD.decode(&**text).ok()?.into())),
         (Boolean, Value::Text(text)) => text.parse().ok().map(Value::Bool),

@@ -65,6 +65,20 @@ impl Temporal {
         }
     }
 
+    /// Parses an instant as exports write it: the time, its seconds and the offset are optional. The default is UTC.
+    pub(crate) fn parse_instant(text: &str) -> Option<Temporal> {
+        let (date, rest) = text.split_at_checked("2026-03-01".len())?;
+        let rest = if rest.is_empty() { "00:00" } else { rest.strip_prefix([' ', 'T'])? };
+        let (time, offset) = rest.split_at(rest.find([' ', '+', '-', 'Z']).unwrap_or(rest.len()));
+        let seconds = if time.len() == "10:00".len() { ":00" } else { "" };
+        let (hours, minutes) = match offset.trim_start() {
+            "" | "Z" | "UTC" => ("+00", ""),
+            offset => offset.split_at_checked("-05".len())?,
+        };
+        let minutes = if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
+        Temporal::parse(TimeKind::Timestamptz, &format!("{date}T{time}{seconds}{hours}:{minutes}"))
+    }
+
     /// Parses RFC 3339, or its date, its time, or both without an offset.
     pub(crate) fn parse(kind: TimeKind, text: &str) -> Option<Temporal> {
         let time = match kind {

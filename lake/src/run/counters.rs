@@ -54,8 +54,8 @@ impl Counters {
         self.live_files.store(totals.data_files + totals.delete_files, Relaxed);
         let caveats = Caveats::of(writer.version());
         let earlier = std::mem::replace(&mut *self.caveats(), caveats.clone());
-        for line in caveats.lines_since(&earlier) {
-            tracing::warn!("{line}; to convert the column, declare its type with --column");
+        for line in caveats.lines_since(&earlier, "; to convert the column, declare its type with --column") {
+            tracing::warn!("{line}");
         }
         if activity.commits > 0 {
             self.last_commit_ms.store(now_ms().unsigned_abs(), Relaxed);

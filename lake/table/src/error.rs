@@ -51,9 +51,11 @@ pub enum Error {
     TableName { name: String },
     #[error(
         "cannot partition by {column:?}: {reason}; name another column, or declare its type, as in --column \
-         {column}=timestamptz or --column {column}=epoch_ms"
+         {column}=timestamptz, {column}=date or {column}=epoch_ms"
     )]
     PartitionColumn { column: String, reason: String },
+    #[error(transparent)]
+    Declaration(#[from] caudal_lake_decode::DeclarationError),
     #[error(
         "the table at {found} was created at {expected}, and Iceberg's paths are absolute; move it back, or delete it to \
          load the topic again"

@@ -14,6 +14,7 @@ use crate::cell::substitute;
 use crate::fit::{Fit, choose};
 use crate::names::{ColumnIndex, Name, Note};
 use crate::shape::Shape;
+use crate::time::Temporal;
 use crate::value::{Members, Value};
 
 /// The state of a batch while its columns are filled.
@@ -239,6 +240,13 @@ impl Builder {
             (Builder::Declared(leaf, declared), _) => {
                 let converted = declared.converted(value);
                 leaf.append(converted.as_ref().unwrap_or(value)).unwrap_or_else(|| {
+                    if let (Shape::Primitive(PrimitiveType::Timestamptz), Value::Text(text)) =
+                        (&*declared, value)
+                        && let Some(instant) = Temporal::parse_instant(text)
+                        && let Some(is_exact) = leaf.append(&Value::Temporal(instant))
+                    {
+                        return is_exact;
+                    }
                     // A declared decimal is never rounded.
                     let column = declared
                         .column_type()

@@ -106,3 +106,12 @@ async fn json_text_is_not_quoted_again_when_its_declaration_is_first_stored() {
     world.member(&[0]).await.declare(&["a=json", "o.a=json", "o.n=decimal(2,1)"]).await;
     assert_eq!(world.select("t", &["a", "o"]).await, ["[1] {a: [2], n: 1.0}"]);
 }
+
+#[tokio::test]
+async fn a_mistaken_declaration_of_a_time_is_corrected_if_nothing_was_lost() {
+    let world = World::new(Mode::Append);
+    world.member(&[0]).await.put("k", r#"{"at":1772798400000,"day":"2026-03-01"}"#).await;
+    world.member(&[0]).await.declare(&["at=epoch_s", "day=timestamptz"]).await;
+    world.member(&[0]).await.declare(&["at=epoch_ms", "day=date"]).await;
+    assert_eq!(world.select("t", &["at", "day", "_rest"]).await, ["2026-03-06T12:00:00Z 2026-03-01 -"]);
+}

@@ -1,6 +1,6 @@
 //! Changes a table's schema, and rewrites its files if they cannot be read with the new one.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
@@ -47,10 +47,14 @@ impl Writer {
     /// only once, so that two with different declarations do not keep converting the table.
     ///
     /// # Errors
-    /// Errors of reading the table or of committing to it.
+    /// [`Error::Declaration`]; errors of reading the table or of committing to it.
     pub async fn declare(&mut self, parsed: &Parsed) -> Result<(), Error> {
         if !self.has_declared {
             self.recount().await?;
+            let (rows, unfit) = (self.version().totals().rows, self.version().unfit().unwrap_or_default());
+            parsed.check_declarations(self.table.schema(), &self.partition_columns(), |field| {
+                unfit.get(field).copied().unwrap_or(0) == rows
+            })?;
             self.evolve(parsed, Evidence::Declarations).await?;
             self.has_declared = true;
         }
@@ -99,12 +103,16 @@ impl Writer {
         Ok(())
     }
 
-    fn constraints(&self, may_rewrite: bool) -> Constraints {
+    fn partition_columns(&self) -> BTreeSet<i32> {
         let partitioning = self.table.metadata().partition_specs_iter().flat_map(|spec| spec.fields());
+        partitioning.map(|field| field.source_id).collect()
+    }
+
+    fn constraints(&self, may_rewrite: bool) -> Constraints {
         Constraints {
             last_column_id: self.table.metadata().last_column_id(),
             may_rewrite,
-            fixed: partitioning.map(|field| field.source_id).chain(self.inexact.iter().copied()).collect(),
+            fixed: &self.partition_columns() | &self.inexact,
             has_unfit: self.version().unfit().is_none_or(|counts| !counts.is_empty()),
         }
     }
