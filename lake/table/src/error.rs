@@ -66,8 +66,9 @@ pub enum Error {
     )]
     Deleted { url: String },
     #[error(
-        "the table at {url} holds {holds}, not {wanted}; choose another destination, or another name with `name` in \
-         the configuration file"
+        "the table at {url} holds {holds}, not {wanted}; {}choose another destination, or another name with `name` in \
+         the configuration file",
+        mode_advice(.holds, .wanted).unwrap_or_default()
     )]
     Occupied { url: String, holds: String, wanted: String },
     #[error(
@@ -93,6 +94,12 @@ pub enum Error {
     Arrow(#[from] arrow_schema::ArrowError),
     #[error("cannot encode a Parquet file: {0}")]
     Parquet(#[from] parquet::errors::ParquetError),
+}
+
+/// The advice for a table whose content differs from the wanted one only in its mode.
+fn mode_advice(holds: &str, wanted: &str) -> Option<String> {
+    let (topic, mode) = holds.strip_suffix(" mode")?.rsplit_once(" in ")?;
+    (wanted.rsplit_once(" in ")?.0 == topic).then(|| format!("pass --mode {mode}, or "))
 }
 
 impl Error {

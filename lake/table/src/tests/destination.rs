@@ -94,3 +94,14 @@ async fn a_deleted_table_stops_its_writer_and_can_be_loaded_again() {
     }
     finish(&world, &mut world.member(&[0, 1]).await).await;
 }
+
+#[tokio::test]
+async fn the_mode_of_a_table_is_advised_only_for_its_own_topic() {
+    let world = world_at(Mode::Upsert, 1).await;
+    let other_mode = Definition { mode: Mode::Append, ..world.definition("t") };
+    let other_topic = Definition { topic: "other".to_owned(), ..world.definition("t") };
+    for (definition, is_advised) in [(other_mode, true), (other_topic, false)] {
+        let error = Writer::open(&world.connect().0, definition).await.err().unwrap();
+        assert_eq!(error.to_string().contains("pass --mode upsert"), is_advised, "{error}");
+    }
+}
