@@ -67,6 +67,7 @@ struct Job {
     decoder: Decoder,
     counters: Arc<Counters>,
     stop: watch::Receiver<bool>,
+    registry_outage: watch::Receiver<Option<String>>,
 }
 
 /// Loads a table until `stop` becomes true or, with `exit_at_end`, until the table has reached the end of the topic.
@@ -74,12 +75,13 @@ pub(crate) async fn run_table(
     client: Client,
     lake: Lake,
     options: TableOptions,
-    decoder: Decoder,
+    mut decoder: Decoder,
     counters: Arc<Counters>,
     stop: watch::Receiver<bool>,
 ) -> Result<(), Error> {
     let span = tracing::warn_span!("table", name = %options.table);
-    let job = Job { client, lake, options, decoder, counters, stop };
+    let registry_outage = decoder.watch_registry();
+    let job = Job { client, lake, options, decoder, counters, stop, registry_outage };
     let overdue = async {
         job.stopped().await;
         tokio::time::sleep(SHUTDOWN_PATIENCE).await;
@@ -101,7 +103,7 @@ impl Job {
         loop {
             let commits = self.counters.commits.load(Ordering::Relaxed);
             let result = if self.options.retry_errors {
-                retry::run(self).await
+                self.unless_registry_fails(Box::pin(retry::run(self))).await
             } else {
                 member::run(self, &mut ends).await
             };
@@ -122,6 +124,20 @@ impl Job {
             let pause = RETRY_PAUSE.0.saturating_mul(2u32.saturating_pow(failures - 1)).min(RETRY_PAUSE.1);
             if tokio::time::timeout(pause, self.stopped()).await.is_ok() {
                 return Ok(());
+            }
+        }
+    }
+
+    /// A batch job cancels its work rather than wait for the registry forever.
+    async fn unless_registry_fails<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let mut outage = self.registry_outage.clone();
+        tokio::select! {
+            result = work => result,
+            Ok(()) = outage.changed(), if self.options.exit_at_end => {
+                Err(Error::Registry(self.registry_outage.borrow().clone().unwrap_or_default()))
             }
         }
     }

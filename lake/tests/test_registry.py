@@ -106,3 +106,13 @@ def test_the_table_waits_for_a_registry_that_fails(lake, registry, status):
     wait_until("it has tried twice", lambda: registry.failed >= 2)
     registry.failure = None
     lake.wait_for("SELECT n FROM t", (1,))
+
+
+def test_a_batch_job_stops_without_advancing_if_the_registry_denies_access(lake, registry):
+    lake.create()
+    lake.produce({"n": 1}, registry.avro([field("n", "long")], {"n": 2}))
+    registry.failure = 401
+    assert "cannot use the schema registry" in lake.load("--registry", registry.url, "--accept-errors", code=1)
+    registry.failure = None
+    lake.load("--registry", registry.url)
+    assert (lake.rows("n"), lake.status()["errors"]) == ([(1,), (2,)], 0)

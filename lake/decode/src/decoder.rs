@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_client::Record;
+use tokio::sync::watch;
 
 use crate::column::Column;
 use crate::connect::Envelopes;
@@ -73,6 +74,15 @@ impl Decoder {
     /// The source of the schemas that records refer to.
     pub fn registry(&self) -> Option<Registry> {
         self.options.registry.clone()
+    }
+
+    /// Reports why the registry keeps failing this decoder's requests. Other decoders with the same registry do not count.
+    pub fn watch_registry(&mut self) -> watch::Receiver<Option<String>> {
+        let (sender, receiver) = watch::channel(None);
+        if let Some(registry) = &mut self.options.registry {
+            registry.outage = sender;
+        }
+        receiver
     }
 
     /// A reader for the keys alone.

@@ -7,6 +7,8 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tokio::sync::watch;
+
 use crate::avro::{Avro, AvroError};
 use crate::json::JsonParser;
 use crate::limits::{PROBLEM_CHARS_MAX, SCHEMA_BYTES_MAX, SCHEMA_REFERENCES_MAX, SCHEMAS_CACHED_MAX};
@@ -21,6 +23,8 @@ use http::{Document, Endpoint, Lookup};
 pub struct Registry {
     endpoint: Arc<Endpoint>,
     cache: Arc<Mutex<HashMap<SchemaId, Arc<WriterSchema>>>>,
+    /// Receives the reason when a request keeps failing.
+    pub(crate) outage: watch::Sender<Option<String>>,
 }
 
 /// Why a registry cannot be used. The messages omit the URL, which can contain a password.
@@ -76,7 +80,11 @@ impl Registry {
     /// # Errors
     /// See [`RegistryError`].
     pub fn new(url: &str) -> Result<Registry, RegistryError> {
-        Ok(Registry { endpoint: Arc::new(Endpoint::new(url)?), cache: Arc::default() })
+        Ok(Registry {
+            endpoint: Arc::new(Endpoint::new(url)?),
+            cache: Arc::default(),
+            outage: watch::Sender::new(None),
+        })
     }
 
     /// Waits for as long as the registry is unavailable.
@@ -86,8 +94,8 @@ impl Registry {
         }
         let lookup = match id {
             SchemaId::Number(..0) => Lookup::NotFound,
-            SchemaId::Number(number) => self.endpoint.lookup(&["schemas", "ids", &number.to_string()]).await,
-            SchemaId::Guid(guid) => self.endpoint.lookup(&["schemas", "guids", &guid.to_string()]).await,
+            SchemaId::Number(number) => self.lookup(&["schemas", "ids", &number.to_string()]).await,
+            SchemaId::Guid(guid) => self.lookup(&["schemas", "guids", &guid.to_string()]).await,
         };
         let compiled = match lookup {
             Lookup::Found(document) => self.compile(document).await,
@@ -104,6 +112,10 @@ impl Registry {
         }
         cache.insert(id, schema.clone());
         Ok(schema)
+    }
+
+    async fn lookup(&self, path: &[&str]) -> Lookup {
+        self.endpoint.lookup(path, &self.outage).await
     }
 
     fn cache(&self) -> MutexGuard<'_, HashMap<SchemaId, Arc<WriterSchema>>> {
@@ -149,12 +161,11 @@ impl Registry {
             let (subject, version) = (reference.subject, reference.version);
             path.push((name, document));
             name = reference.name;
-            document =
-                match self.endpoint.lookup(&["subjects", &subject, "versions", &version.to_string()]).await {
-                    Lookup::Found(document) => document,
-                    Lookup::TooLarge => return Err(Unusable::TooLarge),
-                    Lookup::NotFound => return Err(Unusable::MissingReference { subject, version }),
-                };
+            document = match self.lookup(&["subjects", &subject, "versions", &version.to_string()]).await {
+                Lookup::Found(document) => document,
+                Lookup::TooLarge => return Err(Unusable::TooLarge),
+                Lookup::NotFound => return Err(Unusable::MissingReference { subject, version }),
+            };
         }
     }
 }

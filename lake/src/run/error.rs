@@ -42,6 +42,8 @@ pub(crate) enum Error {
          --accept-errors to store such records in the error table"
     )]
     Setup(BadRecord),
+    #[error("{0}; no record was skipped, so run the command again when the registry is usable")]
+    Registry(String),
     #[error(
         "--max-errors {limit} is exceeded by {record}; the table has stopped before it: correct the cause, or raise the limit"
     )]

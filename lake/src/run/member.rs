@@ -62,7 +62,7 @@ struct Member<'a> {
 
 /// Loads the table until it is stopped, complete, or fails. `ends` keeps the goal of `--exit-at-end` for the next attempt.
 pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Error> {
-    let (writer, topic) = topic::open(job).await?;
+    let (writer, topic) = job.unless_registry_fails(Box::pin(topic::open(job))).await?;
     if job.options.exit_at_end && ends.is_none() {
         let found = topic::ends(job, &topic.partitions).await?;
         if let Some((&partition, &end)) =
@@ -90,7 +90,7 @@ pub(super) async fn run(job: &Job, ends: &mut Option<Offsets>) -> Result<(), Err
         checked: Offsets::new(),
     };
     job.counters.collect(&mut member.writer);
-    let result = member.work().await;
+    let result = job.unless_registry_fails(Box::pin(member.work())).await;
     job.counters.collect(&mut member.writer);
     job.counters.partitions.store(0, Relaxed);
     if let Err(error) = member.consumer.close().await {
