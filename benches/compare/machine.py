@@ -41,7 +41,12 @@ def cpu_seconds(pids: Iterable[int]) -> float:
 
 
 def stat_seconds(files: Iterable[Path]) -> float:
-    return sum(_seconds(file.read_text()) for file in files)
+    seconds = 0.0
+    for file in files:
+        # If a JVM has exited, the load reports why.
+        with contextlib.suppress(OSError):
+            seconds += _seconds(file.read_text())
+    return seconds
 
 
 def compiler_threads(pids: Iterable[int]) -> list[Path]:
