@@ -12,6 +12,13 @@ use std::sync::{Arc, LazyLock, Weak};
 /// Writeback starts after this many bytes without a sync. Synced topics seldom reach it, and would gain nothing.
 const STEP_BYTES: u64 = 4 * 1024 * 1024;
 
+/// It starts after this many if they came in many writes, as those of a journaled segment do. Otherwise megabytes gather in each
+/// segment, and the round or checkpoint that syncs them stalls every partition.
+const SMALL_STEP_BYTES: u64 = 96 * 1024;
+
+/// That takes this many writes, or up to twice as many, so that equally busy files are not all due at once.
+const SMALL_STEP_WRITES: u64 = 20;
+
 /// Further hints are dropped.
 const WAITING_MAX: usize = 64;
 
@@ -28,19 +35,45 @@ static HINTS: LazyLock<SyncSender<Weak<fs::File>>> = LazyLock::new(|| {
     hints
 });
 
-/// The bytes written to a file since its last sync or hint.
+/// What was written to a file since its last sync or hint.
 #[derive(Default)]
-pub(super) struct Writeback(AtomicU64);
+pub(super) struct Writeback {
+    bytes: AtomicU64,
+    writes: AtomicU64,
+}
 
 impl Writeback {
     pub(super) fn wrote(&self, file: &Arc<fs::File>, bytes: u64) {
-        if self.0.fetch_add(bytes, Ordering::Relaxed) + bytes >= STEP_BYTES {
+        if self.count(bytes, file.as_raw_fd().unsigned_abs().into()) {
             self.reset();
             let _ = HINTS.try_send(Arc::downgrade(file));
         }
     }
 
     pub(super) fn reset(&self) {
-        self.0.store(0, Ordering::Relaxed);
+        self.bytes.store(0, Ordering::Relaxed);
+        self.writes.store(0, Ordering::Relaxed);
+    }
+
+    /// Counts a write, and returns whether a hint is due. `stagger` is any number that differs between files.
+    fn count(&self, bytes: u64, stagger: u64) -> bool {
+        let bytes = self.bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let writes = self.writes.fetch_add(1, Ordering::Relaxed) + 1;
+        let are_many = writes >= SMALL_STEP_WRITES + stagger % SMALL_STEP_WRITES;
+        bytes >= if are_many { SMALL_STEP_BYTES } else { STEP_BYTES }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_small_writes_start_writeback_early_and_at_different_times() {
+        let writeback = Writeback::default();
+        for (kib, stagger, writes) in [(1024, 0, 4), (8, 0, 20), (8, 27, 27), (1, 0, 96)] {
+            writeback.reset();
+            assert_eq!((1..10_000).find(|_| writeback.count(kib * 1024, stagger)), Some(writes));
+        }
     }
 }
