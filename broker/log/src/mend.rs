@@ -102,7 +102,7 @@ pub(super) fn mend_payload(pages: &mut Pages, header: &FrameHeader, position: u6
 
 /// The one changed bit that explains a wrong checksum: the position of its byte, and the bit as a mask. `None` if nothing is
 /// wrong, or more than one bit.
-fn changed_bit(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
+pub(super) fn changed_bit(bytes: &[u8], crc: u32) -> Option<(usize, u8)> {
     let wrong = checksum::crc32c(bytes) ^ crc;
     // How a changed bit changes the checksum depends on the number of bits after it.
     let mut effect = 1_u32;

@@ -2,8 +2,11 @@
 
 use bytes::{Buf, BufMut, Bytes};
 use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_proto::checksum::crc32c;
 
-use crate::{SegmentHeader, SegmentWrite};
+use crate::limits::JOURNAL_BLOCK_BYTES_MAX;
+use crate::mend::changed_bit;
+use crate::{FRAME_HEADER_BYTES, FrameHeader, SegmentHeader, SegmentWrite};
 
 const MAGIC: [u8; 4] = *b"CDLJ";
 pub(super) const HEADER_BYTES: usize = 32;
@@ -69,7 +72,7 @@ impl Block {
         header.put_u64_le(epoch.salt);
         header.put_u32_le(position as u32);
         header.put_u32_le(length);
-        let sum = crc32fast::hash(&self.0[SUMMED_FROM..]);
+        let sum = crc32c(&self.0[SUMMED_FROM..]);
         self.0[..4].copy_from_slice(&MAGIC);
         self.0[4..SUMMED_FROM].copy_from_slice(&sum.to_le_bytes());
         &self.0
@@ -84,17 +87,60 @@ pub(super) fn claimed_epoch(bytes: &[u8]) -> Option<Epoch> {
 
 /// The records of the block at this position of a file, and its end. `None` unless it is intact and of this epoch.
 pub(super) fn parse(file: &Bytes, position: usize, epoch: Epoch) -> Option<(Vec<Record>, usize)> {
-    let header = file.get(position..position + HEADER_BYTES).filter(|it| claimed_epoch(it) == Some(epoch))?;
-    let [sum, written_at, length] = [4, 24, 28].map(|at| (&header[at..]).get_u32_le() as usize);
-    let block = file.get(position..position + length).filter(|_| length >= HEADER_BYTES)?;
-    if written_at != position || crc32fast::hash(&block[SUMMED_FROM..]) as usize != sum {
-        return None;
+    let end = position + intact_length(file.get(position..)?, position, epoch)?;
+    Some((records(file.slice(position + HEADER_BYTES..end))?, end))
+}
+
+/// The records of an invalid block, if one flipped bit is all that is wrong with it. Such a block is not torn.
+pub(super) fn parse_corrected(file: &[u8], position: usize, epoch: Epoch) -> Option<Vec<Record>> {
+    let end = file.len().min(position + 2 * JOURNAL_BLOCK_BYTES_MAX as usize);
+    let mut block = file.get(position..end)?.to_vec();
+    let [sum, _, length] = numbers(&block)?;
+    let summed = block.get(SUMMED_FROM..length).filter(|_| claimed_epoch(&block) == Some(epoch));
+    let explained = summed.and_then(|bytes| changed_bit(bytes, sum as u32));
+    let in_header = (0..HEADER_BYTES * 8).map(|bit| (bit / 8, 1_u8 << (bit % 8)));
+    for (at, bit) in in_header.chain(explained.map(|(at, bit)| (SUMMED_FROM + at, bit))) {
+        block[at] ^= bit;
+        if let Some(length) = intact_length(&block, position, epoch) {
+            let records = records(Bytes::copy_from_slice(&block[HEADER_BYTES..length]))?;
+            // A bit can explain the checksum of a torn block by chance, but not those of its frames too.
+            return records.iter().all(has_intact_frames).then_some(records);
+        }
+        block[at] ^= bit;
     }
-    let (mut rest, mut records) = (file.slice_ref(&block[HEADER_BYTES..]), Vec::new());
+    None
+}
+
+/// The checksum, position and length in a block's header.
+fn numbers(block: &[u8]) -> Option<[usize; 3]> {
+    let header = block.get(..HEADER_BYTES)?;
+    Some([4, 24, 28].map(|at| (&header[at..]).get_u32_le() as usize))
+}
+
+fn intact_length(bytes: &[u8], position: usize, epoch: Epoch) -> Option<usize> {
+    let [sum, written_at, length] = numbers(bytes).filter(|_| claimed_epoch(bytes) == Some(epoch))?;
+    let block = bytes.get(..length).filter(|_| length >= HEADER_BYTES)?;
+    (written_at == position && crc32c(&block[SUMMED_FROM..]) as usize == sum).then_some(length)
+}
+
+fn has_intact_frames(record: &Record) -> bool {
+    let Record::Write(write) = record else { return true };
+    let mut rest = &write.bytes[..];
+    while let Ok(header) = FrameHeader::parse(rest)
+        && let Some((frame, later)) = rest.split_at_checked(header.frame_bytes() as usize)
+        && header.check_payload(&frame[FRAME_HEADER_BYTES..])
+    {
+        rest = later;
+    }
+    rest.is_empty()
+}
+
+fn records(mut rest: Bytes) -> Option<Vec<Record>> {
+    let mut records = Vec::new();
     while !rest.is_empty() {
         records.push(record(&mut rest)?);
     }
-    Some((records, position + length))
+    Some(records)
 }
 
 fn record(rest: &mut Bytes) -> Option<Record> {

@@ -85,6 +85,9 @@ impl Contents {
             if later.is_some() || may_be_synced || file.is_unreadable(position, epoch) {
                 let text = format!("{} is truncated or corrupt at byte {position}", file.path.display());
                 self.damage.get_or_insert(text);
+            } else if let Some(records) = block::parse_corrected(&file.bytes, position, epoch) {
+                tracing::warn!(file = %file.path.display(), position, "corrected a flipped bit in the journal's last block");
+                records.into_iter().for_each(|record| self.add(record));
             }
             let Some(later) = later else { return };
             position = later;

@@ -169,6 +169,25 @@ fn damage_inside_a_block_is_noticed_without_the_mark() {
 }
 
 #[test]
+fn a_flipped_bit_beyond_the_mark_is_not_taken_for_a_torn_block() {
+    let ([path, _], mark) = (paths::journal_paths(root()), paths::journal_mark_path(root()));
+    for offset in [0, 5, 9, 18, 24, 28, 32, 60, 100, 200] {
+        let mut world = World::journaling(offset, ROOMY);
+        world.play(&[WRITE]);
+        let stale = world.content(&mark);
+        world.play(&[WRITE]);
+        let file = world.disk_of_test().open(&mark, OpenMode::ReadWrite).unwrap();
+        file.write_at(&[IoSlice::new(&stale)], 0).and_then(|()| file.sync()).unwrap();
+        let crashed = Crashed::of(world);
+        let writes = |it: &Crashed| journal::peek(&*it.world.shared_fs(), root()).unwrap().writes;
+        let (before, last) = (writes(&crashed), crashed.blocks(&path).pop().unwrap());
+        let mut crashed = crashed.damage(&path, Damage::Flip(last.start + offset));
+        assert_eq!(writes(&crashed), before);
+        assert_eq!(crashed.lost_logs(), 0);
+    }
+}
+
+#[test]
 fn a_damaged_final_release_is_not_taken_for_a_torn_block() {
     let [path, _] = paths::journal_paths(root());
     let release = Crashed::after_release(0).blocks(&path).pop().unwrap();
