@@ -147,6 +147,10 @@ impl Names {
             for folder in pending.folders.iter_mut().filter(|folder| folder.starts_with(from)) {
                 *folder = parent(from).to_owned();
             }
+            // These belong to a deleted directory that had the same name, and can no longer be synced.
+            for folder in pending.folders.iter_mut().filter(|folder| folder.starts_with(to)) {
+                *folder = parent(to).to_owned();
+            }
         }
         self.pending.retain(|pending| !pending.changes.is_empty());
         apply(&mut self.current, changes.clone());
