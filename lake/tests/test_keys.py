@@ -28,6 +28,13 @@ def produce(lake, *records):
     lake.broker.must("produce", lake.topic, "--tombstone", "-f", r"%p %d %k{hex} %v{hex}\n", stdin="".join(lines).encode())
 
 
+def forget_key_state(lake):
+    for path in Path(lake.location).glob("metadata/*.metadata.json"):
+        metadata = json.loads(path.read_text())
+        metadata["properties"].pop("caudal.keys", None)
+        path.write_text(json.dumps(metadata))
+
+
 @pytest.mark.skipif(not os.environ.get("CAUDAL_LONG"), reason="waits for rebalances; set CAUDAL_LONG")
 def test_two_writers_follow_keys_through_their_encodings(lake, registry):
     lake.create(4)
@@ -119,10 +126,18 @@ def test_rows_of_release_0_3_0_keep_their_identities(lake, registry, monkeypatch
     with monkeypatch.context() as patch:
         patch.setenv("CAUDAL_LAKE_BIN", os.environ.get("CAUDAL_LAKE_RELEASED", os.environ["CAUDAL_LAKE_BIN"]))
         lake.load(*options)
-    for path in Path(lake.location).glob("metadata/*.metadata.json"):
-        metadata = json.loads(path.read_text())
-        metadata["properties"].pop("caudal.keys", None)
-        path.write_text(json.dumps(metadata))
+    forget_key_state(lake)
     produce(lake, (1, 2, key(1, "int64", name="Sale"), row(10)), (0, 3, avro(2, "long"), None), (0, 4, third, row(30)))
     lake.load(*options)
     assert sorted(lake.rows("n")) == [(4,), (10,), (30,)]
+
+
+@pytest.mark.parametrize(("kind", "count"), [("int32", 0), ("int64", 1)])
+def test_status_shows_that_release_0_3_0_loaded_several_encodings(lake, kind, count):
+    lake.create()
+    produce(lake, (0, 1, key(1), {"n": 1}), (0, 2, key(2, kind), {"n": 2}))
+    lake.load(*UPSERT)
+    forget_key_state(lake)
+    for _ in range(2):
+        lake.load(*UPSERT)
+    assert lake.call("status").stdout.count("several encodings") == count

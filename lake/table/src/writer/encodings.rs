@@ -132,17 +132,18 @@ impl Writer {
             });
             scan.await?;
         }
+        let mut gaps = Vec::new();
         if mode == Mode::Debezium {
             // Its stored keys are decoded.
             state.formats.iter_mut().for_each(|(_, id)| *id = None);
         } else if state.formats.iter().any(|(_, id)| id.is_none()) {
-            tracing::warn!(
-                "an earlier release loaded keys in several encodings, so the table may have rows that were updated or \
-                 deleted since; delete the table to load the topic again"
-            );
+            let gap = "an earlier release loaded keys in several encodings, so the table may have rows that were updated or \
+                 deleted since; delete the table to load the topic again";
+            tracing::warn!("{gap}");
+            gaps.push(gap.to_owned());
         }
         while !state.formats.is_empty() && is_unknown(self) {
-            self.store_key_state(&state, &[]).await?;
+            self.store_key_state(&state, &gaps).await?;
         }
         Ok(())
     }
