@@ -123,7 +123,7 @@ def started(system: str, count: int, records: int, binary: Path, packages: Packa
         directory = Path(tempfile.mkdtemp(dir=scratch))
         servers: Servers
         if system == "kafka":
-            replicas = f"offsets.topic.replication.factor={count}\nshare.coordinator.state.topic.replication.factor={count}\n"
+            replicas = f"share.coordinator.state.topic.replication.factor={count}\n"
             servers = Kafka(directory, count, packages, f"{KAFKA_SETTINGS}{replicas}share.coordinator.state.topic.min.isr={count // 2 + 1}\n")
         else:
             servers = Nats(directory, count, packages, synced=False) if system == "nats" else Caudal(directory, count, binary)

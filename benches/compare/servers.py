@@ -139,7 +139,7 @@ class Kafka(Servers):
                 f"{KAFKA_SETTINGS}{more_settings}node.id={node}\nlog.dirs={folder}/{node}\ncontroller.quorum.voters={voters}\n"
                 f"listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}{secure}\n"
                 "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL\n"
-                f"min.insync.replicas={count // 2 + 1}\n"
+                f"min.insync.replicas={count // 2 + 1}\noffsets.topic.replication.factor={count}\n"
                 f"transaction.state.log.replication.factor={count}\ntransaction.state.log.min.isr={count // 2 + 1}\n"
             )
         files = [folder / f"{node}.properties" for node in range(count)]
