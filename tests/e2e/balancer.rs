@@ -39,6 +39,14 @@ fn problem(cluster: &Cluster, kind: &str) -> String {
     found.unwrap()["text"].as_str().unwrap().to_owned()
 }
 
+/// Balancing fills no disk beyond 70 percent, and these brokers use that of the machine.
+fn has_space(cluster: &Cluster) -> bool {
+    list(&run(cluster, "balancer status")["nodes"]).iter().all(|node| {
+        let [used, capacity] = ["disk_used_bytes", "disk_bytes"].map(|key| node[key].as_u64().unwrap_or(0));
+        3 * used <= 2 * capacity
+    })
+}
+
 fn metric(brokers: &[Broker], name: &str) -> f64 {
     brokers.iter().map(|broker| scrape(broker)[name]).sum()
 }
@@ -183,7 +191,8 @@ fn full_mode_shows_its_plan_and_its_moves_leave_the_cluster_healthy() {
     let directory = tempfile::tempdir().unwrap();
     let (cluster, _) = grown(directory.path(), size(1, 12 * 1024));
     let plan = run(&cluster, "balancer set --mode full --dry-run");
-    assert!(list(&plan["moves"]).iter().any(|it| list(&it["to"]).contains(&json!(4))), "{plan}");
+    let fills = list(&plan["moves"]).iter().any(|it| list(&it["to"]).contains(&json!(4)));
+    assert!(fills || !has_space(&cluster), "{plan}");
     assert_eq!(attempt(&cluster, "balancer set --mode full").0, 2);
     assert_eq!(run(&cluster, "balancer status")["mode"], "repair");
     assert_eq!(
@@ -195,6 +204,7 @@ fn full_mode_shows_its_plan_and_its_moves_leave_the_cluster_healthy() {
         return;
     }
 
+    assert!(has_space(&cluster), "set TMPDIR to a disk that is at most two thirds full");
     run(&cluster, "unpin large");
     until("a copy is in progress", || {
         list(&run(&cluster, "move-status")["partitions"])
