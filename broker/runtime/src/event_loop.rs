@@ -327,15 +327,15 @@ impl EventLoop {
             }
         }
         let sent = self.parts.peers.flush();
+        for (mailbox, mail) in self.parts.mailboxes.iter().zip(&mut self.outgoing) {
+            mailbox.post(mail);
+        }
         // Replies are sent last: a client that has its answer must find what was published with it.
         let answered = !replies.is_empty();
         for (ticket, reply) in replies {
             if let Some(since) = self.tickets.reply(ticket, reply) {
                 self.parts.meter.commits.observe(self.pass_micros.saturating_sub(since));
             }
-        }
-        for (mailbox, mail) in self.parts.mailboxes.iter().zip(&mut self.outgoing) {
-            mailbox.post(mail);
         }
         answered || sent
     }
