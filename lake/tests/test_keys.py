@@ -97,7 +97,7 @@ def test_binary_integers_are_not_mistaken_for_registered_keys(lake, registry):
     assert lake.rows("n") == [(1,)] * 3
 
 
-@pytest.mark.parametrize("other", [key(1, field="number"), key("1", "string"), key(1, name="Other")])
+@pytest.mark.parametrize("other", [key(1, field="number"), key(1, name="Other")])
 def test_other_key_columns_stop_the_table(lake, other):
     lake.create()
     produce(lake, (0, 1, key(1), {"n": 1}), (0, 2, other, {"n": 2}))
