@@ -174,7 +174,13 @@ impl Outcome {
         for (first, result) in parts {
             match result {
                 Ok(receipt) => written.push((first, receipt)),
-                Err(error) => failed.push(error),
+                // The broker counts records from the start of the part.
+                Err(error) => {
+                    failed.push(match error.metadata().get("record").and_then(|it| it.parse::<u32>().ok()) {
+                        Some(record) => error.with("record", first.saturating_add(record)),
+                        None => error,
+                    })
+                }
             }
         }
         let unknown = failed.iter().position(|error| error.kind() == ErrorKind::UnknownOutcome);

@@ -9,3 +9,4 @@ pub mod refusal;
 pub mod rights;
 pub mod trusted_time;
 pub mod usage;
+pub mod violation;

@@ -12,6 +12,7 @@ pub use transaction::TransactionRefusal;
 
 use crate::ids::{NodeId, Offset};
 use crate::limits::PRODUCERS_PER_PARTITION_MAX;
+use crate::violation::Violation;
 
 /// Why a request, or one partition of it, is not carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -187,6 +188,13 @@ pub enum Refusal {
     /// `further` has the indexes of later records without a key; it may be incomplete.
     #[error("topic {topic} is compacted, so every record needs a key; record {record} of the batch has none")]
     KeyRequired { topic: String, record: u32, further: Vec<u32> },
+    /// `further` has later invalid records; it may be incomplete.
+    #[error("topic {topic} stored nothing of the batch, because record {} has an {first}", .first.record)]
+    SchemaViolation { topic: String, first: Box<Violation>, further: Vec<Violation> },
+    #[error(
+        "cannot validate records for topic {topic}, because the schema registry is unavailable; try again"
+    )]
+    ValidationUnavailable { topic: String },
     #[error(
         "cannot delete records of topic {topic}, because its cleanup.policy is compact: set it to compact,delete, or \
          write tombstones"

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use caudal_broker_balancer::Usage;
 use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, ShardId, Term};
+use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::trusted_time::Now;
 use caudal_broker_log::{CleanProgress, Entry, LogStart, OffsetRange, RoomFor, SegmentFacts, Voters};
 use caudal_broker_state::{
@@ -44,6 +45,8 @@ pub struct Batch {
     pub first_sequence: FirstSequence,
     /// Set exactly if the batch is transactional.
     pub transaction: Option<BatchTransaction>,
+    /// Why it must not be appended. It is still acknowledged if it repeats a batch that is in the log.
+    pub rejection: Option<Box<Refusal>>,
 }
 
 /// The transaction that a batch belongs to.
@@ -58,7 +61,7 @@ pub struct BatchTransaction {
 impl Batch {
     /// A batch whose producer, if the partition does not know it, must begin with sequence 0.
     pub fn new(header: Header, bytes: Bytes) -> Batch {
-        Batch { header, bytes, first_sequence: FirstSequence::Zero, transaction: None }
+        Batch { header, bytes, first_sequence: FirstSequence::Zero, transaction: None, rejection: None }
     }
 }
 

@@ -57,6 +57,9 @@ pub const BALANCER_LEVEL: u32 = 4;
 /// From this level on, a new cluster starts at the newest level that all its founders support.
 pub(super) const FOUNDING_LEVEL: u32 = 4;
 
+/// From this level on, topics can validate records against schemas.
+pub(super) const VALIDATION_LEVEL: u32 = 4;
+
 /// From this level on, `max.message.bytes` may exceed an eighth of `segment.bytes`.
 pub const LARGE_BATCHES_LEVEL: u32 = 4;
 

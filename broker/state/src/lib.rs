@@ -81,6 +81,7 @@ pub use request::{
     TopicAlteration,
 };
 pub use topic::{PartitionPlacement, Topic};
+pub use topic_config::validation::{SCHEMA_SUBJECT, SubjectStrategy, Validation, ValidationLevel};
 pub use topic_config::{
     Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, TopicConfig,
     TopicKey, Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,

@@ -35,6 +35,9 @@ pub const SEGMENT_BYTES_MIN: u64 = 1024 * 1024;
 /// The longest `import.source`: room for a cluster id, a topic id and a topic name.
 pub const IMPORT_SOURCE_BYTES_MAX: usize = 512;
 
+/// The longest `schema.subject`: enough for a topic name and a record name.
+pub const BOUND_SUBJECT_BYTES_MAX: usize = 512;
+
 /// The largest command of the control partition: it is one Raft entry, and one message to a follower.
 pub const COMMAND_BYTES_MAX: usize = 8 * 1024 * 1024;
 

@@ -7,6 +7,7 @@ use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 use super::balancing::{MoveReason, Pin};
 use super::catalog::Annotations;
 use super::recovery::SuccessorReplica;
+use super::topic_config::validation::Validation;
 use super::topic_config::{ConfigSource, ConfigValue, Effect, IMPORT_SOURCE, KEYS, TopicConfig, Values};
 
 /// One topic. It is never changed in place: a change makes a new value, so that readers of the old one always see a consistent
@@ -121,7 +122,7 @@ impl Topic {
             match (self.values.get(key.name), &key.effect) {
                 (Some(value), _) => shown.push((key.name, value.clone())),
                 (None, Effect::Stored) => {}
-                (None, _) if key.name == IMPORT_SOURCE => {}
+                (None, _) if key.name == IMPORT_SOURCE || Validation::has_setting(key.name) => {}
                 (None, Effect::Acts(_) | Effect::ActsWhereSet(_) | Effect::Only { .. }) => {
                     shown.push((key.name, built_in()));
                 }

@@ -18,9 +18,11 @@ use crate::limits::{BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 mod keys;
 #[cfg(test)]
 mod tests;
+pub(super) mod validation;
 
 pub use keys::{Accepts, Effect, IMPORT_SOURCE, KEYS, TopicKey};
 pub(super) use keys::{CLEANUP_POLICY, FOLLOWER_THROTTLED, LEADER_THROTTLED, MEMORY_SYNC, level};
+use validation::Validation;
 
 /// A topic's configuration as the broker uses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +56,7 @@ pub struct TopicConfig {
     pub compaction: CompactionConfig,
     /// Whether `import.source` is set: only imports change the log.
     pub importing: bool,
+    pub validation: Validation,
 }
 
 impl Default for TopicConfig {
@@ -75,6 +78,7 @@ impl Default for TopicConfig {
             compacts: false,
             compaction: CompactionConfig::default(),
             importing: false,
+            validation: Validation::default(),
         }
     }
 }
@@ -190,6 +194,7 @@ impl TopicConfig {
             let why = format!("it must not exceed max.compaction.lag.ms={max_lag_ms}");
             return Err(invalid(keys::MIN_COMPACTION_LAG, &min_lag_ms.to_string(), why));
         }
+        config.validation.check()?;
         Ok(config)
     }
 

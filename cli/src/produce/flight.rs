@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::Poll;
 
-use caudal_client::{Delivery, ErrorKind, NewHeader, NewRecord, Producer, Receipt};
+use caudal_client::{Delivery, ErrorKind, NewHeader, NewRecord, Producer, Reason, Receipt};
 
 use super::ledger::{Ledger, Lines};
 use super::resume::{Resume, Sequence};
@@ -21,9 +21,8 @@ struct Batch {
     delivery: Delivery,
     /// The number of the first record in the [`Sequence`].
     number: u64,
-    first: u64,
-    last: u64,
-    records: u64,
+    /// The input line of each record.
+    lines: Vec<u64>,
     bytes: u64,
     /// Only if records are printed: each record with its own delivery, except the first.
     kept: Vec<(Option<Delivery>, Input)>,
@@ -97,7 +96,8 @@ impl Flight {
                 self.hopeless |= error.kind() != ErrorKind::Invalid;
                 let (topic, line) = (topic.to_owned(), input.line);
                 let partition = input.partition;
-                let lines = Lines { topic, partition, first: line, last: line, records: 1, bytes };
+                let lines =
+                    Lines { topic, partition, first: line, last: line, records: 1, bytes, invalid: None };
                 self.ledger.fail(lines, &error);
                 self.sequence.fail(self.sequence.next, 1, error.kind());
             }
@@ -134,17 +134,14 @@ impl Flight {
         let kept = self.printer.is_some().then_some(input);
         match queue.back_mut() {
             Some(batch) if batch.delivery.same_batch(&delivery) => {
-                batch.last = line;
-                batch.records += 1;
+                batch.lines.push(line);
                 batch.bytes += bytes;
                 batch.kept.extend(kept.map(|input| (Some(delivery), input)));
             }
             _ => queue.push_back(Batch {
                 delivery,
                 number: self.sequence.next,
-                first: line,
-                last: line,
-                records: 1,
+                lines: vec![line],
                 bytes,
                 kept: kept.into_iter().map(|input| (None, input)).collect(),
             }),
@@ -181,9 +178,15 @@ impl Flight {
         batch: Batch,
         outcome: Result<Receipt, caudal_client::Error>,
     ) -> Result<(), Failure> {
-        self.waiting -= batch.records;
-        let Batch { number, first, last, records, bytes, kept, .. } = batch;
-        let lines = |topic| Lines { topic, partition: Some(partition), first, last, records, bytes };
+        let Batch { number, lines, bytes, kept, .. } = batch;
+        let (first, last, records) = (lines[0], lines[lines.len() - 1], lines.len() as u64);
+        self.waiting -= records;
+        let violation =
+            outcome.as_ref().err().filter(|error| error.reason() == Some(Reason::SchemaViolation));
+        let invalid = violation
+            .and_then(|error| lines.get(error.metadata().get("record")?.parse::<usize>().ok()?))
+            .copied();
+        let lines = |topic| Lines { topic, partition: Some(partition), first, last, records, bytes, invalid };
         match outcome {
             Err(error) => {
                 self.hopeless |= error.kind() != ErrorKind::Invalid;

@@ -32,6 +32,9 @@ pub(super) struct FailedRange {
     pub(super) first_line: u64,
     pub(super) last_line: u64,
     pub(super) records: u64,
+    /// The first line that failed schema validation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invalid_line: Option<u64>,
     pub(super) error: ErrorDocument,
 }
 
@@ -42,6 +45,8 @@ pub(super) struct Lines {
     pub(super) partition: Option<i32>,
     pub(super) first: u64,
     pub(super) last: u64,
+    /// The first line that failed schema validation.
+    pub(super) invalid: Option<u64>,
     pub(super) records: u64,
     pub(super) bytes: u64,
 }
@@ -80,6 +85,7 @@ impl Ledger {
             partition: lines.partition,
             first_line: lines.first,
             last_line: lines.last,
+            invalid_line: lines.invalid,
             records: lines.records,
             error,
         });
@@ -118,7 +124,8 @@ impl FailedRange {
         let FailedRange { first_line: first, last_line: last, records, .. } = self;
         let lines = if first == last { format!("line {first}") } else { format!("lines {first} to {last}") };
         let records = counted(*records, "record");
-        format!("input {lines}: {records} of {place} not acknowledged: {}", self.error.message)
+        let cause = self.invalid_line.map_or(String::new(), |line| format!("line {line} is invalid: "));
+        format!("input {lines}: {records} of {place} not acknowledged: {cause}{}", self.error.message)
     }
 }
 
@@ -128,6 +135,7 @@ mod tests {
 
     fn lines(partition: i32, first: u64, last: u64) -> Lines {
         Lines {
+            invalid: None,
             topic: "t".to_owned(),
             partition: Some(partition),
             first,

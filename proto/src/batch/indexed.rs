@@ -26,7 +26,8 @@ pub struct IndexedRecord<'a> {
     pub bytes: u32,
     /// The key. Null is not the same as empty.
     pub key: Option<&'a [u8]>,
-    value: Option<&'a [u8]>,
+    /// The value.
+    pub value: Option<&'a [u8]>,
     /// The producer's, also in a batch with the log append time.
     timestamp: i64,
     headers: &'a [u8],

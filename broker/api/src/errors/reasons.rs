@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal, TransactionRefusal};
+use caudal_broker_base::violation::Violation;
 use caudal_proto::batch;
 use caudal_proto::v1::{PartitionError, Reason};
 use tonic::Status;
@@ -56,6 +57,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::Batch(error) => (of_batch(error), Wrong),
         Refusal::InvalidTimestamp { .. } => (Reason::InvalidTimestamp, Wrong),
         Refusal::KeyRequired { .. } => (Reason::KeyRequired, Wrong),
+        Refusal::SchemaViolation { .. } => (Reason::SchemaViolation, Wrong),
+        Refusal::ValidationUnavailable { .. } => (Reason::LeaderNotReady, Again),
         Refusal::DeleteNotInPolicy { .. } => (Reason::DeleteNotInPolicy, Wrong),
         Refusal::ImportMode { .. } => (Reason::ImportMode, Wrong),
         Refusal::NotImporting { .. } => (Reason::NotImporting, Wrong),
@@ -191,10 +194,12 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::MessageTooLarge { topic, size, limit } => {
             values([("topic", topic as &dyn ToString), ("size", size), ("limit", limit)])
         }
+        Refusal::SchemaViolation { topic, first, .. } => about_violation(topic, first),
         Refusal::KeyRequired { topic, record, .. } => {
             values([("topic", topic as &dyn ToString), ("record", record)])
         }
         Refusal::DeleteNotInPolicy { topic }
+        | Refusal::ValidationUnavailable { topic }
         | Refusal::ImportMode { topic }
         | Refusal::NotImporting { topic, .. } => values([("topic", topic)]),
         Refusal::Batch(batch::Error::InflatesTooLarge { max }) => values([("limit", max)]),
@@ -248,6 +253,11 @@ fn about_access(refusal: &AccessRefusal) -> BTreeMap<&'static str, String> {
         | AccessRefusal::NotAuthenticated { .. }
         | AccessRefusal::SecurityDisabled => BTreeMap::new(),
     }
+}
+
+fn about_violation(topic: &str, violation: &Violation) -> BTreeMap<&'static str, String> {
+    let Violation { record, part, field, .. } = violation;
+    values([("topic", &topic as &dyn ToString), ("record", record), ("part", part), ("field", field)])
 }
 
 fn about_group(refusal: &GroupRefusal) -> BTreeMap<&'static str, String> {

@@ -60,6 +60,7 @@ families! {
     PRODUCED_BYTES Counter "caudal_topic_produced_bytes_total" "Bytes of the batches written, as sent by producers";
     FETCHED_RECORDS Counter "caudal_topic_fetched_records_total" "Records in the batches sent to consumers";
     FETCHED_BYTES Counter "caudal_topic_fetched_bytes_total" "Bytes of the batches sent to consumers";
+    VALIDATION_FAILURES Counter "caudal_topic_validation_failures_total" "Batches with a record that failed schema validation";
 
     REQUESTS Counter "caudal_requests_total" "Requests completed and streams opened, by outcome: OK or the error reason";
     REQUEST_SECONDS Histogram "caudal_request_duration_seconds" "Request latency, including the requested wait of Fetch; streams are excluded";

@@ -258,6 +258,9 @@ impl RequestContext {
         let writer = self.needing(Needs::Topic(Operation::Write));
         match writer.wait_for_topics(&[named(target)], PATIENCE).await.remove(0) {
             Err(Refusal::UnknownTopic { .. }) if !has_new_target => Ok(()),
+            Ok(topic) if has_new_target && topic.config.validation.is_enabled() => {
+                Err(definition.invalid(keys::DEAD_LETTER_TOPIC, super::dead_letter_validation::CONFLICT))
+            }
             found => found.map(drop),
         }
     }

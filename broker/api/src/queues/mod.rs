@@ -6,6 +6,7 @@ mod admin;
 mod backlogs;
 mod chunks;
 mod coordinator;
+mod dead_letter_validation;
 pub(crate) mod dead_letters;
 mod describe;
 mod feeder;

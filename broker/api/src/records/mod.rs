@@ -20,6 +20,7 @@ pub(crate) mod reading;
 mod stream;
 
 pub use caudal_broker_base::ids::Offset;
+pub use caudal_broker_base::violation::Violation;
 pub use caudal_broker_log::Visibility;
 pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
 pub use caudal_broker_runtime::partition_view::Watch;

@@ -1,5 +1,7 @@
 //! Creates, deletes and changes topics. The leader of the control partition decides, whichever broker gets the request.
 
+use std::collections::BTreeMap;
+
 use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::{
@@ -63,8 +65,14 @@ impl RequestContext {
             let (if_not_exists, validate_only) = (request.if_not_exists, request.validate_only);
             let asked = |topics| ControlRequest::CreateTopics { topics, if_not_exists, validate_only };
             let results = |reply| if let Reply::CreateTopics(results) = reply { Some(results) } else { None };
-            let created =
-                decide_each(self, (topics.collect(), |topic: &NewTopic| &topic.name), asked, results).await?;
+            let created = decide_each(
+                self,
+                (topics.collect(), |topic: &NewTopic| &topic.name),
+                |it| Some(&it.configs),
+                asked,
+                results,
+            )
+            .await?;
             if !validate_only {
                 let ids = created
                     .iter()
@@ -102,7 +110,7 @@ impl RequestContext {
             check_topics(request.names.len())?;
             let asked = |names| ControlRequest::DeleteTopics { names, validate_only: request.validate_only };
             let results = |reply| if let Reply::DeleteTopics(results) = reply { Some(results) } else { None };
-            let deleted = decide_each(self, (request.names, |name| name), asked, results).await?;
+            let deleted = decide_each(self, (request.names, |name| name), |_| None, asked, results).await?;
             let results = deleted.into_iter().map(|(name, result)| match result {
                 Ok(DeletedTopic { id, partitions }) => {
                     v1::DeleteTopicResult { name, topic_id: locate::topic_id(id), partitions, error: None }
@@ -152,9 +160,14 @@ impl RequestContext {
             });
             let asked = |topics| ControlRequest::AlterTopics { topics, validate_only: request.validate_only };
             let results = |reply| if let Reply::AlterTopics(results) = reply { Some(results) } else { None };
-            let altered =
-                decide_each(self, (topics.collect(), |topic: &TopicAlteration| &topic.name), asked, results)
-                    .await?;
+            let altered = decide_each(
+                self,
+                (topics.collect(), |topic: &TopicAlteration| &topic.name),
+                |it| Some(&it.set),
+                asked,
+                results,
+            )
+            .await?;
             let results = altered.into_iter().map(|(name, result)| match result {
                 Ok(changes) => v1::AlterTopicResult {
                     name,
@@ -216,12 +229,18 @@ type Results<R> = Vec<(String, Result<R, Refusal>)>;
 async fn decide_each<T, R>(
     context: &RequestContext,
     (mut topics, name): (Vec<T>, fn(&T) -> &String),
+    settings: fn(&T) -> Option<&BTreeMap<String, String>>,
     request: impl FnOnce(Vec<T>) -> ControlRequest,
     results: fn(Reply) -> Option<Results<R>>,
 ) -> Result<Results<R>, Refusal> {
+    let changes = topics.iter().filter_map(|topic| Some((name(topic), settings(topic)?))).collect();
+    let conflicts = context.dead_letter_conflicts(changes).await;
     let mut checks = Vec::with_capacity(topics.len());
     topics.retain(|topic| {
-        checks.push(context.on_expected_topic(name(topic)).map_err(|refusal| (name(topic).clone(), refusal)));
+        let check = context
+            .on_expected_topic(name(topic))
+            .and_then(|allowed| conflicts.get(name(topic)).cloned().map_or(Ok(allowed), Err));
+        checks.push(check.map_err(|refusal| (name(topic).clone(), refusal)));
         checks.last().is_some_and(Result::is_ok)
     });
     let allowed = checks.iter().flatten().next().copied();

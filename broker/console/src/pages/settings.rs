@@ -39,7 +39,14 @@ pub(crate) async fn page(call: &Call) -> Outcome {
 }
 
 fn settings(call: &Call, topic: &Topic) -> Markup {
-    let described = topic.describe();
+    let mut described = topic.describe();
+    // These are described only once they are set, but this page is where users set them.
+    let validation = TOPIC_KEYS.iter().filter(|key| key.name.starts_with("schema."));
+    described.extend(
+        validation.map(|key| {
+            (key.name, ConfigValue { value: key.default.to_owned(), source: ConfigSource::Default })
+        }),
+    );
     let all = TOPIC_KEYS
         .iter()
         .filter_map(|key| Some((key, &described.iter().find(|(name, _)| **name == *key.name)?.1)));

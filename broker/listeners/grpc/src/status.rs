@@ -24,6 +24,7 @@ fn code(reason: Reason) -> Code {
         | Reason::UnsupportedCodec
         | Reason::InvalidRecordCount
         | Reason::KeyRequired
+        | Reason::SchemaViolation
         | Reason::BatchInflatesTooLarge
         | Reason::InvalidTimestamp
         | Reason::InvalidGroupId

@@ -8,6 +8,7 @@ use caudal_broker_api::errors::{
     AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, classify, metadata, partition_error,
 };
 use caudal_broker_api::records::Offset;
+use caudal_broker_api::records::Violation;
 use caudal_broker_api::topics::PartitionId;
 use caudal_broker_api::transactions::TransactionRefusal;
 use caudal_proto::batch::Error;
@@ -49,6 +50,11 @@ fn samples() -> Vec<Refusal> {
         Refusal::InvalidTimestamp { timestamp_ms: 2, now_ms: 1 },
         Refusal::TransactionsUnsupported,
         Refusal::KeyRequired { topic: "t".into(), record: 0, further: Vec::new() },
+        Refusal::SchemaViolation {
+            topic: "t".into(),
+            first: Box::new(Violation { record: 0, part: "key", field: "f".into(), problem: "p".into() }),
+            further: Vec::new(),
+        },
         Refusal::DeleteNotInPolicy { topic: "t".into() },
         Refusal::ImportMode { topic: "t".into() },
         Refusal::NotImporting { topic: "t".into(), import_source: String::new() },

@@ -396,6 +396,12 @@ fn refuse(
             |index: &u32| RecordError { batch_index: index.cast_signed(), batch_index_error_message: None };
         result.record_errors = [record].into_iter().chain(further).map(error).collect();
     }
+    if let Refusal::SchemaViolation { first, further, .. } = refusal {
+        result.record_errors.extend([&**first].into_iter().chain(further).map(|violation| RecordError {
+            batch_index: violation.record.cast_signed(),
+            batch_index_error_message: Some(violation.to_string().into()),
+        }));
+    }
     result.current_leader = topic_lookup::leader(kafka, result.error_code, id, endpoints);
 }
 

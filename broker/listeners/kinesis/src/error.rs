@@ -129,6 +129,7 @@ impl From<PartitionError> for Error {
             | Reason::InvalidReplicas
             | Reason::InvalidConfigValue
             | Reason::KeyRequired
+            | Reason::SchemaViolation
             | Reason::MessageTooLarge
             | Reason::OffsetOutOfRange => Kind::InvalidArgument,
             _ => Kind::InternalFailure,

@@ -18,7 +18,8 @@ fn code(error: &PartitionError) -> Code {
         | Reason::InvalidGroupId
         | Reason::InvalidConfigValue
         | Reason::MessageTooLarge
-        | Reason::KeyRequired => Code::InvalidArgument,
+        | Reason::KeyRequired
+        | Reason::SchemaViolation => Code::InvalidArgument,
         // The login has expired during the call. The next attempt brings a new token, or is rejected before it gets here.
         Reason::NotAuthenticated => Code::Unavailable,
         // Clients name no partitions, so a broker is behind, or a replica is being repaired or replaced.

@@ -124,6 +124,9 @@ impl Partition {
             Err(Refusal::ProducerUnknown { .. }) if self.first_batches.admit(batch) => {}
             duplicate_or_refusal => return duplicate_or_refusal,
         }
+        if let Some(rejection) = &batch.rejection {
+            return Err(Refusal::clone(rejection));
+        }
         self.check_budgets(bytes, shard).map(|()| None)
     }
 

@@ -10,6 +10,8 @@ pub struct Traffic {
     produced_bytes: AtomicU64,
     fetched_records: AtomicU64,
     fetched_bytes: AtomicU64,
+    /// Batches and requests in which schema validation found an invalid record.
+    pub validation_failures: AtomicU64,
 }
 
 /// The values of [`Traffic`] when it was read.

@@ -2,10 +2,11 @@
 
 use caudal_proto::batch::Codec;
 
+use super::validation::{self, Validation};
 use super::{Durability, TopicConfig};
 use crate::level::{
     BALANCER_LEVEL, BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
-    PACED_SYNCS_LEVEL,
+    PACED_SYNCS_LEVEL, VALIDATION_LEVEL,
 };
 use crate::limits::{
     BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
@@ -158,6 +159,7 @@ pub(crate) fn level(key: &str, value: &str) -> u32 {
         (LEADER_THROTTLED | FOLLOWER_THROTTLED, list) if !list.is_empty() => BALANCER_LEVEL,
         // The other settings of compaction have no effect without it, and every release stores them.
         (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
+        _ if Validation::has_setting(key) => VALIDATION_LEVEL,
         _ => FIRST_LEVEL,
     }
 }
@@ -322,6 +324,14 @@ pub static KEYS: &[TopicKey] = &[
         "The source of a migration or restore that is in progress. While it is set, the topic is read-only for clients \
          and retention does not apply. It is set when the topic is created, and cannot be set again once it is removed.",
     ),
+    validation::KEY,
+    validation::VALUE,
+    validation::SUBJECT,
+    validation::ENCODING,
+    validation::CONFLUENT_KEY,
+    validation::KEY_STRATEGY,
+    validation::CONFLUENT_VALUE,
+    validation::VALUE_STRATEGY,
     only(
         "unclean.leader.election.enable",
         "false",

@@ -118,6 +118,7 @@ fn keys_that_act_reach_the_typed_configuration() {
         compression: Some(Codec::Lz4),
         append_time: true,
         timestamp_after_ms: 7,
+        validation: Validation::default(),
         timestamp_before_ms: 8,
         deletes: false,
         compacts: true,

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_node::{Lag, ShardStats};
@@ -34,7 +35,17 @@ pub(super) fn traffic(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::R
     family(&f::PRODUCED_RECORDS, |reading| reading.produced_records)?;
     family(&f::PRODUCED_BYTES, |reading| reading.produced_bytes)?;
     family(&f::FETCHED_RECORDS, |reading| reading.fetched_records)?;
-    family(&f::FETCHED_BYTES, |reading| reading.fetched_bytes)
+    family(&f::FETCHED_BYTES, |reading| reading.fetched_bytes)?;
+    writer.family(&f::VALIDATION_FAILURES, |samples| {
+        broker.views.all_traffic().into_iter().try_for_each(|(id, traffic)| {
+            let Some(topic) = catalog.topic_by_id(id).filter(|topic| topic.config.validation.is_enabled())
+            else {
+                return Ok(());
+            };
+            samples
+                .add(&[("topic", &*topic.name)], traffic.validation_failures.load(Ordering::Relaxed) as f64)
+        })
+    })
 }
 
 /// One partition's labels and numbers.

@@ -8,7 +8,8 @@ use bytestring::ByteString;
 use caudal_broker_api::access::{self, Right};
 use caudal_broker_api::errors::{Refusal, check_count, invalid, shown};
 use caudal_broker_api::topics::{
-    Accepts, ConfigSource, ConfigValue, IMPORT_SOURCE, TOPIC_KEYS, Topic, TopicKey, TopicValues, topic_ref,
+    Accepts, ConfigSource, ConfigValue, IMPORT_SOURCE, TOPIC_KEYS, Topic, TopicKey, TopicValues, Validation,
+    topic_ref,
 };
 use caudal_kafka::messages::describe_configs::{
     Config, Request, Resource, ResourceResult, Response, Synonym,
@@ -179,6 +180,7 @@ pub(crate) async fn describe(kafka: &Kafka, _: &RequestHeader, request: Request)
 /// Without `import.source`: Kafka's tools copy the settings that they see to other topics, or remove those that they do not know.
 fn of_topic(values: &TopicValues) -> Vec<Entry> {
     let shown = TOPIC_KEYS.iter().filter(|key| key.name != IMPORT_SOURCE);
+    let shown = shown.filter(|key| !Validation::has_setting(key.name) || values.contains_key(key.name));
     shown.map(|key| Entry::of_key(key, values.get(key.name).cloned())).collect()
 }
 
