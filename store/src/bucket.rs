@@ -67,6 +67,20 @@ impl Bucket {
         })
     }
 
+    /// Servers shorten a range that ends after the object, but reject one that begins there.
+    pub(crate) fn get_range(&self, key: Key, range: Range<u64>) -> io::Result<Bytes> {
+        let start = range.start;
+        match self.get(key.clone(), Some(range)) {
+            Err(error) if error.kind() == ErrorKind::Other => self.run(|client| async move {
+                match client.get_opts(&key, GetOptions { head: true, ..GetOptions::default() }).await {
+                    Ok(found) if found.meta.size <= start => Ok(Bytes::new()),
+                    _ => Err(error),
+                }
+            }),
+            result => result,
+        }
+    }
+
     /// Reads an object into a buffer of the pool.
     pub(crate) fn download(&self, key: Key) -> io::Result<Buffer> {
         let mut buffer = self.buffers.take();
@@ -89,9 +103,14 @@ impl Bucket {
         })
     }
 
-    pub(crate) fn list(&self, prefix: Key) -> io::Result<Vec<Entry>> {
+    pub(crate) fn list(&self, prefix: Key, after: &str) -> io::Result<Vec<Entry>> {
+        let after = after.to_owned();
         self.run(|client| async move {
-            let (mut objects, mut entries) = (client.list(Some(&prefix)), Vec::new());
+            let mut objects = match after.is_empty() {
+                true => client.list(Some(&prefix)),
+                false => client.list_with_offset(Some(&prefix), &offset(&prefix, &after)?),
+            };
+            let mut entries: Vec<Entry> = Vec::new();
             while let Some(object) = objects.next().await {
                 let object = object.map_err(of_listing)?;
                 let (bytes, modified) = (object.size, object.last_modified.into());
@@ -101,6 +120,8 @@ impl Bucket {
                     modified,
                 }));
             }
+            // Some servers ignore the offset.
+            entries.retain(|entry| entry.name > after);
             Ok(entries)
         })
     }
@@ -123,6 +144,11 @@ impl Bucket {
 /// The key of a relative name, which may contain slashes.
 pub(crate) fn join(prefix: &Key, name: &str) -> Key {
     prefix.parts().chain(name.split('/').map(Into::into)).collect()
+}
+
+/// Unlike [`join`], it does not percent-encode characters such as `~`, which would change the order.
+fn offset(prefix: &Key, after: &str) -> io::Result<Key> {
+    Key::parse(format!("{prefix}/{after}")).map_err(|_| ErrorKind::InvalidInput.into())
 }
 
 /// `None` for the prefix itself: web consoles create such an object for a new folder.

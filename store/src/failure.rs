@@ -11,7 +11,7 @@ use object_store::client::{HttpError, HttpErrorKind};
 
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum Failure {
-    #[error("{host} is unavailable ({cause}): check the endpoint and the network, or increase --timeout")]
+    #[error("{host} is unavailable ({cause}): check the endpoint and the network")]
     Unavailable { host: String, cause: String },
     #[error(
         "the TLS handshake with {host} failed ({cause}): check the endpoint, or set SSL_CERT_FILE to its CA certificate"

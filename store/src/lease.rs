@@ -36,7 +36,7 @@ impl Lease {
             bucket.put(claim.clone(), Bytes::new(), PutMode::Overwrite)?;
             let mut lease = Lease { bucket: Arc::clone(bucket), claim, renewed, renewal: None };
             let (own, mut others): (Vec<_>, Vec<_>) =
-                bucket.list(locks.clone())?.into_iter().partition(|it| it.name == name);
+                bucket.list(locks.clone(), "")?.into_iter().partition(|it| it.name == name);
             let unlisted = || io::Error::other("the bucket does not list an object that was just written");
             let now = own.first().ok_or_else(unlisted)?.modified;
             others.retain(|it| it.name.ends_with(".claim") || it.name.ends_with(".renewed"));

@@ -11,13 +11,16 @@ mod file;
 mod lease;
 mod limits;
 mod location;
+mod options;
 mod providers;
+mod shared;
 mod transport;
 mod url;
 
 pub use directory::UNFINISHED;
 pub use file::{NewFile, OpenFile};
 pub use location::{Entry, Location, PLACEHOLDER};
+pub use options::{check_url, option_problem};
 pub use providers::{OpenError, Settings};
 pub use url::url_scheme;
 

@@ -28,3 +28,9 @@ pub(crate) const CLAIM_PAUSE_MS: u64 = 400;
 
 /// Attempts to take a lease: enough for two leases to expire.
 pub(crate) const CLAIMS_MAX: u32 = 100;
+
+/// In a shared directory, an unfinished file that has not changed for this long is deleted. No single write takes as long.
+pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(600);
+
+/// Attempts to move a file into a directory that concurrent deletions remove whenever it is empty.
+pub(crate) const RENAMES_MAX: u32 = 100;

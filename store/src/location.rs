@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -17,7 +18,7 @@ use crate::directory::{self, Unfinished};
 use crate::lease::Lease;
 use crate::limits::{DELETIONS_MAX, LEASE};
 use crate::url::Url;
-use crate::{OpenError, Settings};
+use crate::{OpenError, Settings, shared};
 
 /// The empty object that stands for a directory in a bucket.
 pub const PLACEHOLDER: &str = ".keep";
@@ -41,6 +42,8 @@ pub struct Location {
     /// The path or the URL.
     path: PathBuf,
     object: Option<(Arc<Bucket>, Key)>,
+    /// The root of a shared directory.
+    root: Option<Arc<Path>>,
     lock: Option<Arc<Lock>>,
     fault: Option<Arc<Fault>>,
 }
@@ -65,7 +68,7 @@ impl Location {
 
     /// A path in the file system.
     pub fn directory(path: impl Into<PathBuf>) -> Location {
-        Location { path: path.into(), object: None, lock: None, fault: None }
+        Location { path: path.into(), object: None, root: None, lock: None, fault: None }
     }
 
     /// For tests: an empty bucket in memory, whose lock can be taken over after `lease`.
@@ -82,10 +85,16 @@ impl Location {
         Location { fault: Some(Arc::new(fault)), ..self.clone() }
     }
 
+    /// Makes this directory behave like a bucket: any threads and machines may [`write`](Self::write) below it at once, and
+    /// listings show no unfinished files. It is never created, and while it is missing, requests fail with `Other`.
+    pub fn shared(&self) -> Location {
+        Location { root: self.object.is_none().then(|| self.path.as_path().into()), ..self.clone() }
+    }
+
     /// A location below this one.
     pub fn join(&self, name: &str) -> Location {
         let object = self.object.as_ref().map(|(bucket, key)| (Arc::clone(bucket), bucket::join(key, name)));
-        Location { path: self.path.join(name), object, lock: self.lock.clone(), fault: self.fault.clone() }
+        Location { path: self.path.join(name), object, root: self.root.clone(), lock: self.lock.clone(), fault: self.fault.clone() }
     }
 
     /// The path or the URL, for messages.
@@ -102,16 +111,21 @@ impl Location {
     pub fn names(&self) -> io::Result<Vec<String>> {
         match self.object() {
             Some((bucket, key)) => bucket.names(key),
-            None => directory::names(&self.path),
+            None => self.if_mounted(directory::names(&self.path)),
         }
     }
 
     /// All files below this directory, sorted by name; none if it does not exist.
     pub fn list(&self) -> io::Result<Vec<Entry>> {
+        self.list_after("")
+    }
+
+    /// The part of [`list`](Self::list) whose names sort after `after`, which need not exist.
+    pub fn list_after(&self, after: &str) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         match self.object() {
-            Some((bucket, key)) => entries = bucket.list(key)?,
-            None => directory::list(&self.path, "", &mut entries)?,
+            Some((bucket, key)) => entries = bucket.list(key, after)?,
+            None => self.if_mounted(directory::list(&self.path, "", after, &mut entries))?,
         }
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
@@ -121,7 +135,16 @@ impl Location {
     pub fn read(&self) -> io::Result<Bytes> {
         match self.object() {
             Some((bucket, key)) => bucket.get(key, None),
-            None => fs::read(&self.path).map(Bytes::from),
+            None => self.if_mounted(fs::read(&self.path)).map(Bytes::from),
+        }
+    }
+
+    /// A part of this file. It is shorter than the range, or empty, if the file ends early.
+    pub fn read_range(&self, range: Range<u64>) -> io::Result<Bytes> {
+        match self.object() {
+            _ if range.is_empty() => Ok(Bytes::new()),
+            Some((bucket, key)) => bucket.get_range(key, range),
+            None => self.if_mounted(directory::read_range(&self.path, range)).map(Bytes::from),
         }
     }
 
@@ -130,6 +153,9 @@ impl Location {
         self.before_change()?;
         if let Some((bucket, key)) = self.object() {
             return bucket.put(key, bytes, PutMode::Overwrite);
+        }
+        if let Some(root) = &self.root {
+            return self.if_mounted(shared::write(root, &self.path, &bytes));
         }
         let mut file = Unfinished::create(directory::parent(&self.path))?;
         file.write(&bytes)?;
@@ -168,7 +194,7 @@ impl Location {
                 Some((bucket, key)) => {
                     bucket.delete(names.iter().map(|name| bucket::join(&key, name)).collect())?
                 }
-                None => directory::delete(&self.path, names)?,
+                None => self.if_mounted(directory::delete(self.root.as_deref().unwrap_or(&self.path), &self.path, names))?,
             }
         }
         Ok(())
@@ -192,6 +218,10 @@ impl Location {
             Some(Lock::Lease(lease)) => lease.check(),
             Some(Lock::File { .. }) | None => Ok(()),
         }
+    }
+
+    fn if_mounted<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        self.root.as_deref().map_or(Ok(()), shared::check_root).and(result)
     }
 
     pub(crate) fn before_change(&self) -> io::Result<()> {

@@ -19,7 +19,7 @@ use crate::limits::BACKOFF_MAX;
 use crate::transport::Transport;
 use crate::url::{Provider, Url, is_name};
 
-const INSTANCE_CREDENTIALS: &str = "CAUDAL_INSTANCE_CREDENTIALS";
+pub(crate) const INSTANCE_CREDENTIALS: &str = "CAUDAL_INSTANCE_CREDENTIALS";
 
 /// Why a location cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +60,12 @@ impl Settings {
             variables.filter_map(|(name, it)| name.into_string().ok().zip(it.into_string().ok())),
             timeout,
         )
+    }
+
+    /// Overrides variables. An empty value unsets one.
+    pub fn with_options(mut self, options: &BTreeMap<String, String>) -> Settings {
+        self.variables.extend(options.clone());
+        Settings::new(self.variables.into_iter(), self.timeout)
     }
 
     /// Values are trimmed, because mounted secrets often end with a newline. An empty variable counts as unset.
@@ -176,7 +182,7 @@ impl Settings {
 }
 
 /// `object_store` panics if a value cannot be part of a request.
-fn problem(name: &str, value: &str) -> Option<&'static str> {
+pub(crate) fn problem(name: &str, value: &str) -> Option<&'static str> {
     if name.contains("_ENDPOINT") && !name.contains("_USE_") || name.ends_with("_BASE_URL") {
         let is_url = value.parse::<Uri>().is_ok_and(|url| {
             let has_valid_port = url.port().is_some() || url.authority().map(|it| it.as_str()) == url.host();

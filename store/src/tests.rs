@@ -62,6 +62,73 @@ fn files_of_any_size_are_read_back_in_parts() {
 }
 
 #[test]
+fn a_range_ends_with_its_file() {
+    on_both(|root| {
+        root.join("file").write("0123456789".into()).unwrap();
+        for (range, expected) in [(2..5, "234"), (8..1 << 40, "89"), (10..12, ""), (20..30, ""), (3..3, "")] {
+            assert_eq!(root.join("file").read_range(range).unwrap(), expected);
+        }
+        assert_eq!(root.join("missing").read_range(0..1).unwrap_err().kind(), ErrorKind::NotFound);
+    });
+}
+
+#[test]
+fn a_listing_continues_after_any_name() {
+    let names = ["1-a/x", "1/0-claim", "1/00/1-a", "1/00/2-a", "1/01/0-a", "10", "2/0-claim"];
+    on_both(|root| {
+        let root = root.shared();
+        names.iter().for_each(|name| root.join(name).write("".into()).unwrap());
+        for after in names.into_iter().chain(["", "1", "1/", "1/00/1", "1/00/1~", "1/00/1.", "3"]) {
+            let listed: Vec<_> = root.list_after(after).unwrap().into_iter().map(|entry| entry.name).collect();
+            assert_eq!(listed, names.into_iter().filter(|name| *name > after).collect::<Vec<_>>(), "{after}");
+        }
+    });
+}
+
+#[test]
+fn threads_write_and_delete_in_one_shared_directory() {
+    on_both(|root| {
+        let directory = &root.shared().join("a/b");
+        std::thread::scope(|scope| {
+            for name in ["1", "2", "3", "4"] {
+                scope.spawn(move || {
+                    for _ in 0..20 {
+                        directory.join(name).write(name.into()).unwrap();
+                        assert_eq!(directory.join(name).read().unwrap(), name);
+                        assert!(root.list().unwrap().iter().all(|it| it.name.len() == 5 && it.bytes == 1));
+                        directory.delete(&[name.to_owned()]).unwrap();
+                    }
+                });
+            }
+        });
+        assert!(root.names().unwrap().is_empty());
+    });
+}
+
+#[test]
+fn a_missing_mount_is_neither_created_nor_taken_for_an_empty_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = Location::directory(directory.path().join("mount")).shared();
+    let file = root.join("a/file");
+    let (read, range) = (file.read().map(drop), file.read_range(0..1).map(drop));
+    for result in [file.write("x".into()), read, range, root.list().map(drop), root.delete(&["a".to_owned()])] {
+        assert!(result.unwrap_err().to_string().contains("mount it"));
+    }
+    assert!(!root.path().exists());
+}
+
+#[test]
+fn a_write_deletes_only_the_abandoned_files_of_other_writers() {
+    let directory = tempfile::tempdir().unwrap();
+    let staging = directory.path().join(shared::STAGING);
+    std::fs::create_dir(&staging).unwrap();
+    std::fs::write(staging.join("active"), "").unwrap();
+    std::fs::File::create(staging.join("abandoned")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    Location::directory(directory.path()).shared().join("file").write("x".into()).unwrap();
+    assert_eq!(Location::directory(staging).names().unwrap(), ["active"]);
+}
+
+#[test]
 fn a_lock_excludes_other_writers_until_its_last_location_is_dropped() {
     on_both(|root| {
         let file = root.lock().unwrap().join("file");
