@@ -43,6 +43,7 @@ use crate::runtime::mailbox::Mailbox;
 use crate::runtime::meters::Meters;
 use crate::runtime::peers::{PeerThread, Questions, Transport};
 use crate::runtime::readers::Readers;
+use crate::runtime::remote_store::RemoteStore;
 use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
@@ -213,6 +214,7 @@ fn run_boxed(
             return ended.map(|_| ());
         }
     };
+    let remote = Arc::new(RemoteStore::new(&config.remote, folder.root()));
     let readers = Readers::start(clock).map_err(ServeError::Thread)?;
     let broker = Broker {
         about: Arc::new(About {
@@ -227,7 +229,7 @@ fn run_boxed(
         identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
-        views: Arc::new(Views::new(shards)),
+        views: Arc::new(Views::with_remote(shards, remote)),
         catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, config.move_bytes_per_second)),
         readers,
         clock,

@@ -35,6 +35,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "transfer" => {
             is_protocol || matches!(other, "caudal-client" | "caudal-store" | "caudal-transfer-kafka")
         }
+        "broker/tiered" | "broker/runtime" | "broker/api" if other == "caudal-store" => true,
         "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(other, "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-stamp")

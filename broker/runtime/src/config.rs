@@ -20,6 +20,7 @@ mod kafka_hints;
 mod keys;
 mod push;
 mod reference;
+mod remote;
 mod security;
 mod settings;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use console::{Console, ConsoleMode};
 pub use error::ConfigError;
 pub use push::{PushDestination, PushHost};
 pub use reference::reference;
+pub use remote::{Remote, RemoteOptions};
 pub use security::{KeySource, Oidc, Security};
 pub use settings::{Setting, Source};
 pub use text::{not_toml, read_text};
@@ -80,6 +82,8 @@ pub struct Config {
     pub scrub_bytes_per_second: u64,
     /// `compaction.bytes_per_second`: how fast the cleaner reads.
     pub compaction_bytes_per_second: u64,
+    /// `remote.*`.
+    pub remote: Remote,
     /// `node.host`, or the seed that is this machine. The addresses above follow from it already.
     pub node_host: Option<String>,
     /// `node.name`: a new broker replaces the members that have its name.
@@ -261,6 +265,7 @@ impl Draft {
             budgets: Budgets::default(),
             scrub_bytes_per_second: 0,
             compaction_bytes_per_second: 0,
+            remote: Remote::default(),
             node_host: None,
             node_name: None,
             node_rack: None,
@@ -274,7 +279,7 @@ impl Draft {
             log_format: LogFormat::Text,
             topic: TopicDefaults::default(),
         };
-        for key in keys::KEYS {
+        for key in keys::all() {
             if let Some(default) = key.default {
                 (key.set)(&mut config, default).expect("invariant: a default of the table passes its parser");
             }
@@ -283,7 +288,7 @@ impl Draft {
     }
 
     fn set(&mut self, name: &str, value: &file::Value, source: Source) -> Result<(), ConfigError> {
-        let wrong = |why| ConfigError::Value { key: name.to_owned(), value: value.shown(), why };
+        let wrong = |why| ConfigError::Value { key: name.to_owned(), value: remote::redact(name, value.shown()), why };
         if let Some(topic_key) = name.strip_prefix(TOPIC) {
             let text = plain_topic_value(topic_key, value.any().map_err(wrong)?);
             check_topic_value(topic_key, &text).map_err(|refusal| error::of_topic(name, &text, refusal))?;
@@ -297,6 +302,7 @@ impl Draft {
             return Err(ConfigError::KeyAsValue { key: key.name });
         }
         (key.set)(&mut self.config, &text).map_err(wrong)?;
+        let text = if name == remote::OPTIONS { format!("{:?}", self.config.remote.options) } else { text };
         self.given.insert(name.to_owned(), (text, source));
         Ok(())
     }

@@ -47,6 +47,7 @@ pub mod polling;
 pub mod problems;
 pub mod process;
 pub mod readers;
+pub mod remote_store;
 mod removals;
 pub mod scrub;
 pub mod shard;

@@ -285,6 +285,15 @@ pub const OFFSET_RETENTION_MS: std::ops::RangeInclusive<i64> = 1_000..=36_500 * 
 /// The valid values of `stall_timeout_ms`.
 pub const STALL_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;
 
+/// `remote.cache_bytes`: at least the read-ahead of one consumer.
+pub(crate) const REMOTE_CACHE_BYTES: std::ops::RangeInclusive<u64> = (32 << 20)..=(1 << 40);
+
+/// `remote.upload_interval`. An upload to a bucket takes about as long as the minimum.
+pub(crate) const UPLOAD_INTERVAL_MS: std::ops::RangeInclusive<u128> = 100..=86_400_000;
+
+/// How long a request to remote storage is retried, or awaited without progress. It ends before clients' requests time out.
+pub(crate) const REMOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
 /// The largest key map of the cleaner. It holds 5.5 million keys; more take several runs. With a bit for each offset and the
 /// buffers for batches, a run stays below 128 MiB.
 pub const KEY_MAP_BYTES: usize = 96 * 1024 * 1024;

@@ -16,6 +16,7 @@ use super::isolation::Isolation;
 use super::meters::traffic::Traffic;
 use super::partition_view::PartitionView;
 use super::problems::Problems;
+use super::remote_store::RemoteStore;
 use super::scrub::Scrub;
 use super::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
@@ -27,6 +28,7 @@ pub struct Views {
     /// Problems of this broker.
     pub problems: Problems,
     pub usage: UsageSources,
+    pub remote: Arc<RemoteStore>,
     /// Whether this broker has been without a majority for a while.
     pub isolation: Isolation,
     /// The scrub's progress.
@@ -49,8 +51,13 @@ pub struct Views {
 impl Views {
     /// For a broker that knows nothing yet.
     pub fn new(shards: u32) -> Views {
+        Views::with_remote(shards, Arc::default())
+    }
+
+    pub fn with_remote(shards: u32, remote: Arc<RemoteStore>) -> Views {
         Views {
             shards,
+            remote,
             problems: Problems::default(),
             usage: UsageSources::default(),
             isolation: Isolation::default(),

@@ -8,7 +8,7 @@ use caudal_broker_base::nearest::nearest;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_state::TOPIC_KEYS;
 
-use super::keys::KEYS;
+use super::keys;
 use super::{TOPIC, kafka_hints};
 use crate::limits::CONFIG_FILE_BYTES_MAX;
 
@@ -198,7 +198,7 @@ pub(super) fn unknown(key: &str) -> ConfigError {
         return ConfigError::KafkaSetting { key: key.to_owned(), hint };
     }
     let topic: Vec<String> = TOPIC_KEYS.iter().map(|key| format!("{TOPIC}{}", key.name)).collect();
-    let known = KEYS.iter().map(|key| key.name).chain(topic.iter().map(String::as_str));
+    let known = keys::all().map(|key| key.name).chain(topic.iter().map(String::as_str));
     let nearest = nearest(key, known).unwrap_or_default().to_owned();
     ConfigError::UnknownKey { key: key.to_owned(), nearest }
 }

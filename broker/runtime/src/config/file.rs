@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_state::TOPIC_KEYS;
 
-use super::keys::{KEYS, Kind};
+use super::keys::{self, Kind};
 use super::{ConfigError, TOPIC, not_toml};
 
 /// A value before it is checked.
@@ -90,7 +90,7 @@ fn walk(prefix: &str, table: toml::Table, found: &mut BTreeMap<String, Value>) -
         let key = format!("{prefix}{name}");
         match value {
             toml::Value::Table(table) if table.is_empty() && is_section(&key) => {}
-            toml::Value::Table(table) if !table.is_empty() && KEYS.iter().all(|known| known.name != key) => {
+            toml::Value::Table(table) if !table.is_empty() && keys::all().all(|known| known.name != key) => {
                 walk(&format!("{key}."), table, found)?;
             }
             value => {
@@ -106,6 +106,6 @@ fn walk(prefix: &str, table: toml::Table, found: &mut BTreeMap<String, Value>) -
 /// Whether known keys begin with `name.`.
 fn is_section(name: &str) -> bool {
     let within = |key: &str| key.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'));
-    KEYS.iter().any(|key| within(key.name))
+    keys::all().any(|key| within(key.name))
         || TOPIC_KEYS.iter().any(|key| within(&format!("{TOPIC}{}", key.name)))
 }

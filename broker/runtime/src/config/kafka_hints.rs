@@ -25,6 +25,8 @@ const REPLACED: &[(&str, &str)] = &[
     ("log.cleanup.policy", "topic.cleanup.policy"),
     ("log.message.timestamp.type", "topic.message.timestamp.type"),
     ("message.max.bytes", "topic.max.message.bytes"),
+    ("remote.log.", "remote.url"),
+    ("rsm.config.", "remote.options"),
     ("ssl.keystore.", "tls.certificate"),
     ("ssl.truststore.", "tls.client_authority"),
     ("ssl.client.auth", "tls.client_authority"),
@@ -61,7 +63,7 @@ pub(super) fn hint(key: &str) -> Option<String> {
 mod tests {
     use caudal_broker_state::TOPIC_KEYS;
 
-    use super::super::keys::KEYS;
+    use super::super::keys;
     use super::super::{Config, TOPIC};
     use super::*;
 
@@ -89,7 +91,7 @@ mod tests {
         for (_, ours) in REPLACED {
             let exists = match ours.strip_prefix(TOPIC) {
                 Some(name) => TOPIC_KEYS.iter().any(|key| key.name == name),
-                None => KEYS.iter().any(|key| key.name == *ours),
+                None => keys::all().any(|key| key.name == *ours),
             };
             assert!(exists, "{ours}");
         }

@@ -64,7 +64,7 @@ pub(super) const BUDGETS: &[&str] = &[
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
 
-pub(super) const KEYS: &[Key] = &[
+const KEYS: &[Key] = &[
     Key {
         name: "data.dir",
         kind: Kind::Text,
@@ -582,9 +582,13 @@ pub(super) const KEYS: &[Key] = &[
     },
 ];
 
+pub(super) fn all() -> impl Iterator<Item = &'static Key> {
+    KEYS.iter().chain(super::remote::KEYS)
+}
+
 /// The table's entry for a key.
 pub(super) fn find(name: &str) -> Result<&'static Key, ConfigError> {
-    KEYS.iter().find(|key| key.name == name).ok_or_else(|| unknown(name))
+    all().find(|key| key.name == name).ok_or_else(|| unknown(name))
 }
 
 fn retention_ms(text: &str) -> Result<i64, String> {

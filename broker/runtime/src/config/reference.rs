@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{BUDGETS, KEYS, Key, Kind, STALL_TIMEOUT};
+use super::keys::{BUDGETS, self, Key, Kind, STALL_TIMEOUT};
+use super::remote;
 
 const HEAD: &str = "\
 # The configuration of a Caudal broker: every setting, with its default.
@@ -25,12 +26,14 @@ const TOPIC_HEAD: &str = "\
 pub fn reference() -> String {
     let mut file = HEAD.to_owned();
     // TOML wants keys without a section before all sections.
-    for key in KEYS.iter().filter(|key| !key.name.contains('.')) {
+    // Release 0.3.0 would reject a [remote] section, so those keys are written in full.
+    let has_section = |key: &&Key| key.name.contains('.') && !key.name.starts_with(remote::SECTION);
+    for key in keys::all().filter(|key| !has_section(key)) {
         file.push('\n');
         entry(&mut file, key.name, key);
     }
     let mut open = "";
-    for key in KEYS {
+    for key in keys::all().filter(has_section) {
         let Some((section, name)) = key.name.split_once('.') else { continue };
         file.push('\n');
         if section != open {
@@ -56,6 +59,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
     // Using a copy of the file must be the same as using no file.
     let is_comment = key.default.is_none()
         || key.name.ends_with(".listen")
+        || key.name.starts_with(remote::SECTION)
         || BUDGETS.contains(&key.name)
         || ["security.require", "security.disabled", STALL_TIMEOUT].contains(&key.name);
     let _ = writeln!(file, "{}{name} = {value}", if is_comment { "# " } else { "" });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{CONSOLE_MODE, KEYS};
+use super::keys::{CONSOLE_MODE, self};
 use super::{Config, TOPIC};
 
 /// The source of a value.
@@ -38,7 +38,7 @@ pub(super) type Given = BTreeMap<String, (String, Source)>;
 
 /// Every key of a configuration that was read from `given`.
 pub(super) fn in_force(config: &Config, given: &Given) -> Vec<Setting> {
-    let own = KEYS.iter().map(|key| match given.get(key.name) {
+    let own = keys::all().map(|key| match given.get(key.name) {
         Some((value, source)) => {
             Setting { key: key.name.to_owned(), value: Some(value.clone()), source: *source }
         }

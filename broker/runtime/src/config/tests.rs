@@ -36,11 +36,11 @@ fn the_file_that_is_shipped_equals_the_defaults() {
 
 #[test]
 fn the_file_that_is_shipped_has_every_key_with_its_documentation() {
-    for key in keys::KEYS {
+    for key in keys::all() {
         assert!(key.doc.ends_with('.'), "{}", key.name);
         let name = key.name.split_once('.').map_or(key.name, |(_, name)| name);
         assert!(
-            FILE.lines().any(|line| line.trim_start_matches("# ").starts_with(&format!("{name} = "))),
+            FILE.lines().any(|line| line.trim_start_matches("# ").trim_start_matches("remote.").starts_with(&format!("{name} = "))),
             "{name}"
         );
     }
@@ -63,12 +63,12 @@ fn the_manual_lists_every_broker_setting_with_its_default_and_no_others() {
         let default = cells[2].trim().trim_matches('`');
         documented.extend(cells[1].split('`').skip(1).step_by(2).map(|name| (name, default)));
     }
-    for key in keys::KEYS {
+    for key in keys::all() {
         // The server applies this default, so the table of keys has it only as an example.
         let default = if key.name == "oidc.refresh" { key.example } else { key.default.unwrap_or_default() };
         assert!(documented.contains(&(key.name, default)), "settings.md lacks {} = {default:?}", key.name);
     }
-    assert_eq!(documented.len(), keys::KEYS.len(), "settings.md has an unknown or repeated setting");
+    assert_eq!(documented.len(), keys::all().count(), "settings.md has an unknown or repeated setting");
 }
 
 #[test]
