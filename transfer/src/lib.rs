@@ -6,4 +6,5 @@ pub mod import;
 pub mod migrate;
 mod queues;
 mod tasks;
+mod tiering;
 mod transactions;

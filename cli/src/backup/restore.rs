@@ -48,6 +48,9 @@ pub(crate) struct Args {
     /// The replication factor [default: the original one, if the cluster has enough brokers]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     replicas: Option<i32>,
+    /// Enable tiered storage, with the same local retention, for the topics that had it
+    #[arg(long)]
+    tiered_storage: bool,
     /// Do not restore the queues of the topics
     #[arg(long)]
     no_queues: bool,
@@ -86,6 +89,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         topics: topics(&backup, &history, &args)?,
         all_topics: args.selection.topics.is_empty(),
         replicas: args.replicas,
+        tiered_storage: args.tiered_storage,
         queues: match (args.no_queues, args.selection.topics.is_empty()) {
             (true, _) => Queues::None,
             (false, true) => Queues::All,

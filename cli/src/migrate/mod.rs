@@ -81,6 +81,9 @@ struct Source {
     /// Continue a compacted topic even if the source may have removed tombstones before they were copied
     #[arg(long)]
     allow_stale_keys: bool,
+    /// Enable tiered storage, with the same local retention, for the topics that have it on the source
+    #[arg(long)]
+    tiered_storage: bool,
     /// From a Caudal source, also copy users and ACLs, including deletions and revocations
     #[arg(long)]
     users: bool,
@@ -137,6 +140,7 @@ impl Source {
             properties: self.source_config,
             replicas,
             allow_stale_keys: self.allow_stale_keys,
+            tiered_storage: self.tiered_storage,
             clock: clock::wall_ms,
             report: Box::new(move |event| {
                 if let (Some(metrics), Event::Progress(progress)) = (&metrics, &event) {

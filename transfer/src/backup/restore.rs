@@ -19,6 +19,7 @@ use super::replay::Replay;
 use super::rewind::{self, TopicState};
 use crate::import::{self, Target, TargetSpec, TargetState};
 use crate::tasks::concurrently;
+use crate::tiering;
 
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
@@ -46,6 +47,8 @@ pub struct RestoreOptions {
     pub all_topics: bool,
     /// The replication factor; by default the original one, as far as the cluster has brokers.
     pub replicas: Option<i32>,
+    /// Whether topics that had tiered storage get it again.
+    pub tiered_storage: bool,
     /// Which queues to restore.
     pub queues: Queues,
     /// Whether to create the users and ACLs that the cluster lacks.
@@ -157,6 +160,8 @@ impl<'a> Restore<'a> {
                     ours: spec.source,
                 });
             }
+            let omitted = tiering::select(&mut spec.config, options.tiered_storage);
+            warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));
             fit(&mut spec, state.topic().replicas, cluster.brokers.len(), &mut warnings);
             validate(client, &spec).await?;
             specs.push(spec);
@@ -250,6 +255,7 @@ impl<'a> Restore<'a> {
             {
                 if let Some(original) =
                     self.topics[&spec.name].defaults().get(&config.key).filter(|it| **it != config.value)
+                    && !tiering::is_setting(&config.key)
                 {
                     alteration.set.insert(config.key, original.clone());
                 }

@@ -67,6 +67,8 @@ pub struct Options {
     pub replicas: Option<i32>,
     /// Continue even if the source may have removed tombstones before they were copied.
     pub allow_stale_keys: bool,
+    /// Enable tiered storage for the topics that have it on the source.
+    pub tiered_storage: bool,
     /// Returns the time in milliseconds since the epoch.
     pub clock: fn() -> i64,
     /// Receives progress and warnings.
