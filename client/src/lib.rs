@@ -71,7 +71,7 @@ pub use admin::{
     PartitionPlacement, PinScope, Removal,
 };
 pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
-pub use admin::{ExportedBatches, FormatLevel, TopicExport};
+pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};
 pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
     QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,

@@ -14,7 +14,8 @@ use crate::shared::STAGING;
 pub const UNFINISHED: &str = "unfinished";
 
 pub(crate) fn names(directory: &Path) -> io::Result<Vec<String>> {
-    let entries = fs::read_dir(directory)?.filter(|entry| !entry.as_ref().is_ok_and(|it| it.file_name() == STAGING));
+    let entries =
+        fs::read_dir(directory)?.filter(|entry| !entry.as_ref().is_ok_and(|it| it.file_name() == STAGING));
     entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
@@ -37,7 +38,9 @@ pub(crate) fn list(directory: &Path, prefix: &str, after: &str, entries: &mut Ve
         }
         match unless_missing(fs::metadata(&path))? {
             Some(found) if found.is_dir() => list(&path, &below, after, entries)?,
-            Some(found) if name.as_str() > after => entries.push(Entry { name, bytes: found.len(), modified: found.modified()? }),
+            Some(found) if name.as_str() > after => {
+                entries.push(Entry { name, bytes: found.len(), modified: found.modified()? })
+            }
             _ => {}
         }
     }

@@ -94,7 +94,13 @@ impl Location {
     /// A location below this one.
     pub fn join(&self, name: &str) -> Location {
         let object = self.object.as_ref().map(|(bucket, key)| (Arc::clone(bucket), bucket::join(key, name)));
-        Location { path: self.path.join(name), object, root: self.root.clone(), lock: self.lock.clone(), fault: self.fault.clone() }
+        Location {
+            path: self.path.join(name),
+            object,
+            root: self.root.clone(),
+            lock: self.lock.clone(),
+            fault: self.fault.clone(),
+        }
     }
 
     /// The path or the URL, for messages.
@@ -194,7 +200,11 @@ impl Location {
                 Some((bucket, key)) => {
                     bucket.delete(names.iter().map(|name| bucket::join(&key, name)).collect())?
                 }
-                None => self.if_mounted(directory::delete(self.root.as_deref().unwrap_or(&self.path), &self.path, names))?,
+                None => self.if_mounted(directory::delete(
+                    self.root.as_deref().unwrap_or(&self.path),
+                    &self.path,
+                    names,
+                ))?,
             }
         }
         Ok(())

@@ -79,7 +79,8 @@ fn a_listing_continues_after_any_name() {
         let root = root.shared();
         names.iter().for_each(|name| root.join(name).write("".into()).unwrap());
         for after in names.into_iter().chain(["", "1", "1/", "1/00/1", "1/00/1~", "1/00/1.", "3"]) {
-            let listed: Vec<_> = root.list_after(after).unwrap().into_iter().map(|entry| entry.name).collect();
+            let listed: Vec<_> =
+                root.list_after(after).unwrap().into_iter().map(|entry| entry.name).collect();
             assert_eq!(listed, names.into_iter().filter(|name| *name > after).collect::<Vec<_>>(), "{after}");
         }
     });
@@ -111,7 +112,8 @@ fn a_missing_mount_is_neither_created_nor_taken_for_an_empty_directory() {
     let root = Location::directory(directory.path().join("mount")).shared();
     let file = root.join("a/file");
     let (read, range) = (file.read().map(drop), file.read_range(0..1).map(drop));
-    for result in [file.write("x".into()), read, range, root.list().map(drop), root.delete(&["a".to_owned()])] {
+    for result in [file.write("x".into()), read, range, root.list().map(drop), root.delete(&["a".to_owned()])]
+    {
         assert!(result.unwrap_err().to_string().contains("mount it"));
     }
     assert!(!root.path().exists());

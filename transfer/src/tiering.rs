@@ -15,7 +15,8 @@ pub(crate) fn is_setting(name: &str) -> bool {
 /// Removes the settings that the copy of a topic does not get. Returns a warning if that leaves out tiered storage.
 pub(crate) fn select(settings: &mut BTreeMap<String, String>, is_requested: bool) -> Option<String> {
     let is_tiered = settings.get(ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    settings.retain(|name, _| !is_setting(name) || is_tiered && is_requested && COPIED.contains(&name.as_str()));
+    settings
+        .retain(|name, _| !is_setting(name) || is_tiered && is_requested && COPIED.contains(&name.as_str()));
     (is_tiered && !is_requested).then(|| {
         format!("{ENABLE}=true is omitted: pass --tiered-storage to copy it; an untiered topic keeps its whole history on the brokers")
     })

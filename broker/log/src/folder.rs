@@ -15,7 +15,8 @@ pub use identity::{Home, Identity};
 
 /// What a folder may hold before it is a data folder: the remains of an interrupted start, what a new file system contains,
 /// the cluster key, and the default directory of tiered storage, which may be another volume.
-const IGNORED_NAMES: &[&str] = &["LOCK", "identity.tmp", "identity.copy.tmp", "lost+found", "cluster.key", "remote"];
+const IGNORED_NAMES: &[&str] =
+    &["LOCK", "identity.tmp", "identity.copy.tmp", "lost+found", "cluster.key", "remote"];
 
 /// Why a data folder cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]

@@ -288,7 +288,11 @@ impl Draft {
     }
 
     fn set(&mut self, name: &str, value: &file::Value, source: Source) -> Result<(), ConfigError> {
-        let wrong = |why| ConfigError::Value { key: name.to_owned(), value: remote::redact(name, value.shown()), why };
+        let wrong = |why| ConfigError::Value {
+            key: name.to_owned(),
+            value: remote::redact(name, value.shown()),
+            why,
+        };
         if let Some(topic_key) = name.strip_prefix(TOPIC) {
             let text = plain_topic_value(topic_key, value.any().map_err(wrong)?);
             check_topic_value(topic_key, &text).map_err(|refusal| error::of_topic(name, &text, refusal))?;

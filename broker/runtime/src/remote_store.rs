@@ -44,7 +44,8 @@ impl RemoteStore {
 
     /// For tests: a location that is already open, with the default settings.
     pub fn at(location: Location) -> RemoteStore {
-        let config = Remote { url: Some(location.path().to_owned()), ..crate::config::Config::default().remote };
+        let config =
+            Remote { url: Some(location.path().to_owned()), ..crate::config::Config::default().remote };
         RemoteStore { opened: Mutex::new(Some(location)), ..RemoteStore::new(&config, Path::new("")) }
     }
 

@@ -103,7 +103,9 @@ impl From<Error> for Failure {
             _ => Code::Refused,
         };
         let advice = match error {
-            Error::Read { .. } | Error::Write { .. } | Error::Prune { .. } if matches!(code, Code::Unreachable) => {
+            Error::Read { .. } | Error::Write { .. } | Error::Prune { .. }
+                if matches!(code, Code::Unreachable) =>
+            {
                 ", or increase --timeout"
             }
             Error::Damaged { .. } => {

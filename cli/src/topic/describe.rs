@@ -1,9 +1,12 @@
 //! `caudal topic describe`.
 
+use std::collections::BTreeMap;
+
 use caudal_client::{ConfigSource, PartitionCompaction, PartitionDescription, Problem, TopicDetails};
 use serde::Serialize;
 
 use super::borrowed;
+use super::storage::{self, RemoteDocument};
 use crate::cluster::health::told;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -69,6 +72,8 @@ struct PartitionDocument {
     bytes: u64,
     damaged: Vec<RangeDocument>,
     compaction: Option<CompactionDocument>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote: Option<RemoteDocument>,
 }
 
 #[derive(Serialize)]
@@ -107,13 +112,16 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         told => told?,
     };
     let mut tally = Tally::default();
-    let topics: Vec<TopicDocument> = answers
-        .into_iter()
-        .map(|(name, answer)| match tally.take(answer) {
-            Ok(topic) => found(topic, &problems),
+    let mut topics = Vec::new();
+    for (name, answer) in answers {
+        topics.push(match tally.take(answer) {
+            Ok(topic) => {
+                let remote = storage::load(&admin, &topic.description).await?;
+                found(topic, remote, &problems)
+            }
             Err(error) => TopicDocument::Failed { name, error },
-        })
-        .collect();
+        });
+    }
     if context.json {
         context.print_json(&Document { topics })?;
     } else {
@@ -122,7 +130,11 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     tally.finish("topics", "described")
 }
 
-fn found(details: TopicDetails, problems: &[Problem]) -> TopicDocument {
+fn found(
+    details: TopicDetails,
+    mut remote: BTreeMap<i32, RemoteDocument>,
+    problems: &[Problem],
+) -> TopicDocument {
     let TopicDetails { description: topic, mut compaction, .. } = details;
     let of_partition = |problem: &Problem| {
         let (name, partition) = problem.subject.rsplit_once(':')?;
@@ -154,7 +166,7 @@ fn found(details: TopicDetails, problems: &[Problem]) -> TopicDocument {
         partitions: topic
             .partitions
             .into_iter()
-            .map(|p| partition(compaction.remove(&p.partition), p))
+            .map(|p| partition(compaction.remove(&p.partition), remote.remove(&p.partition), p))
             .collect(),
         problems,
         error: None,
@@ -169,7 +181,11 @@ fn source(source: ConfigSource) -> &'static str {
     }
 }
 
-fn partition(compaction: Option<PartitionCompaction>, p: PartitionDescription) -> PartitionDocument {
+fn partition(
+    compaction: Option<PartitionCompaction>,
+    remote: Option<RemoteDocument>,
+    p: PartitionDescription,
+) -> PartitionDocument {
     let damaged = p.damaged.into_iter();
     PartitionDocument {
         partition: p.partition,
@@ -179,6 +195,7 @@ fn partition(compaction: Option<PartitionCompaction>, p: PartitionDescription) -
         log_start: p.log_start,
         high_watermark: p.high_watermark,
         bytes: p.bytes,
+        remote,
         damaged: damaged
             .map(|(first_offset, last_offset)| RangeDocument { first_offset, last_offset })
             .collect(),
@@ -219,6 +236,12 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         facts.row(["replicas".to_owned(), replicas.to_string()]);
         facts.row(["offsets".to_owned(), records.to_string()]);
         facts.row(["bytes".to_owned(), format!("{bytes} ({})", show_size(*bytes))]);
+        let tiered: Vec<_> =
+            partitions.iter().filter_map(|p| Some((p.partition, p.remote.as_ref()?))).collect();
+        if !tiered.is_empty() {
+            let bytes: u64 = tiered.iter().map(|(_, remote)| remote.bytes).sum();
+            facts.row(["remote-bytes".to_owned(), format!("{bytes} ({})", show_size(bytes))]);
+        }
         context.print_table(&facts)?;
         crate::context::print(b"\n")?;
         let mut table = Table::new(&["config", "value", "source"]);
@@ -231,6 +254,10 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         if partitions.iter().any(|p| p.compaction.is_some()) {
             crate::context::print(b"\n")?;
             context.print_table(&compaction_table(partitions))?;
+        }
+        if !tiered.is_empty() {
+            crate::context::print(b"\n")?;
+            context.print_table(&storage::table(&tiered))?;
         }
         if !problems.is_empty() {
             crate::context::print(b"\n")?;

@@ -6,6 +6,7 @@ mod create;
 mod delete;
 mod describe;
 mod list;
+mod storage;
 mod trim;
 
 use clap::Subcommand;

@@ -112,7 +112,9 @@ impl Migration {
             let origin =
                 Origin { cluster: self.source_id.clone(), topic: topic.id, started_ms: self.now_ms() };
             let mut plan = TopicPlan::new(topic, configs, replicas, origin);
-            plan.settings.changes.extend(crate::tiering::select(&mut plan.settings.values, self.options.tiered_storage));
+            plan.settings
+                .changes
+                .extend(crate::tiering::select(&mut plan.settings.values, self.options.tiered_storage));
             if let Some(copy) = copy {
                 plan.compare(copy);
             }

@@ -52,7 +52,10 @@ impl Settings {
         let mut settings = Settings::default();
         for config in source {
             let (name, value, is_set) = (config.name.as_str(), config.value.as_str(), config.is_override);
-            if ALWAYS_COPIED.contains(&name) || crate::tiering::is_setting(name) || (is_set && COPIED_IF_SET.contains(&name)) {
+            if ALWAYS_COPIED.contains(&name)
+                || crate::tiering::is_setting(name)
+                || (is_set && COPIED_IF_SET.contains(&name))
+            {
                 settings.values.insert(name.to_owned(), equivalent(name, value));
             } else if is_set && name != TIMESTAMP_DIFFERENCE {
                 settings.changes.push(format!("{name}={value} is omitted: it does not apply to Caudal"));

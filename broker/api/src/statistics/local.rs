@@ -121,6 +121,7 @@ fn topic(
                 log_start,
                 high_watermark,
                 bytes,
+                ..Default::default()
             });
         }
     }
@@ -131,6 +132,7 @@ fn topic(
         records,
         partitions: u32::try_from(led.len()).unwrap_or(u32::MAX),
         rates: Some(topic_rates(context, topic.id)),
+        remote: None,
     };
     Some((statistics, led))
 }

@@ -11,6 +11,7 @@ pub(crate) mod queues;
 pub(crate) mod records;
 pub(crate) mod security;
 pub(crate) mod settings;
+mod storage;
 pub(crate) mod topic;
 pub(crate) mod topics;
 pub(crate) mod transactions;

@@ -9,6 +9,7 @@ use caudal_proto::v1;
 use maud::{Markup, html};
 
 use super::groups::time_lag;
+use super::storage;
 use crate::call::Call;
 use crate::changes::Command;
 use crate::reply::{Failure, Outcome};
@@ -40,6 +41,7 @@ impl Heading {
         let (topic, url) = (&self.topic, |page| call.options.topic_url(&call.topic, page));
         let statistics = self.statistics.topics.first();
         let rates = statistics.and_then(|statistics| statistics.rates);
+        let remote = statistics.and_then(|statistics| statistics.remote);
         let may = |operation| call.context.may(Right::topic(operation, &topic.name));
         let pages = [
             may(Operation::Read).then(|| ("Records", url(""))),
@@ -58,12 +60,13 @@ impl Heading {
             }
             (figures(&[
                 ("Records", &known(statistics.map(|statistics| count(statistics.records)))),
-                ("Size", &known(statistics.map(|statistics| show_size(statistics.bytes)))),
+                (if remote.is_some() { "Local size" } else { "Size" }, &known(statistics.map(|statistics| show_size(statistics.bytes)))),
                 ("Partitions", &count(topic.partition_count())),
                 ("Replicas", &topic.replica_count()),
                 ("Produced", &known(rates.map(|rates| byte_rate(rates.produced_bytes.into())))),
                 ("Fetched", &known(rates.map(|rates| byte_rate(rates.fetched_bytes.into())))),
             ]))
+            @if let Some(remote) = remote { (storage::totals(remote)) }
             (tabs("Topic", tab, &pages.into_iter().flatten().collect::<Vec<_>>()))
             (content)
         };
@@ -98,8 +101,11 @@ pub(crate) async fn partitions(call: &Call) -> Outcome {
     let logs = &heading.statistics.partitions;
     let largest = logs.iter().map(|log| log.bytes).max().unwrap_or(0).max(1);
     let may_read = call.context.may(Right::topic(Operation::Read, &call.topic));
+    let log_of =
+        |partition: i32| logs.binary_search_by_key(&partition, |log| log.partition).ok().map(|at| &logs[at]);
+    let tiered = storage::partitions(paging.of(&heading.states).filter_map(|state| log_of(state.partition)));
     let rows = paging.of(&heading.states).map(|state| {
-        let log = logs.binary_search_by_key(&state.partition, |log| log.partition).ok().map(|at| &logs[at]);
+        let log = log_of(state.partition);
         let number = state.partition.to_string();
         [
             if may_read { name_link(&number, url("").with("partition", &number)) } else { html! { (number) } },
@@ -133,7 +139,7 @@ pub(crate) async fn partitions(call: &Call) -> Outcome {
         }
     };
     let list = html! { (table("Partitions", columns, rows)) (paging.links(heading.states.len(), &url("/partitions"))) };
-    let content = html! { div.charts { (chart::throughput(&heading.statistics.topic_history)) } (card("Partitions", add, list)) };
+    let content = html! { div.charts { (chart::throughput(&heading.statistics.topic_history)) } (card("Partitions", add, list)) (tiered) };
     Ok(Page { refreshes: true, ..heading.page(call, "Partitions", content) }.into())
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{BUDGETS, self, Key, Kind, STALL_TIMEOUT};
+use super::keys::{self, BUDGETS, Key, Kind, STALL_TIMEOUT};
 use super::remote;
 
 const HEAD: &str = "\

@@ -76,7 +76,8 @@ pub(super) const KEYS: &[Key] = &[
         doc: "How long records wait for their upload if a partition has less than 32 MiB of them. It bounds \
               what the loss of all brokers costs. A shorter interval creates more objects.",
         set: |config, text| {
-            let interval = Some(parse_duration(text)?).filter(|it| UPLOAD_INTERVAL_MS.contains(&it.as_millis()));
+            let interval =
+                Some(parse_duration(text)?).filter(|it| UPLOAD_INTERVAL_MS.contains(&it.as_millis()));
             config.remote.upload_interval = interval.ok_or("expected a duration from 100ms to 1d")?;
             Ok(())
         },
@@ -95,8 +96,12 @@ fn options(text: &str) -> Result<RemoteOptions, String> {
     let mut options: Vec<(String, String)> = Vec::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         match (item.split_once('=').filter(|(name, _)| is_name(name.trim())), options.last_mut()) {
-            (Some((name, value)), _) => options.push((name.trim().to_ascii_uppercase(), value.trim().to_owned())),
-            (None, Some((name, hosts))) if name == "NO_PROXY" && !item.contains('=') => hosts.extend([",", item]),
+            (Some((name, value)), _) => {
+                options.push((name.trim().to_ascii_uppercase(), value.trim().to_owned()))
+            }
+            (None, Some((name, hosts))) if name == "NO_PROXY" && !item.contains('=') => {
+                hosts.extend([",", item])
+            }
             (None, _) => return Err("expected a list of NAME=VALUE, such as AWS_REGION=eu-west-1".to_owned()),
         }
     }

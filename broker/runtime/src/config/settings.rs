@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
-use super::keys::{CONSOLE_MODE, self};
+use super::keys::{self, CONSOLE_MODE};
 use super::{Config, TOPIC};
 
 /// The source of a value.

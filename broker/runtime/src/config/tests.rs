@@ -40,7 +40,10 @@ fn the_file_that_is_shipped_has_every_key_with_its_documentation() {
         assert!(key.doc.ends_with('.'), "{}", key.name);
         let name = key.name.split_once('.').map_or(key.name, |(_, name)| name);
         assert!(
-            FILE.lines().any(|line| line.trim_start_matches("# ").trim_start_matches("remote.").starts_with(&format!("{name} = "))),
+            FILE.lines().any(|line| line
+                .trim_start_matches("# ")
+                .trim_start_matches("remote.")
+                .starts_with(&format!("{name} = "))),
             "{name}"
         );
     }
