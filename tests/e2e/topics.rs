@@ -50,8 +50,8 @@ async fn configuration_that_cannot_be() {
         ("segment.bytes", "1", Reason::InvalidConfigValue),
         ("max.message.bytes", "99999999999", Reason::InvalidConfigValue),
         ("durability", "perhaps", Reason::InvalidConfigValue),
-        ("remote.storage.enable", "true", Reason::UnsupportedConfig),
-        ("remote.storage.enable", "true", Reason::UnsupportedConfig),
+        ("local.retention.ms", "-3", Reason::InvalidConfigValue),
+        ("unclean.leader.election.enable", "true", Reason::UnsupportedConfig),
     ];
     for (key, value, wanted) in cases {
         let result = stage.api.try_create("t", Some(1), &[(key, value)]).await;

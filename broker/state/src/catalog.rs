@@ -40,6 +40,7 @@ mod leftovers;
 mod levels;
 mod moves;
 mod plan;
+mod private_store;
 mod rebuild;
 mod recover;
 mod snapshot;

@@ -63,6 +63,9 @@ pub(super) const VALIDATION_LEVEL: u32 = 4;
 /// From this level on, `max.message.bytes` may exceed an eighth of `segment.bytes`.
 pub const LARGE_BATCHES_LEVEL: u32 = 4;
 
+/// From this level on, topics can be tiered.
+pub const TIERING_LEVEL: u32 = 4;
+
 /// From this level on, the age of open transactions and the limits for transactional ids are replicated.
 pub const TRANSACTION_LIMITS_LEVEL: u32 = 4;
 

@@ -83,8 +83,9 @@ pub use request::{
 pub use topic::{PartitionPlacement, Topic};
 pub use topic_config::validation::{SCHEMA_SUBJECT, SubjectStrategy, Validation, ValidationLevel};
 pub use topic_config::{
-    Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, TopicConfig,
-    TopicKey, Values as TopicValues, check as check_topic_value, resolve as resolve_topic_values,
+    Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, Tiering,
+    TopicConfig, TopicKey, Values as TopicValues, check as check_topic_value,
+    resolve as resolve_topic_values,
 };
 pub use topic_defaults::TopicDefaults;
 pub use transactions::{

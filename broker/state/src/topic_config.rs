@@ -18,10 +18,12 @@ use crate::limits::{BATCH_BYTES_DEFAULT, TIMESTAMP_AHEAD_MS_DEFAULT};
 mod keys;
 #[cfg(test)]
 mod tests;
+pub(super) mod tiering;
 pub(super) mod validation;
 
 pub use keys::{Accepts, Effect, IMPORT_SOURCE, KEYS, TopicKey};
 pub(super) use keys::{CLEANUP_POLICY, FOLLOWER_THROTTLED, LEADER_THROTTLED, MEMORY_SYNC, level};
+pub use tiering::Tiering;
 use validation::Validation;
 
 /// A topic's configuration as the broker uses it.
@@ -54,6 +56,7 @@ pub struct TopicConfig {
     /// Whether it contains `compact`.
     pub compacts: bool,
     pub compaction: CompactionConfig,
+    pub tiering: Tiering,
     /// Whether `import.source` is set: only imports change the log.
     pub importing: bool,
     pub validation: Validation,
@@ -77,6 +80,7 @@ impl Default for TopicConfig {
             deletes: true,
             compacts: false,
             compaction: CompactionConfig::default(),
+            tiering: Tiering::default(),
             importing: false,
             validation: Validation::default(),
         }
@@ -189,6 +193,7 @@ impl TopicConfig {
                 set(&mut config, number);
             }
         }
+        tiering::check(&config)?;
         let CompactionConfig { min_lag_ms, max_lag_ms, .. } = config.compaction;
         if config.compacts && min_lag_ms > max_lag_ms {
             let why = format!("it must not exceed max.compaction.lag.ms={max_lag_ms}");

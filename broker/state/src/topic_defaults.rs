@@ -13,6 +13,8 @@ use super::topic_config::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TopicDefaults {
     values: BTreeMap<String, String>,
+    /// Whether tiered topics use the default store, which only this broker can read.
+    pub(crate) has_private_store: bool,
 }
 
 impl TopicDefaults {
@@ -46,6 +48,11 @@ impl TopicDefaults {
         let key = key(name).ok()?;
         let acts = matches!(key.effect, Effect::Acts(_));
         acts.then(|| ConfigValue { value: key.default.to_owned(), source: ConfigSource::Default })
+    }
+
+    /// Notes whether the broker lacks a `remote.url`.
+    pub fn with_private_store(self, has_private_store: bool) -> TopicDefaults {
+        TopicDefaults { has_private_store, ..self }
     }
 
     /// The values that the broker sets, by key.

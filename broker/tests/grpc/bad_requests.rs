@@ -25,7 +25,7 @@ async fn topics_that_cannot_be_are_refused_by_name_number_and_key() {
     let configs = [
         ("retention.msx", "1", Reason::UnknownConfig),
         ("retention.ms", "soon", Reason::InvalidConfigValue),
-        ("remote.storage.enable", "true", Reason::UnsupportedConfig),
+        ("unclean.leader.election.enable", "true", Reason::UnsupportedConfig),
     ];
     for (key, value, reason) in configs {
         let error = clients.create("t", 1, &[(key, value)]).await.error.unwrap();

@@ -75,7 +75,10 @@ fn refusals_are_one_line_and_say_what_to_do() {
         (&["topic", "create", "t", "-p", "1000000"], "invalid partition count 1000000"),
         (&["topic", "create", "t", "-r", "2"], "invalid replication factor 2"),
         (&["topic", "create", "t", "-c", "retention.sm=1"], "retention.ms"),
-        (&["topic", "create", "t", "-c", "remote.storage.enable=true"], "remote.storage.enable=true"),
+        (
+            &["topic", "create", "t", "-c", "unclean.leader.election.enable=true"],
+            "unclean.leader.election.enable=true",
+        ),
         (&["topic", "alter", "nowhere", "--set", "retention.ms=1d"], "nowhere"),
         (&["topic", "add-partitions", "nowhere", "-n", "1"], "nowhere"),
         (&["topic", "trim", "nowhere", "--before-time", "-1h", "--yes"], "nowhere"),

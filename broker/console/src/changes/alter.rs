@@ -82,6 +82,7 @@ fn may_delete_records(change: &v1::ConfigChange) -> bool {
         "retention.ms" | "retention.bytes" | "delete.retention.ms" | "min.compaction.lag.ms" => {
             limit(&change.after) < limit(&change.before)
         }
+        "remote.storage.enable" => change.before == "true",
         "cleanup.policy" => change.after.split(',').any(|policy| !change.before.contains(policy)),
         _ => false,
     }

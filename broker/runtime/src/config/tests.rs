@@ -278,7 +278,7 @@ fn a_value_that_cannot_be_is_named_with_its_key_and_what_does() {
         ("log.level=loud", "error, warn, info, debug, trace"),
         ("log.format=xml", "text, json"),
         ("topic.retention.ms=7moons", "an integer"),
-        ("topic.remote.storage.enable=true", "local disks"),
+        ("topic.unclean.leader.election.enable=true", "never elected"),
         ("topic.durability=none", "synced, memory"),
     ] {
         let error = with(&[set]).unwrap_err();

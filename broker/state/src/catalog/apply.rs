@@ -12,7 +12,7 @@ use crate::command::{Alteration, Command, Growth, TopicSpec};
 use crate::level::KINESIS_EPOCHS_LEVEL;
 use crate::request::{ConfigChange, CreatedTopic, DeletedTopic, Reply};
 use crate::topic::{PartitionPlacement, Topic};
-use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas, check_sizes};
+use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replicas, check_sizes, tiering};
 
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked
@@ -139,6 +139,7 @@ impl Catalog {
         let topic = self.still(&alteration.name, alteration.id)?;
         let values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
+        tiering::check_change(&topic.config, &config)?;
         check_sizes(&config, self.level_in_use())?;
         check_against_replicas(&values, topic.replica_count())?;
         let changes = changes(&topic.values, &values);

@@ -51,7 +51,9 @@ impl Catalog {
                 Ok(_) => propose(Command::Access(change)),
                 Err(refusal) => Plan::Answer(Reply::Access(Err(refusal))),
             },
-            Request::RegisterNode(member) => self.plan_registration(member),
+            Request::RegisterNode(member) => self
+                .check_store_admits(&member, defaults)
+                .map_or_else(refuse, |()| self.plan_registration(member)),
             Request::ReplaceControl { said, lost } => self.plan_control_replacement(said, lost),
             Request::MovePartition { topic, partition, to, rate, validate_only } => {
                 self.plan_move(&topic, partition, to, rate, validate_only).unwrap_or_else(refuse)
@@ -133,6 +135,7 @@ impl Catalog {
         let mut values = topic_config::resolve(&topic.configs, defaults)?;
         values.retain(|key, value| self.is_written(key, value));
         topic_config::check_against_replicas(&values, replicas)?;
+        self.check_store_is_shared(&TopicConfig::from_values(&values)?, defaults)?;
         let pinned = self.has_balancer() && !topic.chosen.is_empty();
         let partitions = room.take(partitions, replicas, topic.chosen)?;
         let spec = TopicSpec { id: topic.id, name: topic.name, partitions, pinned, values };
@@ -201,6 +204,10 @@ impl Catalog {
         }
         let after = altered(&topic.values, &values);
         let config = TopicConfig::from_values(&after)?;
+        topic_config::tiering::check_change(&topic.config, &config)?;
+        if !topic.config.tiering.enabled {
+            self.check_store_is_shared(&config, defaults)?;
+        }
         topic_config::check_against_replicas(&after, topic.replica_count())?;
         if topic_config::check_sizes(&config, self.level_in_use()).is_err() {
             // With both sizes in it, the command has the level that they need.

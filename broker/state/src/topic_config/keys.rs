@@ -3,10 +3,10 @@
 use caudal_proto::batch::Codec;
 
 use super::validation::{self, Validation};
-use super::{Durability, TopicConfig};
+use super::{Durability, TopicConfig, tiering};
 use crate::level::{
     BALANCER_LEVEL, BATCHES_CHANGED_LEVEL, COMPACTION_LEVEL, FIRST_LEVEL, IMPORT_LEVEL, LEVEL,
-    PACED_SYNCS_LEVEL, VALIDATION_LEVEL,
+    PACED_SYNCS_LEVEL, TIERING_LEVEL, VALIDATION_LEVEL,
 };
 use crate::limits::{
     BATCH_BYTES_CEILING, IMPORT_SOURCE_BYTES_MAX, SEGMENT_BYTES_MIN, THROTTLED_REPLICAS_BYTES_MAX,
@@ -140,7 +140,6 @@ const MESSAGE_BYTES_MIN: i64 = 61;
 
 const ANY_LENGTH: Accepts = Accepts::Integer(0, i64::MAX);
 const NONE_OR_LENGTH: Accepts = Accepts::Integer(-1, i64::MAX);
-const NO_TIERS: &str = "records are stored only on the brokers' local disks";
 
 /// The lowest level whose brokers support this value of a key. Values from later releases must be listed here: an older broker
 /// would refuse them, or act differently.
@@ -156,6 +155,7 @@ pub(crate) fn level(key: &str, value: &str) -> u32 {
         (COMPRESSION_TYPE | TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE, _) => BATCHES_CHANGED_LEVEL,
         (MEMORY_SYNC, _) => PACED_SYNCS_LEVEL,
         (IMPORT_SOURCE, _) => IMPORT_LEVEL,
+        _ if tiering::is_new_value(key, value) => TIERING_LEVEL,
         (LEADER_THROTTLED | FOLLOWER_THROTTLED, list) if !list.is_empty() => BALANCER_LEVEL,
         // The other settings of compaction have no effect without it, and every release stores them.
         (CLEANUP_POLICY, policy) if policy != "delete" => COMPACTION_LEVEL,
@@ -174,7 +174,7 @@ const fn acts(
     TopicKey { name, default, doc, accepts, effect: Effect::Acts(set) }
 }
 
-const fn acts_where_set(
+pub(super) const fn acts_where_set(
     name: &'static str,
     default: &'static str,
     accepts: Accepts,
@@ -345,11 +345,11 @@ pub static KEYS: &[TopicKey] = &[
         Accepts::Integer(1, i32::MAX as i64),
         "Accepted up to a majority of the replicas, but has no effect: acks=all always waits for a majority.",
     ),
-    only("remote.storage.enable", "false", Accepts::Boolean, NO_TIERS),
-    only("remote.log.copy.disable", "false", Accepts::Boolean, NO_TIERS),
-    only("remote.log.delete.on.disable", "false", Accepts::Boolean, NO_TIERS),
-    only("local.retention.bytes", "-2", Accepts::Integer(-2, i64::MAX), NO_TIERS),
-    only("local.retention.ms", "-2", Accepts::Integer(-2, i64::MAX), NO_TIERS),
+    tiering::ENABLE,
+    tiering::COPY_DISABLE,
+    tiering::DELETE_ON_DISABLE,
+    tiering::LOCAL_BYTES,
+    tiering::LOCAL_MS,
     // The catalog reads these two lists as text.
     acts_where_set(
         LEADER_THROTTLED,

@@ -122,6 +122,7 @@ fn keys_that_act_reach_the_typed_configuration() {
         timestamp_before_ms: 8,
         deletes: false,
         compacts: true,
+        tiering: Tiering::default(),
         importing: false,
         compaction: CompactionConfig {
             dirty_ratio_ppm: 10_000,
@@ -216,7 +217,9 @@ fn values_outside_their_range_are_refused_and_say_what_does() {
 
 #[test]
 fn what_kafka_knows_and_we_lack_is_never_stored_as_if_it_worked() {
-    for (key, value) in [("unclean.leader.election.enable", "TRUE"), ("remote.storage.enable", "true")] {
+    for (key, value) in
+        [("unclean.leader.election.enable", "TRUE"), ("unclean.leader.election.enable", "true")]
+    {
         let refusal = check(key, value).unwrap_err();
         assert!(
             matches!(&refusal, Refusal::UnsupportedConfig { key: named, .. } if named == key),
@@ -266,7 +269,7 @@ fn a_topic_is_over_the_broker_is_over_the_built_in() {
 fn defaults_of_the_broker_are_checked_like_a_topics() {
     assert!(TopicDefaults::new(&set(&[("retention.hours", "1")])).is_err());
     assert!(TopicDefaults::new(&set(&[("retention.ms", "x")])).is_err());
-    assert!(TopicDefaults::new(&set(&[("remote.storage.enable", "true")])).is_err());
+    assert!(TopicDefaults::new(&set(&[("unclean.leader.election.enable", "true")])).is_err());
     assert!(TopicDefaults::new(&set(&[("segment.bytes", "1048575")])).is_err());
 }
 

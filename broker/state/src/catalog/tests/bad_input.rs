@@ -170,7 +170,7 @@ fn configuration_that_cannot_be() {
     assert!(matches!(&unknown, Refusal::UnknownConfig { .. }));
     assert!(unknown.to_string().contains("did you mean \"retention.ms\"?"), "{unknown}");
     assert!(matches!(with(&[("retention.ms", "soon")]), Refusal::InvalidConfigValue { .. }));
-    assert!(matches!(with(&[("remote.storage.enable", "true")]), Refusal::UnsupportedConfig { .. }));
+    assert!(matches!(with(&[("unclean.leader.election.enable", "true")]), Refusal::UnsupportedConfig { .. }));
     assert!(matches!(with(&[("segment.bytes", "1048575")]), Refusal::InvalidConfigValue { .. }));
     assert!(matches!(with(&[("min.insync.replicas", "2")]), Refusal::UnsupportedConfig { .. }));
 }

@@ -102,7 +102,10 @@ fn bad_changes_are_refused_and_name_the_key() {
     assert!(matches!(with(&[("retention.mss", "1")], &[]), Refusal::UnknownConfig { .. }));
     assert!(matches!(with(&[], &["retention.mss"]), Refusal::UnknownConfig { .. }));
     assert!(matches!(with(&[("retention.ms", "x")], &[]), Refusal::InvalidConfigValue { .. }));
-    assert!(matches!(with(&[("remote.storage.enable", "true")], &[]), Refusal::UnsupportedConfig { .. }));
+    assert!(matches!(
+        with(&[("unclean.leader.election.enable", "true")], &[]),
+        Refusal::UnsupportedConfig { .. }
+    ));
     assert!(matches!(with(&[("segment.ms", "1")], &["segment.ms"]), Refusal::InvalidArgument { .. }));
 }
 
