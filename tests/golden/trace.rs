@@ -23,6 +23,7 @@ pub(crate) fn effect(names: &Names, effect: &ShardEffect) -> String {
         ShardEffect::Opened { partition, reader, .. } => {
             format!("opened {}{}", names.partition(*partition), damage(reader))
         }
+        ShardEffect::Tier(task) => format!("tier {}", names.partition(task.partition)),
         ShardEffect::Clean(task) => format!("clean {}", names.partition(task.partition)),
         ShardEffect::CleanerStuck { partition, text } => {
             format!("cleaner of {} stuck: {text:?}", names.partition(*partition))
@@ -246,6 +247,7 @@ fn field(what: &MetaField) -> String {
             successor.replica, successor.last, successor.last_term, successor.term, successor.log_start
         ),
         MetaField::Guarded { written_ends } => format!("guarded, written ends {written_ends}"),
+        MetaField::Head(head) => format!("head={}", head.link.object.number),
         MetaField::Marked(term) => format!("marked={term}"),
         MetaField::Removed => "removed".to_owned(),
     }

@@ -405,7 +405,8 @@ impl Broker {
                 self.views.insert(partition, View { reader, published: None, replica });
             }
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
-            ShardEffect::CleanerStuck { .. }
+            ShardEffect::Tier(_)
+            | ShardEffect::CleanerStuck { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. }
             | ShardEffect::Damage { .. } => {}

@@ -235,8 +235,10 @@ impl Contents {
         if header.term > self.tip.term {
             self.terms.push((header.index, header.term));
         }
-        if !matches!(header.kind, Kind::Noop | Kind::ConfChange | Kind::ConfChangeV2 | Kind::Loss)
-            || header.replaces_damage()
+        if !matches!(
+            header.kind,
+            Kind::Noop | Kind::ConfChange | Kind::ConfChangeV2 | Kind::Loss | Kind::Tiered
+        ) || header.replaces_damage()
         {
             self.first_append_time.get_or_insert(header.append_time);
         }

@@ -25,6 +25,8 @@ pub enum Kind {
     /// offset. Only this kind may have a base offset after the end of the entry before, so that no new record gets the offset
     /// of a lost one.
     Loss = 7,
+    /// An object is stored in the remote store. The payload is the new [`Head`](crate::Head).
+    Tiered = 8,
 }
 
 impl Kind {
@@ -38,6 +40,7 @@ impl Kind {
             5 => Kind::ConfChangeV2,
             6 => Kind::SetLogStart,
             7 => Kind::Loss,
+            8 => Kind::Tiered,
             _ => return None,
         })
     }

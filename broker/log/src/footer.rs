@@ -19,7 +19,7 @@ use super::producers::{OpenTransaction, ProducerFold, ProducerFrame};
 use super::segment::SegmentHeader;
 use super::sparse_ranges::SparseRanges;
 use super::time_index::{TimeEntry, TimeIndex};
-use super::{File, Fs, Kind, LogStart, OpenMode, Tip, is_no_space, paths};
+use super::{File, Fs, Head, Kind, LogStart, OpenMode, Tip, is_no_space, paths};
 
 const MAGIC: [u8; 4] = *b"CDLI";
 
@@ -141,6 +141,11 @@ struct FooterRecord {
     /// Absent before release 0.4.0.
     #[prost(message, optional, tag = "26")]
     sparse_ranges: Option<SparseRanges>,
+    /// Only for segment 0 of a tiered log: copies of the meta record's fields.
+    #[prost(bytes = "bytes", tag = "27")]
+    head: bytes::Bytes,
+    #[prost(int64, tag = "28")]
+    log_start: i64,
 }
 
 impl From<Tip> for TipRecord {
@@ -215,6 +220,8 @@ fn record(header: &SegmentHeader, contents: &Contents) -> FooterRecord {
         marker_commits: outcomes.markers.values().copied().collect(),
         unknown: outcomes.unknown.iter().flat_map(|range| [range.first.0, range.last.0]).collect(),
         sparse_ranges: Some(contents.indexes.sparse_ranges()),
+        head: bytes::Bytes::new(),
+        log_start: 0,
         partition: header.partition.to_bytes().to_vec(),
         generation: header.generation,
         sequence: header.sequence,
@@ -345,7 +352,11 @@ impl FooterRecord {
 
 /// The bytes of a segment's `.idx` file.
 fn encode(header: &SegmentHeader, contents: &Contents) -> Vec<u8> {
-    let body = record(header, contents).encode_to_vec();
+    encode_record(&record(header, contents))
+}
+
+fn encode_record(record: &FooterRecord) -> Vec<u8> {
+    let body = record.encode_to_vec();
     let mut bytes = Vec::with_capacity(HEAD_BYTES + body.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
@@ -356,13 +367,17 @@ fn encode(header: &SegmentHeader, contents: &Contents) -> Vec<u8> {
 }
 
 fn decode(header: &SegmentHeader, bytes: &[u8]) -> Option<Contents> {
+    decode_record(bytes)?.contents(header)
+}
+
+fn decode_record(bytes: &[u8]) -> Option<FooterRecord> {
     let (head, body) = bytes.split_at_checked(HEAD_BYTES)?;
     let field = |at: usize| Some(u32::from_le_bytes(head[at..at + 4].try_into().ok()?));
     let fits = head[..4] == MAGIC && field(4)? == VERSION && field(8)? as usize == body.len();
     if !fits || field(12)? != crc32fast::hash(body) {
         return None;
     }
-    FooterRecord::decode(body).ok()?.contents(header)
+    FooterRecord::decode(body).ok()
 }
 
 /// Writes a segment's `.idx` file again, without a sync. If that fails there is none, which is no harm: it is a cache.
@@ -393,8 +408,17 @@ pub(super) fn of_producers(
     let header = SegmentHeader { partition, generation: start.generation, sequence: 0 };
     let mut fold = ProducerFold::default();
     producers.iter().for_each(|batch| fold.push(*batch));
-    let bytes = encode(&header, &Contents::empty(Tip::before(start), fold));
-    (paths::index_path(dir, header.sequence), bytes)
+    let mut record = record(&header, &Contents::empty(Tip::before(start), fold));
+    if let Some(head) = start.head {
+        (record.head, record.log_start) = (head.encode(), start.log_start.0);
+    }
+    (paths::index_path(dir, header.sequence), encode_record(&record))
+}
+
+/// The head and the log start in that file, for a log whose meta record is lost.
+pub(super) fn read_head(fs: &dyn Fs, dir: &Path, partition: PartitionId) -> Option<(Head, Offset)> {
+    let record = decode_record(&read_file(fs, dir, 0)?).filter(|it| it.partition == partition.to_bytes())?;
+    Some((Head::decode(&record.head)?, Offset(record.log_start)))
 }
 
 /// Writes a whole file, durably. If the disk is full, nothing is left of it.
@@ -414,12 +438,16 @@ pub(super) fn write_whole(fs: &dyn Fs, path: &Path, bytes: &[u8]) -> io::Result<
 
 /// Reads a segment's `.idx` file; `None` if there is none or it cannot be trusted.
 pub(super) fn read(fs: &dyn Fs, dir: &Path, header: &SegmentHeader) -> Option<Contents> {
-    let file = fs.open(&paths::index_path(dir, header.sequence), OpenMode::Read).ok()?;
+    decode(header, &read_file(fs, dir, header.sequence)?)
+}
+
+fn read_file(fs: &dyn Fs, dir: &Path, sequence: u64) -> Option<Vec<u8>> {
+    let file = fs.open(&paths::index_path(dir, sequence), OpenMode::Read).ok()?;
     let length = file.len().ok().filter(|&length| length <= BYTES_MAX)?;
     let mut bytes = vec![0; usize::try_from(length).ok()?];
     let read = read_whole(&*file, &mut bytes).ok()?;
     bytes.truncate(read);
-    decode(header, &bytes)
+    Some(bytes)
 }
 
 fn read_whole(file: &dyn File, bytes: &mut [u8]) -> io::Result<usize> {

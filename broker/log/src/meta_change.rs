@@ -6,6 +6,7 @@
 
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 
+use super::Head;
 use super::round::LogStart;
 
 /// The durable mark and the commit index of a log whose length is not known. Such a log is never complete again.
@@ -105,6 +106,9 @@ pub struct PartitionMeta {
     /// The replica may have lost entries that it had written, of terms up to this one; 0 if it has not.
     #[prost(uint64, tag = "21")]
     pub marked_term: u64,
+    /// The encoded [`Head`] of a tiered log; otherwise empty.
+    #[prost(bytes = "bytes", tag = "22")]
+    pub head: bytes::Bytes,
 }
 
 impl PartitionMeta {
@@ -118,6 +122,7 @@ impl PartitionMeta {
             append_time: self.append_time,
             next_offset: caudal_broker_base::ids::Offset(self.next_offset),
             log_start: caudal_broker_base::ids::Offset(self.log_start),
+            head: Head::decode(&self.head),
         }
     }
 
@@ -146,6 +151,16 @@ impl PartitionMeta {
         self.append_time = start.append_time;
         self.next_offset = start.next_offset.0;
         self.log_start = start.log_start.0;
+        self.raise_head(start.head);
+    }
+
+    /// The head never goes back, although a paced log may record its start after a newer head.
+    pub(super) fn raise_head(&mut self, head: Option<Head>) {
+        let current = Head::decode(&self.head);
+        if let Some(head) = head.filter(|head| head.follows(current.as_ref())).or(current) {
+            self.head = head.encode();
+            self.log_start = self.log_start.max(head.log_start.0);
+        }
     }
 }
 
@@ -187,6 +202,8 @@ pub struct Inherited {
     pub last_term: Term,
     /// The first offset that readers may see.
     pub log_start: caudal_broker_base::ids::Offset,
+    /// Replaces the recorded head.
+    pub head: Option<Head>,
 }
 
 /// A change of a [`PartitionMeta`]. Each variant says whether it must be durable before the round is complete.
@@ -221,6 +238,8 @@ pub enum MetaField {
     },
     /// A new first index of the log, or a new first offset for readers; durable before files are removed.
     Start(LogStart),
+    /// A new head of a tiered log; durable.
+    Head(Head),
     /// The last entry that a completed sync covers; it waits for the next sync.
     Durable {
         /// Its index.
@@ -266,6 +285,7 @@ impl MetaField {
             | MetaField::HardState { .. }
             | MetaField::Conf { .. }
             | MetaField::Start(_)
+            | MetaField::Head(_)
             | MetaField::LowerDurable { .. }
             | MetaField::Snapshot { .. }
             | MetaField::Jumped(_)

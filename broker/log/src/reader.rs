@@ -141,6 +141,9 @@ pub enum ReadError {
         /// The first entry in the log.
         first_index: Index,
     },
+    /// The records must be read from the remote store.
+    #[error("offset {offset} is only in the remote store")]
+    Remote { offset: Offset },
     /// The replica showed uncommitted records as a leader, and does not lead any more.
     #[error("records from offset {committed} onwards are not committed on this replica")]
     Withdrawn {
@@ -220,8 +223,9 @@ impl Reader {
         };
         let skips = visibility == Visibility::COMMITTED_RECORDS && from < end;
         let start = if skips { self.shared.omitted().skip(from).min(end) } else { from };
-        let mut out =
-            self.read_range(start, Request { end, until: end, limit, cold, visibility }, &mut |_| {})?;
+        let mut out = self
+            .read_range(start, Request { end, until: end, limit, cold, visibility }, &mut |_| {})
+            .map_err(|error| self.or_remote(from, error))?;
         out.has_omitted |= start > from;
         if skips && out.batches.is_empty() && out.omitted_bytes >= READ_OMITTED_BYTES_MAX {
             self.shared.omitted().insert(from..out.next_offset.min(self.committed()));
@@ -254,6 +258,8 @@ impl Reader {
             let goes_on = match layout.source(out.next_offset) {
                 Source::File(piece) => self.read_piece(piece, request, &mut out, appended)?,
                 Source::Missing(range) => out.stop_at(range)?,
+                Source::Remote if out.batches.is_empty() => return Err(ReadError::Remote { offset: from }),
+                Source::Remote => false,
                 Source::Segments { until } => match self.view(&segments, out.next_offset) {
                     Ok(Some(view)) => {
                         let request = Request { until: until.min(request.until), ..request };
@@ -283,7 +289,10 @@ impl Reader {
     /// Whether this process has written the bytes from this offset on recently. Then they are in the cache, and the shard's own
     /// thread may read them.
     pub fn is_recent(&self, from: Offset) -> bool {
-        from >= self.shared.recent_from() && from >= self.shared.clean.layout().end()
+        let layout = self.shared.clean.layout();
+        from >= self.shared.recent_from()
+            && from >= layout.end()
+            && !(layout.log_start..layout.local_start).contains(&from)
     }
 
     /// The offset after the last record that is written, committed or not.

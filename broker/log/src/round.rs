@@ -18,7 +18,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use parking_lot::Mutex;
 
-use super::{Fatal, File, MetaChange, ProducerFrame, SegmentHeader};
+use super::{Fatal, File, Head, MetaChange, ProducerFrame, SegmentHeader};
 
 /// What one shard asks of the disk.
 #[derive(Default)]
@@ -184,6 +184,8 @@ pub struct LogStart {
     pub next_offset: Offset,
     /// The first offset that readers may see.
     pub log_start: Offset,
+    /// The newest committed object, if the log is or was tiered.
+    pub head: Option<Head>,
 }
 
 /// The generation of a log that never had to start again.
@@ -203,6 +205,7 @@ impl LogStart {
             append_time: 0,
             next_offset: Offset(0),
             log_start: Offset(0),
+            head: None,
         }
     }
 }

@@ -16,6 +16,7 @@ use super::omitted::OmittedRanges;
 use super::repair::DamagedEntries;
 use super::scan::ScanError;
 use super::segment::{ActiveView, Loaded, Sealed};
+use super::tiering::UploadStatus;
 use super::{File, Fs, Map, Tip};
 use crate::limits::SEALED_MAPS_PER_LOG_MAX;
 
@@ -46,6 +47,7 @@ pub(super) struct Shared {
     pub(super) fs: Arc<dyn Fs>,
     pub(super) dir: PathBuf,
     pub(super) clean: Arc<CleanStore>,
+    pub(super) uploads: Mutex<UploadStatus>,
     segments: ArcSwap<Segments>,
     damage: Mutex<Damage>,
     damaged_entries: Mutex<DamagedEntries>,
@@ -86,6 +88,7 @@ impl Shared {
             loaded,
             long_transactions: Mutex::default(),
             omitted: Mutex::default(),
+            uploads: Mutex::default(),
         }
     }
 

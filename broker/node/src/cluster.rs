@@ -122,7 +122,16 @@ impl Node {
         }
         nodes.insert(identity.control, identity.node);
         let born = if founded { voters.clone() } else { Vec::new() };
-        ReplicaPlacement { here: identity.control, nodes, voters, learners, born, successor: None, epoch: 0 }
+        ReplicaPlacement {
+            here: identity.control,
+            nodes,
+            voters,
+            learners,
+            born,
+            successor: None,
+            epoch: 0,
+            remote_epoch: Default::default(),
+        }
     }
 
     /// The voters that the control partition should have, with its preferred leader first.

@@ -305,6 +305,7 @@ fn placement_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaP
             .unwrap_or_default(),
         successor: placement.successor.filter(|successor| successor.replica == here),
         epoch: placement.epoch,
+        remote_epoch: Default::default(),
     })
 }
 

@@ -16,6 +16,7 @@ use caudal_proto::peer;
 
 use super::reply::{Published, Reply};
 use super::shard_message::ShardMessage;
+use super::tier_event::{TierEvent, TierOutput};
 use crate::consensus;
 
 /// Why a partition is closed if the disk has no room for its new log. It is opened when there is room.
@@ -188,7 +189,10 @@ pub enum LogEvent {
         durable: Index,
     },
     /// Entries up to an index are written, not synced.
-    Written { index: Index, term: Term },
+    Written {
+        index: Index,
+        term: Term,
+    },
     /// Everything of a `Persist` is durable.
     Persisted {
         /// The incarnation of the partition that asked; answers for older ones are ignored.
@@ -212,6 +216,7 @@ pub enum LogEvent {
     Segments(Vec<SegmentFacts>),
     /// The state of its clean files, for compaction.
     Cleaning(Box<CleanProgress>),
+    Tier(Box<TierEvent>),
     /// Records of a compacted partition are damaged or missing here: another replica may have them.
     Missing {
         range: OffsetRange,
@@ -219,9 +224,15 @@ pub enum LogEvent {
         asked: Vec<ReplicaId>,
     },
     /// Records that were read for another replica that lacks them.
-    CleanRead { to: ReplicaId, range: peer::CleanRange },
+    CleanRead {
+        to: ReplicaId,
+        range: peer::CleanRange,
+    },
     /// A requested snapshot is durable, or failed for lack of space.
-    SnapshotDone { index: Index, done: bool },
+    SnapshotDone {
+        index: Index,
+        done: bool,
+    },
     /// The Raft configuration that was applied at this index is durable.
     ConfKept(Index),
     /// The log begins later now: files before this start are no longer referred to.
@@ -440,6 +451,8 @@ pub enum Output {
     },
     /// Work for a compacted log.
     Clean(PartitionId, CleanOutput),
+    /// Work for a tiered log.
+    Tier(PartitionId, Box<TierOutput>),
     /// The disk has stalled, or works again: to be logged.
     DiskStalled(bool),
 }

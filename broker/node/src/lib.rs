@@ -42,6 +42,7 @@ mod reports;
 mod shard_message;
 mod shard_state;
 mod stats;
+mod tier_event;
 mod transaction_messages;
 
 use std::collections::BTreeMap;
@@ -72,6 +73,7 @@ pub use reply::{Published, Receipt, Reply};
 pub use shard_message::ShardMessage;
 use shard_state::ShardState;
 pub use stats::{Lag, Led, ShardStats};
+pub use tier_event::{TierConditions, TierDone, TierEvent, TierJob, TierOrder, TierOutput, TierWork};
 
 /// The shard of a partition; the control partition is on the first. Nothing on disk depends on it.
 pub fn shard_of(partition: PartitionId, shards: u32) -> ShardId {

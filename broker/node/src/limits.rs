@@ -175,3 +175,24 @@ pub const QUEUE_WAIT_MS_MAX: u32 = 5_000;
 
 /// Ticks after which an idle queue looks for new partitions and new leaders.
 pub const QUEUE_DEMAND_TICKS: u64 = 20;
+
+/// The size at which an upload begins, and at which its object ends. It bounds the memory of an upload.
+pub const UPLOAD_BYTES: u64 = 32 << 20;
+
+/// The first pause after a failed job of a tiered partition. It doubles with each failure, up to [`TIER_RETRY_MS_MAX`].
+pub const TIER_RETRY_MS: u64 = 500;
+
+/// Short, because the disk fills while uploads pause.
+pub const TIER_RETRY_MS_MAX: u64 = 8_000;
+
+/// The least time between two searches for a partition's expired objects, as for local retention.
+pub const REMOTE_RETENTION_MS: u64 = 10_000;
+
+/// Upload intervals from an election or a failure until a sweep. By then, late requests have usually arrived.
+pub const FIRST_SWEEP_INTERVALS: u64 = 2;
+
+/// Upload intervals between two sweeps, each of which lists the whole partition: a day by default.
+pub const SWEEP_INTERVALS: u64 = 288;
+
+/// The smallest segment that is sealed for `local.retention.bytes` or a nearly full disk: sealing costs several syncs.
+pub const EVICTED_SEGMENT_BYTES_MIN: u64 = 1 << 20;

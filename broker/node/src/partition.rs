@@ -8,6 +8,7 @@
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
 //! | `cleaning.rs`: compaction | `clean_targets.rs` |
+//! | `tiering.rs`: tiered storage | `tier_schedule.rs` |
 //! | `transactions.rs`: joins and markers | |
 //! | `groups.rs`: the coordinator of consumer groups | `node/coordinator.rs` |
 //! | `status.rs`: the published status | |
@@ -29,6 +30,8 @@ mod repairs;
 mod rest;
 mod snapshot;
 mod status;
+mod tier_schedule;
+mod tiering;
 mod time;
 mod transactions;
 mod trim;
@@ -126,6 +129,8 @@ struct OpenReplica {
     last_seen: LastSeen,
     /// `None` unless the partition is or was compacted.
     clean_targets: Option<Box<CleanTargets>>,
+    /// `None` unless it leads a tiered partition.
+    tier_schedule: Option<Box<tier_schedule::TierSchedule>>,
     /// The coordinator, if the partition holds consumer groups.
     coordinator: Option<Box<Coordinator>>,
 }
@@ -313,6 +318,7 @@ impl OpenReplica {
             arriving: None,
             kept_commit: commit,
             last_seen: LastSeen::default(),
+            tier_schedule: None,
             clean_targets: cleaning::clean_targets_at(replica_start.clean),
             coordinator,
         })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use caudal_broker_base::ids::{NodeId, ReplicaId};
+use caudal_broker_log::Epoch;
 use caudal_broker_state::SuccessorReplica;
 
 /// The placement of a partition's replicas, and which of them should vote.
@@ -21,6 +22,8 @@ pub struct ReplicaPlacement {
     pub successor: Option<SuccessorReplica>,
     /// The placement epoch in the catalog.
     pub epoch: u64,
+    /// The epoch under which this Raft group uploads.
+    pub remote_epoch: Epoch,
 }
 
 impl ReplicaPlacement {

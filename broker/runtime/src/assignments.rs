@@ -84,8 +84,16 @@ mod tests {
 
     fn assign(partition: i32) -> ShardMessage {
         let (nodes, voters, learners, born) = Default::default();
-        let placement =
-            ReplicaPlacement { here: ReplicaId(1), nodes, voters, learners, born, successor: None, epoch: 0 };
+        let placement = ReplicaPlacement {
+            here: ReplicaId(1),
+            nodes,
+            voters,
+            learners,
+            born,
+            successor: None,
+            epoch: 0,
+            remote_epoch: Default::default(),
+        };
         let (placement, config) = (Arc::new(placement), Arc::default());
         ShardMessage::Assign { partition: id(partition), placement, config, topic: "t".into() }
     }

@@ -303,6 +303,7 @@ impl EventLoop {
                 }
                 ShardEffect::Machine(Effect::Registered(node)) => self.parts.views.set_node(node),
                 ShardEffect::Read(read) => self.read(read),
+                ShardEffect::Tier(_) => {}
                 ShardEffect::Mended { partition } => {
                     if let Some(view) = self.own.get(&partition) {
                         view.repaired();

@@ -22,6 +22,7 @@ mod replica_start;
 mod room;
 mod rounds;
 mod successors;
+mod tiering;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -32,7 +33,7 @@ use caudal_broker_log::{
     Fatal, Fs, Log, LogConfig, LogStart, MetaChange, MetaField, OpenError, PartitionMeta, Reader, Recovered,
     Round, UncommittedTail, Voters, WrittenEnds,
 };
-use caudal_broker_node::{Effect, Election, Input, LogEvent, Node, Now, Options, Output};
+use caudal_broker_node::{Effect, Election, Input, LogEvent, Node, Now, Options, Output, TierDone, TierJob};
 use caudal_broker_state::TopicConfig;
 
 use self::room::Logs;
@@ -42,6 +43,7 @@ pub use cleaning::CleanStep;
 pub use paced::{PacedSync, PacedSyncDone};
 pub use reading::LogRead;
 pub use repairs::RepairStep;
+pub use tiering::TierTask;
 
 /// An input of a shard.
 #[derive(Debug)]
@@ -55,6 +57,8 @@ pub enum ShardInput {
     Repair(RepairStep),
     /// A result of work on clean files that ran on another thread.
     Clean(PartitionId, CleanStep),
+    /// A job on the remote store has ended.
+    Tier(PartitionId, Box<(TierJob, Result<TierDone, String>)>),
     /// Another program may have deleted the partition's active segment.
     FileDeleted(PartitionId),
 }
@@ -83,6 +87,8 @@ pub enum ShardEffect {
     Read(LogRead),
     /// A run for the cleaner.
     Clean(Box<CleanTask>),
+    /// A job on the remote store. [`ShardInput::Tier`] must follow.
+    Tier(Box<TierTask>),
     /// Why a log is not being cleaned; `None` if it is again.
     CleanerStuck {
         partition: PartitionId,
@@ -134,6 +140,7 @@ pub struct Shard {
     repairs: BTreeMap<PartitionId, repairs::Repair>,
     next_repair: u64,
     compacted: cleaning::CompactedLogs,
+    tiered: tiering::TieredLogs,
     /// The last reported description of each log's damage.
     damage_told: BTreeMap<PartitionId, String>,
     /// Snapshots that are being written.
@@ -256,6 +263,7 @@ impl Shard {
             repairs: BTreeMap::new(),
             next_repair: 0,
             compacted: cleaning::CompactedLogs::default(),
+            tiered: tiering::TieredLogs::default(),
             damage_told: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             gathering: Round::default(),
@@ -280,6 +288,7 @@ impl Shard {
             ShardInput::Machine(input) => input,
             ShardInput::Repair(step) => return self.repair_step(now, step),
             ShardInput::Clean(partition, step) => return self.clean_step(now, partition, step),
+            ShardInput::Tier(partition, done) => return self.tier_done(now, partition, *done),
             ShardInput::FileDeleted(partition) => return self.restore_file(partition),
         };
         match &input {
@@ -320,6 +329,7 @@ impl Shard {
             self.look_for_room(now);
             self.look_for_damage(now);
             self.look_at_compacted(now);
+            self.look_at_tiered(now);
             for (partition, expired) in self.node.expire_producers(now) {
                 if let Some(open) = self.logs.get_mut(&partition) {
                     open.log.forget_producers(&expired);

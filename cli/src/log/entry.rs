@@ -165,6 +165,7 @@ fn kind(kind: Kind) -> &'static str {
         Kind::ConfChangeV2 => "conf_change_v2",
         Kind::SetLogStart => "set_log_start",
         Kind::Loss => "loss",
+        Kind::Tiered => "tiered",
     }
 }
 

@@ -59,9 +59,10 @@ pub(super) fn find(path: &Path) -> Result<FoundLogs, Failure> {
         meta = MetaLog::peek(&DiskFs, &root).map_err(|error| failure(&root, error))?;
         journal = Journal::read(&root).map_err(|error| failure(&root, error))?;
         let live = meta.iter().filter(|(_, meta)| !meta.removed);
-        required.extend(
-            live.map(|(id, meta)| (paths::partition_home(&root, *id), meta.log_start..meta.next_offset)),
-        );
+        required.extend(live.map(|(id, meta)| {
+            let uploaded_to = meta.start().head.unwrap_or_default().link.end.0;
+            (paths::partition_home(&root, *id), meta.log_start.max(uploaded_to)..meta.next_offset)
+        }));
     }
     let mut parts = Vec::new();
     if path.is_dir() {

@@ -156,7 +156,7 @@ pub(crate) fn failure(
 pub(crate) fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal {
     match error {
         ReadError::Damaged { first, last } => Refusal::DataDamaged { first, last },
-        ReadError::Withdrawn { .. } => Refusal::LeaderNotReady,
+        ReadError::Withdrawn { .. } | ReadError::Remote { .. } => Refusal::LeaderNotReady,
         ReadError::BelowStart { log_start, .. } => {
             let high_watermark = view.high_watermark();
             Refusal::OffsetOutOfRange { offset: from, log_start, high_watermark }

@@ -116,7 +116,7 @@ impl Summary {
     }
 
     /// The length of the whole file.
-    pub(super) fn file_bytes(&self) -> u64 {
+    pub(crate) fn file_bytes(&self) -> u64 {
         let index = u64::from(self.blocks) * BLOCK_HEADER_BYTES as u64;
         self.index_position.saturating_add(index + SUMMARY_BYTES as u64)
     }

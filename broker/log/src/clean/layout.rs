@@ -5,7 +5,7 @@ use std::sync::Arc;
 use caudal_broker_base::ids::Offset;
 
 use super::file::CleanFile;
-use crate::OffsetRange;
+use crate::{Head, LogStart, OffsetRange};
 
 /// The part of a clean file that no newer file covers.
 #[derive(Debug, Clone)]
@@ -27,8 +27,13 @@ pub(crate) struct Layout {
     /// In ascending order, without overlaps.
     pub(crate) pieces: Vec<Piece>,
     pub(crate) log_start: Offset,
-    /// The segments hold the offsets from here on. Those between the log start and this one must be in clean files.
+    /// The segments hold the offsets from here on. Those between the local start and this one must be in clean files.
     pub(crate) segments_start: Offset,
+    pub(crate) head: Option<Head>,
+    /// The offsets from the log start to before this one are read from the remote store.
+    pub(crate) local_start: Offset,
+    /// Local retention has given up the files that end here or earlier. At most the end of the head.
+    pub(crate) evicted_to: Offset,
 }
 
 /// Where the records from an offset on are.
@@ -39,13 +44,38 @@ pub(crate) enum Source<'a> {
     },
     /// In a clean file that this replica does not have.
     Missing(OffsetRange),
+    Remote,
 }
 
 impl Layout {
+    /// A layout without clean files. [`Layout::trim`] must follow once they are added.
+    pub(super) fn new(start: &LogStart) -> Layout {
+        Layout {
+            pieces: Vec::new(),
+            log_start: start.log_start,
+            segments_start: start.next_offset,
+            head: start.head,
+            local_start: start.log_start,
+            evicted_to: Offset(0),
+        }
+    }
+
+    fn first_local(&self) -> Offset {
+        let Some(head) = &self.head else { return self.log_start };
+        let kept = self.pieces.iter().rev().take_while(|piece| piece.next > self.evicted_to);
+        let first =
+            kept.fold(
+                self.segments_start,
+                |first, piece| if piece.next >= first { first.min(piece.first) } else { first },
+            );
+        first.min(head.link.end).max(head.adopted_end).max(self.log_start)
+    }
+
     pub(crate) fn source(&self, offset: Offset) -> Source<'_> {
         let later = self.pieces.get(self.pieces.partition_point(|piece| piece.next <= offset));
         let until = later.map_or(Offset(i64::MAX), |piece| piece.first);
         match later {
+            _ if (self.log_start..self.local_start).contains(&offset) => Source::Remote,
             Some(piece) if piece.first <= offset => Source::File(piece),
             _ if offset >= self.segments_start => Source::Segments { until },
             _ => Source::Missing(OffsetRange {
@@ -74,9 +104,10 @@ impl Layout {
         self.unused(replaced)
     }
 
-    /// Forgets what lies below the log start. Returns the files of which nothing is left.
+    /// Forgets what lies below the local start. Returns the files of which nothing is left.
     pub(super) fn trim(&mut self) -> Vec<Arc<CleanFile>> {
-        let count = self.pieces.partition_point(|piece| piece.next <= self.log_start);
+        self.local_start = self.first_local();
+        let count = self.pieces.partition_point(|piece| piece.next <= self.local_start);
         let removed = self.pieces.drain(..count).collect();
         self.unused(removed)
     }
@@ -139,6 +170,7 @@ impl Layout {
             match self.source(offset) {
                 Source::File(piece) => offset = piece.next,
                 Source::Segments { .. } => break,
+                Source::Remote => offset = self.local_start,
                 Source::Missing(gap) => {
                     gaps.push(gap);
                     offset = gap.last.plus(1);

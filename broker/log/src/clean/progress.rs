@@ -134,7 +134,7 @@ impl Log {
     /// Whether the log has clean files, or lacks some.
     pub fn has_clean_range(&self) -> bool {
         let layout = self.shared.clean.layout();
-        !layout.pieces.is_empty() || layout.log_start < layout.segments_start
+        !layout.pieces.is_empty() || layout.local_start < layout.segments_start
     }
 
     /// From now on, damaged segments that no replica can repair are replaced by clean files.
@@ -252,7 +252,7 @@ impl Shared {
             layout.pieces.iter().for_each(|piece| missing.heal(piece.first, piece.next));
         }
         layout.gaps().iter().chain(state.damaged.ranges()).for_each(|range| missing.mark(*range));
-        missing.heal(Offset(0), layout.log_start);
+        missing.heal(Offset(0), layout.local_start);
         missing.ranges().to_vec()
     }
 }

@@ -20,7 +20,7 @@ use crate::{Fs, LogStart, OffsetRange, OpenError, Pace, paths, set_aside};
 pub(crate) struct CleanStore {
     pub(super) fs: Arc<dyn Fs>,
     pub(super) home: PathBuf,
-    pub(super) partition: PartitionId,
+    pub(crate) partition: PartitionId,
     layout: ArcSwap<Layout>,
     /// Only the writer that holds the current lease may add files.
     lease: AtomicU64,
@@ -73,15 +73,14 @@ impl CleanStore {
         let (mut files, next_number) = read_files(&*fs, &home, partition)?;
         files.sort_by_key(|file| file.summary.number);
         let checkpoints = files.last().map(|file| file.summary.checkpoints.clone()).unwrap_or_default();
-        let mut layout =
-            Layout { pieces: Vec::new(), log_start: start.log_start, segments_start: start.next_offset };
+        let mut layout = Layout::new(start);
         let mut obsolete: Vec<_> = files.into_iter().flat_map(|file| layout.cover(Arc::new(file))).collect();
         obsolete.append(&mut layout.trim());
         let obsolete = obsolete.iter().map(|file| file.path.clone()).collect();
         let state = State {
             checkpoints,
             obsolete,
-            is_compacted: !layout.pieces.is_empty() || layout.log_start < layout.segments_start,
+            is_compacted: !layout.pieces.is_empty() || layout.local_start < layout.segments_start,
             ..State::default()
         };
         Ok(CleanStore {
@@ -128,17 +127,23 @@ impl CleanStore {
 
     /// Must be called before readers see that segments are gone.
     pub(crate) fn set_start(&self, start: &LogStart) {
-        let starts = (start.log_start, start.next_offset);
-        if (self.layout().log_start, self.layout().segments_start) == starts {
+        let starts = (start.log_start, start.next_offset, start.head);
+        if (self.layout().log_start, self.layout().segments_start, self.layout().head) == starts {
             return;
         }
         let mut state = self.state();
         self.change(&mut state, |layout| {
-            (layout.log_start, layout.segments_start) = starts;
+            (layout.log_start, layout.segments_start, layout.head) = starts;
             Vec::new()
         });
-        state.damaged.forget_before(start.log_start);
-        state.lost.forget_before(start.log_start);
+    }
+
+    /// Gives up the clean files below an offset, which the remote store has.
+    pub(crate) fn evict(&self, to: Offset) {
+        self.change(&mut self.state(), |layout| {
+            layout.evicted_to = to;
+            Vec::new()
+        });
     }
 
     fn change(&self, state: &mut State, change: impl FnOnce(&mut Layout) -> Vec<Arc<CleanFile>>) {
@@ -146,6 +151,8 @@ impl CleanStore {
         let unused = change(&mut layout);
         state.obsolete.extend(unused.iter().chain(&layout.trim()).map(|file| file.path.clone()));
         state.loaded.retain(|(file, _)| layout.uses(file));
+        state.damaged.forget_before(layout.local_start);
+        state.lost.forget_before(layout.local_start);
         self.layout.store(Arc::new(layout));
     }
 

@@ -66,7 +66,7 @@ impl NewLog {
         aside::clear(fs, &dir)?;
         fs.create_dir_all(&dir)?;
         let (partition, generation) = (self.partition, self.start.generation);
-        if !self.producers.is_empty() {
+        if !self.producers.is_empty() || self.start.head.is_some() {
             let (path, bytes) = footer::of_producers(&dir, partition, &self.start, &self.producers);
             footer::write_whole(fs, &path, &bytes)?;
         }

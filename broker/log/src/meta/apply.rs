@@ -57,6 +57,7 @@ pub(super) fn apply(before: Option<PartitionMeta>, change: &MetaChange) -> io::R
             (meta.applied, meta.voters) = (applied.0, Some(voters.clone()));
         }
         MetaField::Start(start) => meta.set_start(start),
+        MetaField::Head(head) => meta.raise_head(Some(*head)),
         MetaField::Durable { index, term } | MetaField::LowerDurable { index, term } => {
             (meta.durable_index, meta.durable_term) = (index.0, term.0);
         }
@@ -107,6 +108,7 @@ fn inherited(meta: PartitionMeta, successor: &Inherited) -> PartitionMeta {
         durable_index: successor.last.0,
         durable_term: successor.last_term.0,
         log_start: successor.log_start.0,
+        head: successor.head.map(|head| head.encode()).unwrap_or_default(),
         // A record that was lost may have had a mark.
         marked_term: if meta.replica_id == 0 { successor.term.0 } else { meta.marked_term },
         ..meta
@@ -212,6 +214,7 @@ mod tests {
             last: Index(30),
             last_term: Term(8),
             log_start: Offset(4),
+            head: None,
         };
         let changes = [
             created(7),

@@ -83,6 +83,12 @@ fn record(
     if let Some(first) = first_clean_offset(fs, &folder, &home)? {
         start.log_start = start.log_start.min(first);
     }
+    if let Some((head, log_start)) =
+        footer::read_head(fs, &paths::partition_dir(root, partition, start.generation), partition)
+    {
+        // With a later log start, the objects would be deleted as expired.
+        (start.head, start.log_start) = (Some(head), log_start);
+    }
     let newest = newest.filter(|(index, _)| index.next() >= start.first_index);
     // If a state machine's log does not start with its first entry, there was a snapshot. Without the snapshot its state is
     // lost.
@@ -142,6 +148,7 @@ fn behind(before: &Tip, generation: u64) -> LogStart {
         append_time: before.append_time,
         next_offset: before.next_offset,
         log_start: before.next_offset,
+        head: None,
     }
 }
 

@@ -95,6 +95,10 @@ impl Reader {
             return Ok(Some(Outcome::Marker { offset: marker, commit }));
         }
         let segments = self.shared.segments();
+        if matches!(self.shared.clean.layout().source(offset), Source::Remote) {
+            // The batch's segment was deleted during the read. The next marker that is left may be that of another transaction.
+            return Err(ReadError::Remote { offset });
+        }
         let first = segments.sealed.partition_point(|sealed| sealed.tip.next_offset <= offset);
         let mut end = None;
         for (count, sealed) in segments.sealed[first..].iter().map(Some).chain([None]).enumerate() {

@@ -85,10 +85,10 @@ impl Log {
         self.removals.append(&mut self.shared.clean.take_obsolete());
     }
 
-    fn drop_segments(&mut self) {
+    pub(crate) fn drop_segments(&mut self) {
         let applied = self.applied;
         let log_start = self.start.log_start;
-        let needed_from = log_start.max(self.cleaned_to);
+        let needed_from = log_start.max(self.cleaned_to).max(self.shared.clean.layout().evicted_to);
         let below = |next_offset: Offset, last: Index| next_offset <= needed_from && last <= applied;
         let segments = self.shared.segments();
         let count = segments
@@ -118,7 +118,8 @@ impl Log {
             };
             // If no entry is left, only the log's meta record and this file say where the log continues.
             let nothing_left = count == segments.sealed.len() && self.active.contents.is_empty();
-            let producers = (nothing_left || !producers.is_empty()).then_some(producers);
+            let producers =
+                (nothing_left || self.start.head.is_some() || !producers.is_empty()).then_some(producers);
             self.producers_before =
                 producers.map(|producers| ProducersBefore { producers, refused_ms: None });
             let base = segments.sealed.get(count).map_or(self.active.contents.base, |sealed| sealed.base);

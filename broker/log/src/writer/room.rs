@@ -26,7 +26,9 @@ impl RoomFor {
         match kind {
             Kind::Noop => RoomFor::Election,
             Kind::Command if !records => RoomFor::Upkeep,
-            Kind::SetLogStart | Kind::ConfChange | Kind::ConfChangeV2 | Kind::Loss => RoomFor::Upkeep,
+            Kind::SetLogStart | Kind::ConfChange | Kind::ConfChangeV2 | Kind::Loss | Kind::Tiered => {
+                RoomFor::Upkeep
+            }
             Kind::Batch | Kind::Command => RoomFor::Records,
         }
     }

@@ -30,7 +30,7 @@ pub(super) fn stub(entry: &Entry) -> eraftpb::Entry {
     raft.set_entry_type(match entry.kind {
         Kind::ConfChange => eraftpb::EntryType::EntryConfChange,
         Kind::ConfChangeV2 => eraftpb::EntryType::EntryConfChangeV2,
-        Kind::Batch | Kind::Noop | Kind::Command | Kind::SetLogStart | Kind::Loss => {
+        Kind::Batch | Kind::Noop | Kind::Command | Kind::SetLogStart | Kind::Loss | Kind::Tiered => {
             eraftpb::EntryType::EntryNormal
         }
     });

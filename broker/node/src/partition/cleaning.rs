@@ -130,7 +130,7 @@ impl Partition {
 
 impl OpenReplica {
     /// The offset below which all records are committed and all transactions have ended.
-    fn stable(&self) -> Offset {
+    pub(super) fn stable(&self) -> Offset {
         let committed = committed(&self.replica);
         self.producers.first_unstable().map_or(committed, |first| first.min(committed))
     }

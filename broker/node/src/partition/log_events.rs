@@ -31,6 +31,7 @@ impl Partition {
             LogEvent::Persisted { .. } | LogEvent::EntriesRead { .. } => {}
             LogEvent::Segments(segments) => self.apply_retention(now, &segments, disk, shard),
             LogEvent::Cleaning(progress) => self.clean_progress(now, *progress, shard),
+            LogEvent::Tier(event) => self.tier_event(now, *event, disk, shard),
             LogEvent::Missing { range, asked } => self.request_clean_range(range, &asked, shard),
             LogEvent::CleanRead { to, range } => self.send_clean_range(to, range, shard),
             LogEvent::Damaged { first, last, without } => {

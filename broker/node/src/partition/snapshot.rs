@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, Term};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{LogStart, OpenTransaction, ProducerFrame, Voters};
+use caudal_broker_log::{Head, LogStart, OpenTransaction, ProducerFrame, Voters};
 use caudal_proto::peer;
 
 use super::{OpenReplica, Partition};
@@ -50,6 +50,7 @@ impl OpenReplica {
             append_time: start.append_time,
             next_offset: start.next_offset.0,
             log_start: self.log_start.offset().0,
+            head: start.head.map(|head| head.encode()).unwrap_or_default(),
             producers: self.producers.frames().iter().map(producer_to_peer).collect(),
             state,
             state_index: state_index.0,
@@ -70,7 +71,7 @@ impl OpenReplica {
         let arrived = arrived.ok_or_else(|| {
             format!("a snapshot at entry {} arrived without the preceding state", restart.index)
         })?;
-        if producers_of(&arrived).is_none() {
+        if producers_of(&arrived).is_none() || ![0, Head::BYTES].contains(&arrived.head.len()) {
             return Err(format!("a snapshot at entry {} is invalid", restart.index));
         }
         Ok(arrived)
@@ -127,6 +128,7 @@ pub fn start_of(snapshot: &peer::Snapshot, generation: u64) -> LogStart {
         append_time: snapshot.append_time,
         next_offset: Offset(snapshot.next_offset),
         log_start: Offset(snapshot.log_start),
+        head: Head::decode(&snapshot.head),
     }
 }
 

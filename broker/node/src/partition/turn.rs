@@ -191,6 +191,7 @@ impl OpenReplica {
                 let offset = self.log_start.apply(Offset(i64::from_le_bytes(offset)));
                 shard.outputs.push_back(Output::SetLogStart { partition: id, offset, applied: entry.index });
             }
+            Kind::Tiered => self.apply_head(id, entry, shard)?,
             // A replica that began with a snapshot may have changes of voters that its log has not reached.
             Kind::ConfChange | Kind::ConfChangeV2 if entry.index <= self.voter_changes.applied() => {}
             Kind::ConfChange | Kind::ConfChangeV2 => {

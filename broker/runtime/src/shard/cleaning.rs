@@ -166,7 +166,8 @@ impl Shard {
             return;
         };
         let clean_to = cleaning.order.clean_to.max(progress.clean_to).max(progress.clean_end);
-        let has_work = progress.has_work(clean_to);
+        // Cleaning that was ordered before the topic became tiered may need records that are no longer local.
+        let has_work = progress.has_work(clean_to) && open.log.start().head.is_none();
         if !has_work {
             cleaning.failure = None;
             if std::mem::replace(&mut cleaning.has_reserved, true) {

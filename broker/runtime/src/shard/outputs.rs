@@ -53,6 +53,7 @@ impl Shard {
             Output::RepairAsked(partition, replica) => self.repair_asked(partition, replica),
             Output::RepairMissing(partition, replica) => self.repair_missing(now, partition, replica),
             Output::Clean(partition, output) => self.clean_output(now, partition, output),
+            Output::Tier(partition, output) => self.tier_output(now, partition, *output),
             Output::RestartLog { partition, term, vote, snapshot } => {
                 self.restart_log(partition, term, vote, snapshot)
             }
@@ -71,6 +72,7 @@ impl Shard {
                     open.log.set_config(log_config(&config));
                     open.log.use_journal(!config.is_paced());
                     open.config = Arc::clone(&config);
+                    self.tiered.note(partition, open);
                     self.look_at_segments(now, partition);
                 }
                 self.effects.push_back(ShardEffect::Configured { partition, config });
@@ -399,6 +401,7 @@ impl Shard {
         };
         replica_start.clean = open.log.has_clean_range().then(|| open.clean_progress(now));
         self.note_compacted(partition, &open);
+        self.tiered.note(partition, &open);
         let missed = replica_start.lost_end && !may_come_back && open.meta.durable_index <= open.written.0.0;
         self.logs.insert(partition, Box::new(open));
         if missed {

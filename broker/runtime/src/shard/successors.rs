@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
-use caudal_broker_log::{Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
+use caudal_broker_log::{Head, Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
 use caudal_broker_node::{LogEvent, Now};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
 
@@ -143,11 +143,15 @@ impl Shard {
 fn inherited(successor: &SuccessorReplica, meta: &PartitionMeta, recovered: &Recovered) -> Inherited {
     let moved = recovered.control.iter().filter(|entry| entry.kind == Kind::SetLogStart);
     let starts = moved.filter_map(|entry| entry.payload.as_ref().try_into().ok().map(i64::from_le_bytes));
+    let uploads = recovered.control.iter().filter(|entry| entry.kind == Kind::Tiered);
+    let heads = meta.start().head.into_iter().chain(uploads.filter_map(|entry| Head::decode(&entry.payload)));
+    let head = heads.reduce(|current, head| if head.follows(Some(&current)) { head } else { current });
     Inherited {
         replica: successor.replica,
         term: successor.term.max(Term(meta.term + 1)).max(Term(recovered.last_term.0 + 1)),
         last: recovered.last_index.max(Index(meta.first_index).prev()),
         last_term: recovered.last_term,
-        log_start: Offset(starts.fold(meta.log_start, i64::max)),
+        log_start: Offset(starts.fold(meta.log_start, i64::max)).max(head.unwrap_or_default().log_start),
+        head,
     }
 }

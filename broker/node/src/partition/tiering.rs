@@ -1,0 +1,210 @@
+//! Tiered storage of one replica: applies heads, deletes uploaded files, and runs the leader's jobs.
+
+use caudal_broker_base::ids::{Offset, PartitionId};
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::retention::{self, RetentionConfig};
+use caudal_broker_log::{Entry, Head, Kind, RoomFor, TierProgress};
+use caudal_broker_state::Tiering;
+
+use super::tier_schedule::{Situation, TierSchedule};
+use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
+use crate::consensus::Proposal;
+use crate::event::{DiskSpace, Now, Output};
+use crate::limits::EVICTED_SEGMENT_BYTES_MIN;
+use crate::shard_state::ShardState;
+use crate::tier_event::{TierConditions, TierDone, TierEvent, TierJob, TierOrder, TierOutput};
+
+impl Partition {
+    /// The records below this offset are committed and written here, and their transactions have ended.
+    pub(crate) fn uploadable_end(&self) -> Option<Offset> {
+        let live = self.live().filter(|live| !live.replica.restarts_log())?;
+        Some(live.stable().min(live.high_watermark.committed()))
+    }
+
+    pub(super) fn tier_event(
+        &mut self,
+        now: Now,
+        event: TierEvent,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        match event {
+            TierEvent::Progress { progress, conditions, is_busy } => {
+                if let Some((job, done)) =
+                    self.live_mut().and_then(|live| live.tier_schedule.as_mut()?.deferred.take())
+                {
+                    self.job_done(now, &job, Ok(done), disk, shard);
+                }
+                self.trim_if_disabled(now, progress.local_start, disk, shard);
+                let order = self.tier_order(now, &progress, (conditions, is_busy), shard);
+                shard.outputs.push_back(Output::Tier(self.id, Box::new(TierOutput::Order(order))));
+            }
+            TierEvent::Done(job, result) => self.job_done(now, &job, result, disk, shard),
+        }
+    }
+
+    /// Whether this replica runs the partition's jobs.
+    fn may_tier(&self, shard: &ShardState) -> bool {
+        shard.is_caught_up && !shard.stopping && self.writable().is_ok()
+    }
+
+    /// A topic that has merely lost its settings lacks the consent, and keeps its records.
+    fn trim_if_disabled(
+        &mut self,
+        now: Now,
+        local_start: Offset,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        let Tiering { enabled, delete_on_disable, .. } = self.config.tiering;
+        if !enabled && delete_on_disable && !self.config.importing && self.may_tier(shard) {
+            // After a failure, the next report tries again.
+            let _ = self.raise_log_start(now, local_start, disk, shard);
+        }
+    }
+
+    fn raise_log_start(
+        &mut self,
+        now: Now,
+        to: Offset,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) -> Result<(), Refusal> {
+        if to > self.writable()?.log_start.expected() {
+            self.propose_log_start(now, to, disk, shard)?;
+        }
+        Ok(())
+    }
+
+    fn tier_order(
+        &mut self,
+        now: Now,
+        progress: &TierProgress,
+        (conditions, is_busy): (TierConditions, bool),
+        shard: &ShardState,
+    ) -> TierOrder {
+        let (mut order, leads) = (TierOrder::default(), self.may_tier(shard));
+        let ReplicaState::OpenReplica(live) = &mut self.state else { return order };
+        let local = local_retention(self.config.tiering, conditions);
+        let evictable =
+            |end| retention::log_start(&progress.files, local, first_on_disk(progress), end, &now);
+        if let Some(head) = progress.head.filter(|_| conditions.is_store_verified && shard.is_caught_up) {
+            order.evict = evictable(head.link.end).map(|to| (to, live.replica.applied()));
+            order.roll = is_roll_due(progress, head.link.end, local, now);
+        }
+        let leadership = (self.incarnation, live.replica.term());
+        live.tier_schedule.take_if(|schedule| !leads || schedule.leadership != leadership);
+        if leads {
+            let sealed_end = progress.files.last().map(|active| active.base_offset).unwrap_or_default();
+            let situation = Situation {
+                now,
+                progress,
+                config: &self.config,
+                interval_ms: conditions.upload_interval_ms,
+                epoch: self.placement.remote_epoch,
+                log_start: live.log_start.offset(),
+                accepts_loss: !self.placement.nodes.values().any(|node| shard.down.contains(node)),
+                wanted_to: evictable(progress.stable.min(sealed_end)).unwrap_or_default(),
+            };
+            let schedule =
+                live.tier_schedule.get_or_insert_with(|| Box::new(TierSchedule::new(leadership, &situation)));
+            schedule.observe(&situation);
+            order.job =
+                if is_busy || !conditions.is_store_verified { None } else { schedule.next(&situation) };
+            (order.pending_since_ms, order.error) = (schedule.pending_since_ms(now), schedule.error());
+        }
+        order
+    }
+
+    fn job_done(
+        &mut self,
+        now: Now,
+        job: &TierJob,
+        result: Result<TierDone, String>,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) {
+        let Some(live) = self.live().filter(|live| job.leadership == (self.incarnation, live.replica.term()))
+        else {
+            return;
+        };
+        let Some(schedule) = live.tier_schedule.as_ref().filter(|_| self.writable().is_ok()) else { return };
+        let proposed = match result {
+            Ok(TierDone::Uploaded { head, .. }) => self.propose_head(now, &head, disk, shard),
+            // Retention may have been extended while the job ran.
+            Ok(TierDone::Retention { log_start, .. }) if schedule.has_retention_of(&self.config) => {
+                self.raise_log_start(now, log_start, disk, shard)
+            }
+            _ => Ok(()),
+        };
+        if let Some(schedule) = self.live_mut().and_then(|live| live.tier_schedule.as_mut()) {
+            match result {
+                Ok(done) if proposed.is_err() => schedule.deferred = Some((*job, done)),
+                result => schedule.finish(now, job, result),
+            }
+        }
+    }
+
+    fn propose_head(
+        &mut self,
+        now: Now,
+        head: &Head,
+        disk: &mut dyn DiskSpace,
+        shard: &mut ShardState,
+    ) -> Result<(), Refusal> {
+        let Partition { id, state: ReplicaState::OpenReplica(live), placement, .. } = self else {
+            return Err(Refusal::LeaderNotReady);
+        };
+        live.reserve(*id, entry_bytes(Head::BYTES), RoomFor::Upkeep, placement, disk)?;
+        let proposal = Proposal { kind: Kind::Tiered, count: 0, max_timestamp: -1, payload: head.encode() };
+        // It repeats the append time of the entry before, so that an upload does not make its segment younger.
+        live.propose(*id, proposal, Now { wall_ms: 0, ..now }, shard).map(drop).ok_or(Refusal::LeaderNotReady)
+    }
+}
+
+impl OpenReplica {
+    /// Applies a committed entry of kind `Tiered`.
+    pub(super) fn apply_head(
+        &mut self,
+        id: PartitionId,
+        entry: &Entry,
+        shard: &mut ShardState,
+    ) -> Result<(), String> {
+        let head = Head::decode(&entry.payload)
+            .ok_or_else(|| format!("entry {} has an invalid head", entry.index))?;
+        shard.outputs.push_back(Output::Tier(id, Box::new(TierOutput::Head(head))));
+        if head.log_start > self.log_start.offset() {
+            // The entry that moved it is damaged here, and the objects below it are about to be deleted.
+            let offset = self.log_start.apply(head.log_start);
+            shard.outputs.push_back(Output::SetLogStart { partition: id, offset, applied: entry.index });
+        }
+        Ok(())
+    }
+}
+
+fn local_retention(tiering: Tiering, conditions: TierConditions) -> RetentionConfig {
+    if !tiering.uploads() {
+        return RetentionConfig { retention_ms: -1, retention_bytes: -1 };
+    }
+    let retention_bytes = if conditions.is_disk_nearly_full { 0 } else { tiering.local_retention_bytes };
+    RetentionConfig { retention_ms: tiering.local_retention_ms, retention_bytes }
+}
+
+/// After an adoption, this may be below the local start.
+fn first_on_disk(progress: &TierProgress) -> Offset {
+    progress.files.first().map_or(progress.local_start, |file| file.base_offset)
+}
+
+/// Whether the active segment holds uploaded records beyond local retention. This seals at most one segment per upload.
+fn is_roll_due(progress: &TierProgress, uploaded_to: Offset, local: RetentionConfig, now: Now) -> bool {
+    let active = progress
+        .files
+        .last()
+        .filter(|file| !file.sealed && file.base_offset < uploaded_to.min(file.next_offset));
+    active.is_some_and(|active| {
+        let is_old = local.retention_ms >= 0
+            && active.first_append_time.is_some_and(|time| time < now.ago(local.retention_ms));
+        let limit = u64::try_from(local.retention_bytes).unwrap_or(u64::MAX);
+        is_old || active.bytes > limit.max(EVICTED_SEGMENT_BYTES_MIN)
+    })
+}

@@ -1,0 +1,93 @@
+//! The inputs and outputs of the state machine for tiered partitions.
+
+use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
+use caudal_broker_log::{Epoch, Head, TierProgress};
+
+use crate::Node;
+
+/// What tiering depends on outside the shard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TierConditions {
+    pub upload_interval_ms: u64,
+    /// Whether this broker's remote store is known to be the cluster's. Until then no job begins, and no file is deleted.
+    pub is_store_verified: bool,
+    pub is_disk_nearly_full: bool,
+}
+
+#[derive(Debug)]
+pub enum TierEvent {
+    /// Sent once a second, and after each step. The response is [`TierOutput::Order`].
+    Progress {
+        progress: TierProgress,
+        conditions: TierConditions,
+        /// Whether a job of this partition still runs, perhaps from an earlier term.
+        is_busy: bool,
+    },
+    /// A job has ended. The error is for operators.
+    Done(TierJob, Result<TierDone, String>),
+}
+
+#[derive(Debug)]
+pub enum TierOutput {
+    /// An entry with this head is committed.
+    Head(Head),
+    Order(TierOrder),
+}
+
+/// What a replica's log should do.
+#[derive(Debug, Default)]
+pub struct TierOrder {
+    /// Delete the local files below this offset; the entries up to this index are applied.
+    pub evict: Option<(Offset, Index)>,
+    /// Seal the active segment, so that it can be deleted later.
+    pub roll: bool,
+    pub job: Option<TierJob>,
+    /// As in [`TierStatus`](caudal_broker_log::TierStatus).
+    pub pending_since_ms: Option<i64>,
+    pub error: Option<String>,
+}
+
+/// Work on the remote store. It stays safe however long it is delayed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TierJob {
+    /// The incarnation of the partition and the term in which it was ordered.
+    pub leadership: (u64, Term),
+    pub epoch: Epoch,
+    /// The committed head. For work that deletes, it is of `epoch`.
+    pub head: Option<Head>,
+    /// The committed log start.
+    pub log_start: Offset,
+    /// Whether no replica is down, so that damage which none of them can repair is permanent.
+    pub accepts_loss: bool,
+    /// Whether the last upload has failed.
+    pub is_retry: bool,
+    pub work: TierWork,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TierWork {
+    /// Store and confirm the next object, which may be empty.
+    Upload { until: Offset },
+    /// Find the log start that retention demands.
+    Retention { older_than: Option<i64>, keep_bytes: Option<u64> },
+    /// Delete the objects between an earlier log start and the one that the head records.
+    Expire { from: Offset },
+    /// List the partition, and delete all garbage.
+    Sweep,
+}
+
+/// The result of each kind of [`TierWork`]. A sibling is an orphan with the head's number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TierDone {
+    Uploaded { head: Head, has_sibling: bool },
+    Retention { log_start: Offset, oldest_append_time: Option<i64> },
+    Expired,
+    Swept { has_sibling: bool },
+}
+
+impl Node {
+    /// The offset below which the replica here may upload; `None` if it does not take part.
+    pub fn uploadable_end(&self, id: PartitionId) -> Option<Offset> {
+        self.partitions.get(&id)?.uploadable_end()
+    }
+}
