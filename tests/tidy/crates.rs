@@ -12,13 +12,17 @@ const CRATE_LINES_MAX: usize = 20_000;
 
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
-    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display");
+    let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-schema");
     let layer = |name: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == name);
     let other_layer = layer(other.strip_prefix("caudal-broker-"));
     let may = match directory {
-        "proto" | "proto/kafka" | "cli/input" | "cli/stamp" | "tests/features" | "examples/kafka/rust" => {
-            false
-        }
+        "proto"
+        | "proto/kafka"
+        | "schema"
+        | "cli/input"
+        | "cli/stamp"
+        | "tests/features"
+        | "examples/kafka/rust" => false,
         "client" | "display" | "store" => other == "caudal-proto",
         "cli" => matches!(
             other,
@@ -28,6 +32,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-broker"
                 | "caudal-broker-balancer"
                 | "caudal-input"
+                | "caudal-schema"
                 | "caudal-stamp"
                 | "caudal-store"
                 | "caudal-transfer"
@@ -38,8 +43,10 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "broker/tiered" | "broker/runtime" | "broker/api" if other == "caudal-store" => true,
         "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
-            matches!(other, "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-stamp")
-                || other.starts_with("caudal-lake-")
+            matches!(
+                other,
+                "caudal-proto" | "caudal-client" | "caudal-display" | "caudal-schema" | "caudal-stamp"
+            ) || other.starts_with("caudal-lake-")
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,

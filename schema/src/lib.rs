@@ -1,0 +1,28 @@
+//! Parses and compares Avro, Protobuf and JSON schemas, and validates, decodes and encodes their records.
+//!
+//! Start with [`Schema`] and [`Frame`]. The crate does no I/O, and [`limits`] bounds the cost of every call. The public modules
+//! are for programs that build their own values from records.
+
+pub mod avro;
+mod binary;
+mod comparison;
+mod compatibility;
+mod decimal;
+mod error;
+mod frame;
+pub mod json;
+mod json_schema;
+pub mod limits;
+mod output;
+pub mod protobuf;
+mod scalar;
+mod schema;
+#[cfg(test)]
+mod tests;
+mod time;
+
+pub use compatibility::{Compatibility, Incompatibility};
+pub use error::{Invalid, Problem, SchemaError};
+pub use frame::{Frame, KEY_SCHEMA_HEADER, Payload, SchemaId, VALUE_SCHEMA_HEADER};
+pub use scalar::Scalar;
+pub use schema::{Encoded, Format, Reference, Schema};

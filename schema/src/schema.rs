@@ -1,0 +1,229 @@
+//! A parsed schema of any format.
+
+use std::fmt;
+
+use crate::avro::Avro;
+use crate::json_schema::JsonSchema;
+use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX, expansion_max};
+use crate::protobuf::Protobuf;
+use crate::{Incompatibility, Invalid, Payload, Problem, SchemaError, json};
+
+/// A schema language.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Format {
+    /// Apache Avro.
+    Avro,
+    /// Protocol Buffers, in proto2 or proto3 syntax.
+    Protobuf,
+    /// JSON Schema.
+    Json,
+}
+
+impl Format {
+    /// Every format.
+    pub const ALL: [Format; 3] = [Format::Avro, Format::Protobuf, Format::Json];
+
+    /// The registry's `schemaType`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Format::Avro => "AVRO",
+            Format::Protobuf => "PROTOBUF",
+            Format::Json => "JSON",
+        }
+    }
+
+    /// The inverse of [`Format::name`], ignoring case.
+    pub fn from_name(name: &str) -> Option<Format> {
+        Format::ALL.into_iter().find(|format| format.name().eq_ignore_ascii_case(name))
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Format::Avro => "Avro",
+            Format::Protobuf => "Protobuf",
+            Format::Json => "JSON",
+        })
+    }
+}
+
+/// A schema that another one uses.
+#[derive(Debug, Clone, Copy)]
+pub struct Reference<'a> {
+    /// The name of the Avro type, the path of the Protobuf import, or the value of `$ref`.
+    pub name: &'a str,
+    /// The schema.
+    pub text: &'a str,
+}
+
+/// A key or a value that [`Schema::encode`] has encoded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Encoded {
+    /// Selects the Protobuf message type. Empty for other formats.
+    pub message_indexes: Vec<u8>,
+    /// The encoding without a prefix.
+    pub bytes: Vec<u8>,
+}
+
+impl Encoded {
+    /// The encoding with Confluent's prefix.
+    pub fn framed(&self, id: i32) -> Vec<u8> {
+        [&[0][..], &id.to_be_bytes(), &self.message_indexes, &self.bytes].concat()
+    }
+}
+
+/// A parsed schema. It takes much more memory than its text, so a cache must count [`Schema::memory`].
+#[derive(Debug)]
+pub struct Schema(Parsed);
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(Box<Avro>),
+    Protobuf(Box<Protobuf>),
+    Json(Box<JsonSchema>),
+}
+
+impl Schema {
+    /// Parses a schema. `references` are all that it uses, directly or indirectly, each after those that it uses itself.
+    /// A Protobuf schema is either text or a Base64 file descriptor.
+    pub fn parse(format: Format, text: &str, references: &[Reference<'_>]) -> Result<Schema, SchemaError> {
+        if text.len() > SCHEMA_BYTES_MAX {
+            return Err(SchemaError::TooLarge);
+        }
+        if references.len() > REFERENCES_MAX {
+            return Err(SchemaError::TooManyReferences);
+        }
+        if references.iter().fold(text.len(), |sum, reference| sum + reference.text.len()) > SOURCES_BYTES_MAX
+        {
+            return Err(SchemaError::ReferencesTooLarge);
+        }
+        let text = text.trim_start_matches('\u{feff}');
+        Ok(Schema(match format {
+            Format::Avro => match Avro::parse(text, references)? {
+                avro if avro.canonical().len() > SCHEMA_BYTES_MAX => return Err(SchemaError::TooLarge),
+                avro => Parsed::Avro(Box::new(avro)),
+            },
+            Format::Protobuf => Parsed::Protobuf(Box::new(Protobuf::parse(text, references)?)),
+            Format::Json => Parsed::Json(Box::new(JsonSchema::parse(text, references)?)),
+        }))
+    }
+
+    /// The schema's language.
+    pub fn format(&self) -> Format {
+        match self.0 {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Protobuf(_) => Format::Protobuf,
+            Parsed::Json(_) => Format::Json,
+        }
+    }
+
+    /// An estimate of the bytes that it takes, including its references.
+    pub fn memory(&self) -> usize {
+        match &self.0 {
+            Parsed::Avro(avro) => avro.memory(),
+            Parsed::Protobuf(protobuf) => protobuf.memory(),
+            Parsed::Json(json) => json.memory(),
+        }
+    }
+
+    /// The text to store, serve and compare. It keeps defaults, attributes and options, but not layout or comments.
+    /// It is the same for a Protobuf file and its descriptor.
+    pub fn canonical(&self) -> String {
+        match &self.0 {
+            Parsed::Avro(avro) => avro.canonical().to_owned(),
+            Parsed::Protobuf(protobuf) => protobuf.canonical().to_owned(),
+            Parsed::Json(json) => json.canonical(),
+        }
+    }
+
+    /// Like [`Schema::canonical`], but also sorts everything whose order has no meaning.
+    pub fn normalized(&self) -> String {
+        match &self.0 {
+            Parsed::Avro(avro) => avro.normalized(),
+            Parsed::Protobuf(protobuf) => protobuf.normalized(),
+            Parsed::Json(json) => json.normalized(),
+        }
+    }
+
+    /// The Base64 file descriptor of a Protobuf schema.
+    pub fn serialized(&self) -> Option<String> {
+        if let Parsed::Protobuf(protobuf) = &self.0 { Some(protobuf.serialized()) } else { None }
+    }
+
+    /// Why this schema cannot read all that `writer` can write. Empty if it can.
+    pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
+        match (&self.0, &writer.0) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.incompatibilities(writer),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.incompatibilities(writer),
+            (Parsed::Json(reader), Parsed::Json(writer)) => reader.incompatibilities(writer),
+            _ => {
+                let problem =
+                    format!("the reader uses {}, but the writer uses {}", self.format(), writer.format());
+                vec![Incompatibility::new("SCHEMA_TYPE_CHANGED", "", problem)]
+            }
+        }
+    }
+
+    /// The name for the subject name strategies: the full name of the Avro type or Protobuf message, or JSON Schema's `title`.
+    pub fn record_name(&self, payload: Payload<'_>) -> Option<&str> {
+        match &self.0 {
+            Parsed::Avro(avro) => avro.name(),
+            Parsed::Protobuf(protobuf) => protobuf.record_name(payload),
+            Parsed::Json(json) => json.title(),
+        }
+    }
+
+    /// Checks a key or a value. Nothing is allocated for a valid Avro or Protobuf payload.
+    pub fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
+        match &self.0 {
+            Parsed::Avro(avro) => avro.read(payload.bytes, &mut ()),
+            Parsed::Protobuf(protobuf) => protobuf.validate(payload),
+            Parsed::Json(json) => json.validate(payload.bytes),
+        }
+    }
+
+    /// Checks plain JSON against a schema of any format. For Protobuf, it must match the first message.
+    pub fn validate_json(&self, document: &[u8]) -> Result<(), Invalid> {
+        match &self.0 {
+            Parsed::Json(json) => json.validate(document),
+            _ => self.encode(document, None).map(drop),
+        }
+    }
+
+    /// Converts a key or a value to one line of JSON, which [`Schema::encode`] accepts. If that would take more than
+    /// `bytes_max`, it fails with [`Problem::Expansion`].
+    pub fn decode(&self, payload: Payload<'_>, bytes_max: usize) -> Result<String, Invalid> {
+        let bytes_max = bytes_max.min(expansion_max(payload.bytes.len()));
+        let text = match &self.0 {
+            Parsed::Avro(avro) => avro.to_json(payload.bytes, bytes_max)?,
+            Parsed::Protobuf(protobuf) => protobuf.to_json(payload, bytes_max)?,
+            Parsed::Json(_) => json::parse(payload.bytes)?.to_string(),
+        };
+        if text.len() > bytes_max { Err(Problem::Expansion { limit: bytes_max }.into()) } else { Ok(text) }
+    }
+
+    /// Encodes a JSON document. `message` is the name of a Protobuf message type; the default is the first one.
+    pub fn encode(&self, document: &[u8], message: Option<&str>) -> Result<Encoded, Invalid> {
+        self.encode_with(document, message, false)
+    }
+
+    /// Like [`Schema::encode`], for a document whose types were guessed, such as a row of a CSV file. Avro and Protobuf fields
+    /// convert between strings and other scalars, take null for an absent value, and take UTC for a missing offset.
+    pub fn encode_coercing(&self, document: &[u8], message: Option<&str>) -> Result<Encoded, Invalid> {
+        self.encode_with(document, message, true)
+    }
+
+    fn encode_with(&self, document: &[u8], message: Option<&str>, coerce: bool) -> Result<Encoded, Invalid> {
+        let bytes = match &self.0 {
+            Parsed::Protobuf(protobuf) => return protobuf.encode(document, message, coerce),
+            Parsed::Avro(avro) => avro.encode(document, coerce)?,
+            Parsed::Json(json) => {
+                let document = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
+                json.validate(document)?;
+                document.to_vec()
+            }
+        };
+        Ok(Encoded { message_indexes: Vec::new(), bytes })
+    }
+}
