@@ -247,6 +247,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::DiskFull
         | Reason::Throttled
         | Reason::PartitionClosed
+        | Reason::RemoteUnavailable
         | Reason::ShuttingDown
         | Reason::NotCoordinator
         | Reason::TransactionInProgress

@@ -333,6 +333,22 @@ pub enum Refusal {
         /// The last one.
         last: Offset,
     },
+    /// An object of a tiered topic is missing or damaged.
+    #[error("offsets {first} to {last} cannot be read: {why}; restore it, or continue after these offsets")]
+    ObjectDamaged {
+        /// The first unreadable offset.
+        first: Offset,
+        /// The last one.
+        last: Offset,
+        /// Names the object.
+        why: String,
+    },
+    /// A request to the store of tiered topics has failed.
+    #[error("the remote store is unavailable: {why}")]
+    RemoteUnavailable {
+        /// Names the store and the cause.
+        why: String,
+    },
     /// The disk has no room.
     #[error(
         "not enough space on the disk{} for {bytes} bytes: free disk space, shorten retention or delete \

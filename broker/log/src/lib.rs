@@ -66,7 +66,10 @@ pub use meta::MetaLog;
 pub use meta_change::{Inherited, Jumped, MARK_UNKNOWN, MetaChange, MetaField, PartitionMeta, Voters};
 pub use peek::{Peeked, peek};
 pub use producers::{OpenTransaction, ProducerFrame};
-pub use reader::{Dates, ReadBatches, ReadError, ReadLimit, Reader, Scanned, UncommittedTail, Visibility};
+pub use reader::{
+    Dates, Exported, Fate, ReadBatches, ReadError, ReadLimit, Reader, Scanned, TermEnd, UncommittedTail,
+    Visibility,
+};
 pub use recovery::{OpenError, Recovered};
 pub use repair::{Built, Progress, Rebuild, Stretch, correct_terms};
 pub use round::{Job, JobDone, LogStart, Round, RoundDone, SegmentWrite, SyncFile};

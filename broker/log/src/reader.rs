@@ -8,6 +8,7 @@ mod by_term;
 mod by_time;
 mod clean;
 mod entries;
+mod export;
 mod transactions;
 mod uncommitted;
 mod walk;
@@ -17,9 +18,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset};
+use caudal_broker_base::refusal::Refusal;
 
 pub use self::by_offset::Dates;
+pub use self::by_term::TermEnd;
 pub use self::clean::Scanned;
+pub use self::export::{Exported, Fate};
 use self::transactions::Verdict;
 pub use self::transactions::Visibility;
 pub use self::uncommitted::UncommittedTail;
@@ -107,7 +111,7 @@ pub enum ReadLimit {
 
 impl ReadLimit {
     /// Whether a batch of `bytes` may follow what has been read.
-    fn allows(self, read: &ReadBatches, bytes: usize) -> bool {
+    pub fn allows(self, read: &ReadBatches, bytes: usize) -> bool {
         match self {
             ReadLimit::About(max) => read.batches.is_empty() || read.bytes < max,
             ReadLimit::FirstOrAtMost(max) => read.batches.is_empty() || read.bytes + bytes <= max,
@@ -150,6 +154,9 @@ pub enum ReadError {
         /// The offset after the committed records.
         committed: Offset,
     },
+    /// The remote store has the records, but cannot deliver them.
+    #[error("{0}")]
+    Bucket(Box<Refusal>),
     /// A file cannot be opened, mapped or read.
     #[error("reading a segment failed: {0}")]
     Io(#[from] io::Error),

@@ -73,7 +73,8 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::UnknownLeaderEpoch { .. } => (Reason::UnknownLeaderEpoch, Again),
         Refusal::UnknownOutcome => (Reason::UnknownOutcome, Again),
         Refusal::OffsetOutOfRange { .. } => (Reason::OffsetOutOfRange, Wrong),
-        Refusal::DataDamaged { .. } => (Reason::DataDamaged, Operator),
+        Refusal::DataDamaged { .. } | Refusal::ObjectDamaged { .. } => (Reason::DataDamaged, Operator),
+        Refusal::RemoteUnavailable { .. } => (Reason::RemoteUnavailable, Again),
         Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } => (Reason::DiskFull, Again),
         Refusal::Group(refusal) => of_group(refusal),
         Refusal::Access(refusal) => (of_access(refusal), Wrong),
@@ -217,7 +218,9 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::OffsetOutOfRange { offset, log_start, high_watermark } => {
             values([("offset", offset), ("log_start", log_start), ("high_watermark", high_watermark)])
         }
-        Refusal::DataDamaged { first, last } => values([("first_offset", first), ("last_offset", last)]),
+        Refusal::DataDamaged { first, last } | Refusal::ObjectDamaged { first, last, .. } => {
+            values([("first_offset", first), ("last_offset", last)])
+        }
         Refusal::DiskFull { bytes, nodes } | Refusal::NoRoomForLogs { bytes, nodes, .. } => {
             let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
             values([("bytes", bytes as &dyn ToString), ("nodes", &nodes.join(","))])
@@ -225,7 +228,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         Refusal::Throttled { limit } => values([("limit", limit)]),
         Refusal::Group(refusal) => about_group(refusal),
         Refusal::Access(refusal) => about_access(refusal),
-        Refusal::PartitionClosed { why } => values([("why", why)]),
+        Refusal::PartitionClosed { why } | Refusal::RemoteUnavailable { why } => values([("why", why)]),
         Refusal::Batch(_)
         | Refusal::TransactionsUnsupported
         | Refusal::LeaderNotReady

@@ -155,6 +155,7 @@ pub(crate) fn failure(
 /// The refusal that a client gets for a failed read.
 pub(crate) fn refusal(view: &PartitionView, from: Offset, error: ReadError) -> Refusal {
     match error {
+        ReadError::Bucket(refusal) => *refusal,
         ReadError::Damaged { first, last } => Refusal::DataDamaged { first, last },
         ReadError::Withdrawn { .. } | ReadError::Remote { .. } => Refusal::LeaderNotReady,
         ReadError::BelowStart { log_start, .. } => {

@@ -56,6 +56,7 @@ fn code(reason: Reason) -> Code {
         | Reason::UnknownLeaderEpoch
         | Reason::UnknownOutcome
         | Reason::PartitionClosed
+        | Reason::RemoteUnavailable
         | Reason::ShuttingDown
         | Reason::RebalanceUnderWay => Code::Unavailable,
         Reason::TopicExists | Reason::UserExists | Reason::DuplicateSequence => Code::AlreadyExists,

@@ -41,7 +41,9 @@ pub(super) fn of_data(reason: Reason) -> ErrorCode {
         // Clients may send the same again: an idempotent producer's batch is written once.
         Reason::UnknownOutcome | Reason::TimedOut | Reason::Throttled => ErrorCode::REQUEST_TIMED_OUT,
         Reason::OffsetOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
-        Reason::DiskFull | Reason::PartitionClosed => ErrorCode::KAFKA_STORAGE_ERROR,
+        Reason::DiskFull | Reason::PartitionClosed | Reason::RemoteUnavailable => {
+            ErrorCode::KAFKA_STORAGE_ERROR
+        }
         Reason::MoveUnderWay => ErrorCode::REASSIGNMENT_IN_PROGRESS,
         Reason::NoMove => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
         Reason::NotAllowed | Reason::TlsRequired => ErrorCode::TOPIC_AUTHORIZATION_FAILED,

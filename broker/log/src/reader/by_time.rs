@@ -239,13 +239,13 @@ impl<'a> Search<'a> {
 }
 
 /// The largest timestamp of a batch's records from an offset on.
-fn newest_from(batch: &Bytes, from: Offset) -> Option<i64> {
+pub(super) fn newest_from(batch: &Bytes, from: Offset) -> Option<i64> {
     let records = caudal_proto::batch::records(batch, INFLATE_BYTES_MAX).ok()?.filter_map(Result::ok);
     records.filter(|record| record.offset >= from.0).map(|record| record.timestamp).max()
 }
 
 /// The first such record of a batch; if the batch cannot be decoded, its first record.
-fn in_batch(
+pub(super) fn in_batch(
     (base_offset, max_timestamp): (Offset, i64),
     batch: &Bytes,
     timestamp_ms: i64,

@@ -6,7 +6,7 @@ use caudal_proto::checksum;
 
 use super::*;
 use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
-use crate::{Entry, LogConfig, ReadLimit};
+use crate::{Entry, Fate, LogConfig, ReadLimit, Tip};
 
 const END: i64 = 29;
 
@@ -103,4 +103,28 @@ fn a_damaged_abort_marker_never_lets_the_next_commit_expose_its_batch() {
         }
         assert_eq!(read(&rig, 17, Visibility::COMMITTED_RECORDS).unwrap(), (vec![17], 21));
     }
+}
+
+#[test]
+fn an_export_keeps_every_batch_and_waits_for_the_repair_of_a_marker() {
+    let mut rig = log(SMALL);
+    let fates = |rig: &Rig, from, accepts_loss| {
+        let exported = rig.log.reader().export((Offset(from), Offset(21)), usize::MAX, accepts_loss).ok()?;
+        Some((exported.batches.iter().map(|(_, fate)| *fate).collect::<Vec<_>>(), exported.lost))
+    };
+    assert_eq!(fates(&rig, 0, false).unwrap().0, [&[Fate::Aborted][..], &[Fate::Committed; 9]].concat());
+    let mut frames = (1..=rig.log.segments_len() as u64)
+        .flat_map(|it| rig.frames(it).into_iter().map(move |frame| (it, frame)));
+    let (sequence, (position, marker)) =
+        frames.find(|(_, (_, frame))| frame.base_offset == Offset(16)).unwrap();
+    assert_eq!(rig.log.reader().frame_ending_at(Offset(17)).unwrap(), Some(Tip::of(&marker)));
+
+    rig.damage(sequence, payload_at(position) + 69, |bytes| bytes[0] ^= 1);
+    rig.remove_indexes();
+    rig.restart();
+    assert_eq!((fates(&rig, 0, true), fates(&rig, 16, true)), (None, None), "a repair may succeed");
+    let lost = rig.log.reader().lose(Offset(16), Offset(17));
+    assert_eq!((fates(&rig, 0, false), fates(&rig, 16, false)), (None, None), "a replica may return");
+    assert_eq!(fates(&rig, 0, true).unwrap().0[0], Fate::Unknown);
+    assert_eq!(fates(&rig, 16, true), Some((vec![], Some(lost))));
 }

@@ -1,0 +1,32 @@
+//! The history of a partition in a remote store: immutable objects, each of which indexes its predecessors.
+//!
+//! Everything here blocks on a [`Store`]. Nothing reads a clock, generates a random number or starts a thread.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+mod block;
+mod build;
+mod by_time;
+mod descent;
+mod error;
+mod garbage;
+mod header;
+mod limits;
+mod names;
+mod objects;
+mod read;
+mod store;
+
+pub use block::Block;
+pub use build::{Object, Upload};
+pub use descent::Group;
+pub use error::{Defect, Error};
+pub use garbage::{Retention, Sweep};
+pub use header::Header;
+pub use names::{Name, epoch_name, parse_epoch, partition_directory, topic_directory};
+pub use objects::{Confirmation, Objects};
+pub use read::{Chunk, Read};
+pub use store::{MemoryStore, Store};
+
+#[cfg(test)]
+mod tests;
