@@ -176,7 +176,7 @@ impl Node {
             }
             Delta::Forgotten(_) => self.members_changed(),
             // These are published with the catalog.
-            Delta::LevelInUse(_) | Delta::Access | Delta::Balancer => {}
+            Delta::LevelInUse(_) | Delta::Access | Delta::Balancer | Delta::Remote => {}
         }
     }
 

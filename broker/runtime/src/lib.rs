@@ -53,6 +53,7 @@ pub mod scrub;
 pub mod shard;
 mod socket;
 pub mod stalls;
+pub mod store_check;
 pub mod system_limits;
 pub mod tickets;
 pub mod tls;

@@ -18,6 +18,7 @@ use super::partition_view::PartitionView;
 use super::problems::Problems;
 use super::remote_store::RemoteStore;
 use super::scrub::Scrub;
+use super::store_check::StoreCheck;
 use super::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
 
@@ -36,6 +37,7 @@ pub struct Views {
     /// The cleaner's queue and counters.
     pub cleaner: Cleaner,
     partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionView>>>,
+    pub(super) store_check: StoreCheck,
     catalog: ArcSwap<Catalog>,
     node: watch::Sender<Option<NodeId>>,
     /// The newest status of each partition, from its leader.
@@ -64,6 +66,7 @@ impl Views {
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),
             partitions: RwLock::default(),
+            store_check: StoreCheck::default(),
             catalog: ArcSwap::from_pointee(Catalog::default()),
             node: watch::Sender::new(None),
             statuses: RwLock::default(),

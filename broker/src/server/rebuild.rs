@@ -199,6 +199,7 @@ impl Directory {
             partition: id.partition,
             replica: record.replica_id,
             removed: record.removed,
+            head: record.head.clone(),
             voters: record.voters.clone().unwrap_or_default(),
             ..LogReport::default()
         };

@@ -14,6 +14,7 @@
 //! * `rebuild.rs`: restores the catalog of a single broker after commands were lost;
 //! * `survivors.rs`: plans a new cluster after the control partition has lost its quorum;
 //! * `recover.rs`: partitions whose replicas lost synced entries;
+//! * `remote.rs`: tiered storage;
 //! * `snapshot.rs`: the catalog as bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ use super::access::Access;
 use super::balancing::BalancerSettings;
 use super::level::FIRST_LEVEL;
 use super::member::Member;
+use super::remote::RemoteDeletion;
 use super::topic::{PartitionPlacement, Topic};
 
 mod annotations;
@@ -43,6 +45,7 @@ mod plan;
 mod private_store;
 mod rebuild;
 mod recover;
+mod remote;
 mod snapshot;
 mod survivors;
 #[cfg(test)]
@@ -78,6 +81,9 @@ pub struct Catalog {
     partitions: u64,
     replicas: u64,
     annotation_bytes: u64,
+    tiered_topics: u64,
+    store_id: Option<Uuid>,
+    remote_deletions: Arc<BTreeMap<TopicId, RemoteDeletion>>,
     next_node: NodeId,
     next_replica: ReplicaId,
     next_producer: i64,
@@ -115,6 +121,8 @@ pub enum Delta {
     },
     /// The balancer's settings or pins have changed.
     Balancer,
+    /// The store id or the pending remote deletions have changed.
+    Remote,
     /// The cluster uses this level from now on.
     LevelInUse(u32),
     /// Users or rules have changed.
@@ -136,6 +144,9 @@ impl Default for Catalog {
             partitions: 0,
             replicas: 0,
             annotation_bytes: 0,
+            tiered_topics: 0,
+            store_id: None,
+            remote_deletions: Arc::default(),
             next_node: FIRST_NODE,
             next_replica: FIRST_CONTROL_REPLICA,
             next_producer: 1,
@@ -246,6 +257,7 @@ impl Catalog {
         let replicas: usize = topic.partitions.iter().map(|partition| partition.all().count()).sum();
         self.partitions = change(self.partitions, topic.partitions.len() as u64);
         self.replicas = change(self.replicas, replicas as u64);
+        self.tiered_topics = change(self.tiered_topics, topic.was_tiered().into());
         self.annotation_bytes = change(self.annotation_bytes, annotations::size(&topic.annotations));
     }
 }

@@ -10,10 +10,11 @@ use super::balancing::BalancerCommand;
 use super::catalog::AnnotationChange;
 use super::level::{
     ANNOTATIONS_LEVEL, BALANCER_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL,
-    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL,
+    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL, TIERING_LEVEL,
 };
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
+use super::remote::RemoteCommand;
 use super::topic_config::{self, ConfigValue, Values};
 
 #[cfg(test)]
@@ -71,6 +72,8 @@ pub enum Command {
     Replace { partition: PartitionId, replica: ReplicaId },
     /// Lets a partition go on with the log of one of its replicas. New replicas replace all of them.
     Recover(RecoverySpec),
+    /// Changes what the catalog knows about the remote store.
+    Remote(RemoteCommand),
     /// Begins to use a command level. Has no effect if some broker does not support it.
     UseLevel(u32),
     /// Changes users or rules.
@@ -175,6 +178,7 @@ impl Command {
             // An older release would ignore the condition.
             Command::AddPartitions(Growth { from: Some(_), .. }) => GROWTH_CHECKED_LEVEL,
             Command::StartMove { rate: Some(_), .. } => MOVE_RATE_LEVEL,
+            Command::Remote(_) => TIERING_LEVEL,
             Command::Access(change) => change.level(),
             Command::Annotate(change) if change.limit.is_some() => BUDGETS_LEVEL,
             Command::Annotate(_) => ANNOTATIONS_LEVEL,

@@ -38,6 +38,7 @@ mod placement;
 mod producers;
 mod rebuild;
 mod recovery;
+mod remote;
 mod request;
 mod topic;
 mod topic_config;
@@ -76,6 +77,7 @@ pub use rebuild::{
     BrokerReport, LogReport, PartitionWithoutQuorum, PlanError, RebuildPlan, RebuildSummary, RedirectedMove,
 };
 pub use recovery::{Condition, Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
+pub use remote::{FoundTopic, RemoteChange, RemoteCommand, RemoteDeletion, RemoteRequest, Takeover};
 pub use request::{
     Answered, ConfigChange, CreatedTopic, DeletedTopic, NewTopic, Plan, Registered, Reply, Request,
     TopicAlteration,

@@ -185,3 +185,7 @@ pub const PRODUCERS_RESERVED: usize = 100;
 
 /// A participant remembers a marker for at least this many ms, to recognize late messages about its transaction.
 pub const MARKER_REMEMBERED_MS: i64 = 15 * 60 * 1000;
+
+/// The offsets that a tiered partition skips after a recovery. Without a surviving log nothing says how many records followed the
+/// last upload, and a million may be seconds of traffic.
+pub const TIERED_RECOVERY_GAP: i64 = 1 << 32;

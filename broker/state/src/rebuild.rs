@@ -65,6 +65,9 @@ pub struct LogReport {
     pub append_time: i64,
     #[prost(message, required, tag = "10")]
     pub voters: Voters,
+    /// The encoded head of a tiered log.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub head: Bytes,
 }
 
 impl LogReport {

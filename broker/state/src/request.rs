@@ -11,6 +11,7 @@ use super::catalog::{Annotated, AnnotationChange};
 use super::command::{Command, NewPartitions};
 use super::member::NewMember;
 use super::recovery::Recovery;
+use super::remote::{RemoteChange, RemoteRequest};
 
 /// A request to the control partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +78,8 @@ pub enum Request {
     Access(Box<AccessChange>),
     /// Changes placements, or how the controller chooses them.
     Balancer(BalancerRequest),
+    /// Changes what the catalog knows about the remote store.
+    Remote(RemoteRequest),
     /// Cancels the move of a partition.
     CancelMove { topic: String, partition: i32 },
     /// Makes a broker give up its leaderships, or allows it to lead again.
@@ -99,6 +102,7 @@ impl Request {
             | Request::AddPartitions { .. }
             | Request::InitProducer { .. }
             | Request::Balancer(BalancerRequest::Reassign { .. })
+            | Request::Remote(RemoteChange::TakeOver(..))
             | Request::MovePartition { .. } => true,
             Request::DeleteTopics { .. }
             | Request::AlterTopics { .. }
@@ -107,6 +111,7 @@ impl Request {
             | Request::ReplaceControl { .. }
             | Request::Access(_)
             | Request::Balancer(_)
+            | Request::Remote(_)
             | Request::CancelMove { .. }
             | Request::Drain { .. }
             | Request::RemoveNode { .. }

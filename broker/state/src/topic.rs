@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_log::Epoch;
 
 use super::balancing::{MoveReason, Pin};
 use super::catalog::Annotations;
@@ -28,6 +29,8 @@ pub struct Topic {
     pub annotations: Arc<Annotations>,
     /// Whether it has left import mode at format level 4 or later.
     pub was_imported: bool,
+    /// Set once it has been tiered. Each partition adds its own revision.
+    pub remote: Option<Epoch>,
 }
 
 /// The replicas of a partition.
@@ -52,6 +55,8 @@ pub struct PartitionPlacement {
     pub moved: bool,
     /// The replica that took over an earlier log, until the others have joined it.
     pub successor: Option<SuccessorReplica>,
+    /// The catalog revision at which a tiered partition last got a new Raft group.
+    pub remote_revision: u64,
 }
 
 impl PartitionPlacement {
@@ -68,6 +73,7 @@ impl PartitionPlacement {
             cancelled: Vec::new(),
             moved: false,
             successor: None,
+            remote_revision: 0,
         }
     }
 
@@ -93,6 +99,16 @@ impl Topic {
     /// Whether it is the topic of the control partition, which has a replica on every broker.
     pub fn is_control(&self) -> bool {
         self.id == TopicId::CONTROL
+    }
+
+    /// Whether it may have objects in the remote store.
+    pub fn was_tiered(&self) -> bool {
+        self.remote.is_some()
+    }
+
+    /// The epoch under which one of its partitions uploads.
+    pub fn remote_epoch(&self, placement: &PartitionPlacement) -> Epoch {
+        Epoch { revision: placement.remote_revision, ..self.remote.unwrap_or_default() }
     }
 
     pub fn partition_count(&self) -> i32 {

@@ -119,7 +119,7 @@ impl Catalog {
     }
 }
 
-fn check(annotations: &Annotations) -> Result<(), Refusal> {
+pub(super) fn check(annotations: &Annotations) -> Result<(), Refusal> {
     if annotations.keys().any(|name| !(1..=ANNOTATION_NAME_BYTES_MAX).contains(&name.len())) {
         return Err(invalid(format!("a name must be 1 to {ANNOTATION_NAME_BYTES_MAX} bytes long")));
     }

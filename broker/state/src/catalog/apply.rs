@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, TopicId};
 use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::Epoch;
 
 use super::bounds::{ReplicaLimit, check_growth, check_room};
 use super::{Catalog, Delta};
@@ -63,6 +64,7 @@ impl Catalog {
                 self.replace(partition, replica, &mut deltas);
                 Reply::Done(Ok(()))
             }
+            Command::Remote(command) => Reply::Done(self.apply_remote(command, &mut deltas)),
             Command::Recover(spec) => Reply::Done(self.recover(&spec, &mut deltas)),
             Command::Forget { node } => {
                 self.forget(node, &mut deltas);
@@ -86,7 +88,7 @@ impl Catalog {
         (reply, deltas)
     }
 
-    fn create(
+    pub(super) fn create(
         &mut self,
         spec: TopicSpec,
         if_not_exists: bool,
@@ -110,6 +112,7 @@ impl Catalog {
             id: spec.id,
             name: spec.name.into(),
             partitions: self.number(spec.partitions, spec.pinned),
+            remote: config.tiering.enabled.then(Epoch::default),
             config,
             values: spec.values,
             internal,
@@ -126,6 +129,7 @@ impl Catalog {
         let topic = self.still(name, id)?;
         let deleted = DeletedTopic { id, partitions: topic.partition_count() };
         self.take(id);
+        self.begin_remote_deletion(&topic);
         Arc::make_mut(&mut self.deleted).insert(id);
         deltas.push(Delta::Deleted(topic));
         Ok(deleted)
@@ -148,7 +152,8 @@ impl Catalog {
             let ends_import = topic.config.importing && !config.importing;
             let was_imported =
                 topic.was_imported || (ends_import && self.level_in_use() >= KINESIS_EPOCHS_LEVEL);
-            let topic = Arc::new(Topic { config, values, was_imported, ..Topic::clone(&topic) });
+            let remote = topic.remote.or(config.tiering.enabled.then(Epoch::default));
+            let topic = Arc::new(Topic { config, values, was_imported, remote, ..Topic::clone(&topic) });
             self.put(Arc::clone(&topic));
             deltas.push(Delta::Configured(topic));
         }

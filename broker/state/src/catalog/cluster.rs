@@ -127,6 +127,7 @@ impl Catalog {
             internal: true,
             annotations: Arc::default(),
             was_imported: false,
+            remote: None,
         }
     }
 

@@ -119,6 +119,7 @@ impl Catalog {
                     moved: true,
                     epoch,
                     pin,
+                    remote_revision: before.remote_revision,
                     ..PartitionPlacement::new(before.moving.clone()?)
                 },
             ))

@@ -45,6 +45,7 @@ impl Catalog {
                     checked => Plan::Answer(Reply::AddPartitions(checked.map(|(_, sum)| sum))),
                 }
             }
+            Request::Remote(request) => self.plan_remote(request, defaults, takers),
             Request::Annotate(change) => self.plan_annotation(*change),
             Request::InitProducer { continue_from } => self.plan_producer(continue_from),
             Request::Access(change) => match self.access.changed((*change).clone()) {
@@ -112,7 +113,7 @@ impl Catalog {
         topics.into_iter().map(|topic| (topic.name.clone(), plan_one(topic))).collect()
     }
 
-    fn plan_creation(
+    pub(super) fn plan_creation(
         &self,
         topic: NewTopic,
         if_not_exists: bool,

@@ -52,7 +52,9 @@ impl Catalog {
         let all = || logs.range(place(0)..=place(i32::MAX));
         if all().next().is_some() && all().all(|(_, log)| log.removed) {
             // The logs of a topic are removed when it is deleted.
-            self.take(id);
+            if let Some(topic) = self.take(id) {
+                self.begin_remote_deletion(&topic);
+            }
             Arc::make_mut(&mut self.deleted).insert(id);
             return;
         }
@@ -65,6 +67,17 @@ impl Catalog {
             PartitionPlacement::new(vec![(node, replica)])
         };
         topic.partitions = (0..count).map(&mut placed).collect();
+        for (id, head) in all().filter_map(|(id, log)| Some((id, log.start().head?))) {
+            self.restore_epoch(&mut topic, id.partition as usize, head.link.object.epoch);
+        }
+        for (partition, placement) in (0..).zip(&mut topic.partitions).filter(|_| topic.remote.is_some()) {
+            // A lost recovery may have claimed an epoch. No other broker can have uploaded under it.
+            placement.remote_revision = self.revision;
+            if logs.get(&place(partition)).is_none_or(|log| log.removed) {
+                *placement = self.starting_from_store(placement, &topic.config);
+            }
+        }
+        self.revision += u64::from(topic.was_tiered());
         if !topic.internal {
             keep_records(&mut topic);
         }
@@ -87,13 +100,14 @@ impl Catalog {
             internal,
             annotations: Arc::default(),
             was_imported: false,
+            remote: None,
         }
     }
 }
 
 /// A number that was never used, if the last one is not known: it assumes fewer than 4,096 in each millisecond so far, and fewer
 /// than 2³² since the last one that is `known`. That one may be ahead of the time if the clock was set back.
-fn unused(known: u64, now_ms: i64) -> u64 {
+pub(super) fn unused(known: u64, now_ms: i64) -> u64 {
     let by_time = u64::try_from(now_ms).unwrap_or_default() << 12;
     known.saturating_add(1 << 32).max(by_time)
 }
@@ -103,6 +117,14 @@ pub(super) fn keep_records(topic: &mut Topic) {
     let never = ConfigValue { value: "-1".to_owned(), source: ConfigSource::Topic };
     topic.values.extend(["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), never.clone())));
     topic.values.remove(CLEANUP_POLICY);
+    if topic.config.tiering.copy_disabled {
+        // Without uploads, the local limits must equal the total ones.
+        topic.values.extend(
+            ["local.retention.ms", "local.retention.bytes"].map(|key| (key.to_owned(), never.clone())),
+        );
+        let tiering = &mut Arc::make_mut(&mut topic.config).tiering;
+        (tiering.local_retention_ms, tiering.local_retention_bytes) = (-1, -1);
+    }
     let config = TopicConfig { retention_ms: None, retention_bytes: None, ..*topic.config };
     topic.config = Arc::new(TopicConfig { deletes: true, compacts: false, ..config });
 }

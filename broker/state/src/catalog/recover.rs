@@ -10,7 +10,7 @@ use caudal_broker_log::Voters;
 use super::bounds::REPLICA_COUNTS;
 use super::{Catalog, Delta};
 use crate::balancing::MoveReason;
-use crate::limits::RECOVERY_OFFSETS_LEFT_OUT;
+use crate::limits::{RECOVERY_OFFSETS_LEFT_OUT, TIERED_RECOVERY_GAP};
 use crate::recovery::{Evidence, Recovery, RecoverySpec, ReplicaReport, SuccessorReplica, Survivor};
 use crate::topic::PartitionPlacement;
 
@@ -87,6 +87,7 @@ impl Catalog {
         // Groups have no offsets, and an importer writes the same records at the same offsets again.
         let resume_at = match groups.is_some() || found.config.importing {
             true => Offset(0),
+            false if found.was_tiered() => Offset(known_end.0.saturating_add(TIERED_RECOVERY_GAP)),
             false => Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT)),
         };
         let spec = RecoverySpec {
@@ -180,6 +181,7 @@ impl Catalog {
         let Some(first) = target.first().copied() else { return Ok(()) };
         let successor =
             SuccessorReplica { replica: first.1, of: spec.of, term: spec.term, resume_at: spec.resume_at };
+        let is_tiered = self.topic_by_id(spec.partition.topic).is_some_and(|topic| topic.was_tiered());
         let recovered = PartitionPlacement {
             reason: if self.has_balancer() && target.len() > 1 {
                 MoveReason::Repair
@@ -191,6 +193,7 @@ impl Catalog {
             moving: Some(target).filter(|target| target.len() > 1),
             moved: true,
             successor: Some(successor),
+            remote_revision: if is_tiered { self.revision } else { 0 },
             ..PartitionPlacement::new(vec![first])
         };
         self.place(vec![(spec.partition, recovered)], deltas);

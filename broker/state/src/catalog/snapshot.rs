@@ -12,6 +12,7 @@ use crate::balancing::wire::WireSettings;
 use crate::level::{FIRST_LEVEL, LEVEL};
 use crate::member::Member;
 use crate::recovery::SuccessorReplica;
+use crate::remote::{WireDeletion, WireEpoch};
 use crate::topic::{PartitionPlacement, Topic};
 use crate::topic_config::TopicConfig;
 use crate::topic_wire::{WireValue, read_id, read_uuid, read_values, write_id, write_values};
@@ -57,6 +58,10 @@ struct WireCatalog {
     balancer: Option<WireSettings>,
     #[prost(message, repeated, tag = "16")]
     throttles: Vec<ThrottleChange>,
+    #[prost(bytes = "vec", optional, tag = "17")]
+    store_id: Option<Vec<u8>>,
+    #[prost(message, repeated, tag = "18")]
+    remote_deletions: Vec<WireDeletion>,
     #[prost(message, repeated, tag = "7")]
     topics: Vec<WireTopic>,
     /// 16 bytes for each deleted topic.
@@ -108,6 +113,8 @@ struct WireTopic {
     annotations: Annotations,
     #[prost(bool, tag = "7")]
     was_imported: bool,
+    #[prost(message, optional, tag = "8")]
+    remote: Option<WireEpoch>,
 }
 
 /// Nodes and replicas have the same order.
@@ -141,6 +148,8 @@ struct WirePartition {
     pin: i32,
     #[prost(int32, tag = "13")]
     pending_pin: i32,
+    #[prost(uint64, tag = "14")]
+    remote_revision: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -169,6 +178,8 @@ impl Catalog {
             retired: self.retired.iter().map(|node| node.0).collect(),
             balancer: WireSettings::new(self.balancer),
             throttles: self.throttle_changes(),
+            store_id: self.store_id.map(|id| id.as_bytes().to_vec()),
+            remote_deletions: self.remote_deletions.iter().map(WireDeletion::new).collect(),
             topics: self.by_id.values().map(|topic| write_topic(topic)).collect(),
             deleted: self.deleted.iter().flat_map(|id| *id.as_bytes()).collect(),
             access: WireAccess::new(&self.access),
@@ -197,6 +208,12 @@ impl Catalog {
         let settings = wire.balancer.unwrap_or_default().read();
         catalog.balancer = catalog.balancer.with(settings.ok_or(SnapshotError::Field { field: "balancer" })?);
         wire.throttles.into_iter().for_each(|change| catalog.apply_throttle(change, &mut Vec::new()));
+        let store_id =
+            wire.store_id.map(|id| read_uuid(&id).ok_or(SnapshotError::Field { field: "store id" }));
+        catalog.store_id = store_id.transpose()?;
+        let deletions = wire.remote_deletions.into_iter().map(WireDeletion::read).collect::<Option<_>>();
+        catalog.remote_deletions =
+            Arc::new(deletions.ok_or(SnapshotError::Field { field: "deleted topic" })?);
         for topic in wire.topics {
             let topic = read_topic(topic).ok_or(SnapshotError::Field { field: "topic" })?;
             if catalog.topic(&topic.name).is_some() || catalog.topic_by_id(topic.id).is_some() {
@@ -256,6 +273,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         new_replicas: replicas(partition.moving.as_deref().unwrap_or_default()),
         move_rate: partition.move_rate,
         moved: partition.moved,
+        remote_revision: partition.remote_revision,
         epoch: partition.epoch,
         reason: partition.reason.into(),
         pin: partition.pin.into(),
@@ -277,6 +295,7 @@ fn write_topic(topic: &Topic) -> WireTopic {
         internal: topic.internal,
         annotations: Annotations::clone(&topic.annotations),
         was_imported: topic.was_imported,
+        remote: topic.remote.map(WireEpoch::new),
     }
 }
 
@@ -297,6 +316,7 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
             pending_pin: partition.pending_pin.try_into().ok()?,
             cancelled: pairs(partition.cancelled_nodes, partition.cancelled_replicas)?,
             moved: partition.moved,
+            remote_revision: partition.remote_revision,
             successor: partition.successor.map(|successor| SuccessorReplica {
                 replica: ReplicaId(successor.replica),
                 of: Some(ReplicaId(successor.of)).filter(|of| of.0 > 0),
@@ -315,5 +335,6 @@ fn read_topic(wire: WireTopic) -> Option<Topic> {
         internal: wire.internal,
         annotations: Arc::new(wire.annotations),
         was_imported: wire.was_imported,
+        remote: wire.remote.map(WireEpoch::read),
     })
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ReplicaId, TopicId};
+use caudal_broker_log::Head;
 
 use super::Catalog;
 use super::bounds::REPLICA_COUNTS;
@@ -125,6 +126,12 @@ impl Planner {
             for (partition, placement) in (0..).zip(&mut topic.partitions) {
                 let logs = logs.get(&PartitionId { topic: id, partition }).map_or(&[][..], Vec::as_slice);
                 self.adopt_partition((&topic.name, partition), placement, logs);
+            }
+            for partition in 0..count {
+                let logs = logs.get(&PartitionId { topic: id, partition }).into_iter().flatten();
+                for head in logs.filter_map(|(_, log)| Head::decode(&log.head)) {
+                    self.catalog.restore_epoch(&mut topic, partition as usize, head.link.object.epoch);
+                }
             }
             self.catalog.put(Arc::new(topic));
         }

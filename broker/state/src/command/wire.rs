@@ -10,6 +10,7 @@ use crate::balancing::wire::WireBalancerCommand;
 use crate::catalog::{AnnotationChange, Annotations};
 use crate::member::NewMember;
 use crate::recovery::RecoverySpec;
+use crate::remote::{RemoteChange, Takeover};
 use crate::topic_wire::{
     WireNodes, WireValue, read_id, read_nodes, read_uuid, read_values, write_id, write_nodes, write_values,
 };
@@ -18,7 +19,10 @@ use crate::topic_wire::{
 struct WireCommand {
     #[prost(uint32, tag = "1")]
     level: u32,
-    #[prost(oneof = "WireKind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22")]
+    #[prost(
+        oneof = "WireKind",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25"
+    )]
     kind: Option<WireKind>,
 }
 
@@ -60,6 +64,20 @@ enum WireKind {
     Annotate(WireAnnotate),
     #[prost(message, tag = "22")]
     Balancer(WireBalancerCommand),
+    #[prost(bytes, tag = "23")]
+    SetStore(Vec<u8>),
+    #[prost(bytes, tag = "24")]
+    FinishDeletion(Vec<u8>),
+    #[prost(message, tag = "25")]
+    TakeOver(WireTakeover),
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct WireTakeover {
+    #[prost(message, required, tag = "1")]
+    topic: WireTopic,
+    #[prost(message, required, tag = "2")]
+    takeover: Takeover,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -242,6 +260,11 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Replace { partition, replica } => {
             WireKind::Replace(WireMove { replicas: vec![replica.0], ..WireMove::of(*partition) })
         }
+        Command::Remote(RemoteChange::SetStore(id)) => WireKind::SetStore(id.as_bytes().to_vec()),
+        Command::Remote(RemoteChange::FinishDeletion(id)) => WireKind::FinishDeletion(write_id(*id)),
+        Command::Remote(RemoteChange::TakeOver(spec, takeover)) => {
+            WireKind::TakeOver(WireTakeover { topic: write_spec(spec), takeover: takeover.clone() })
+        }
         Command::Recover(spec) => WireKind::Recover(write_recovery(spec)),
         Command::Access(change) => WireKind::Access(WireAccessChange::new(change)),
         Command::UseLevel(level) => WireKind::Found(WireFound { members: Vec::new(), level: *level }),
@@ -272,15 +295,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
             from: topic.from,
             pinned: topic.pinned,
         }),
-        WireKind::Annotate(WireAnnotate { id, name, set, expected, limit }) => {
-            Command::Annotate(Box::new(AnnotationChange {
-                id: read_id(&id).ok_or(ID)?,
-                name,
-                set,
-                expected,
-                limit,
-            }))
-        }
+        WireKind::Annotate(wire) => Command::Annotate(Box::new(read_annotation(wire)?)),
         WireKind::InitProducer(WireInitProducer {}) => Command::InitProducer,
         WireKind::RegisterNode(member) => Command::RegisterNode(read_member(member)?),
         WireKind::Found(WireFound { level, .. }) if level > 0 => Command::UseLevel(level),
@@ -310,8 +325,20 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
         WireKind::Access(wire) => {
             Command::Access(Box::new(wire.read().ok_or(CommandError::Field { field: "user or rule" })?))
         }
+        WireKind::SetStore(id) => Command::Remote(RemoteChange::SetStore(read_uuid(&id).ok_or(STORE)?)),
+        WireKind::FinishDeletion(id) => {
+            Command::Remote(RemoteChange::FinishDeletion(read_id(&id).ok_or(ID)?))
+        }
+        WireKind::TakeOver(wire) => {
+            Command::Remote(RemoteChange::TakeOver(Box::new(read_spec(wire.topic)?), wire.takeover))
+        }
         WireKind::Recover(wire) => Command::Recover(read_recovery(wire)?),
     })
+}
+
+fn read_annotation(wire: WireAnnotate) -> Result<AnnotationChange, CommandError> {
+    let WireAnnotate { id, name, set, expected, limit } = wire;
+    Ok(AnnotationChange { id: read_id(&id).ok_or(ID)?, name, set, expected, limit })
 }
 
 fn write_recovery(spec: &RecoverySpec) -> WireRecover {
@@ -354,6 +381,7 @@ fn read_member(wire: WireNewMember) -> Result<NewMember, CommandError> {
 }
 
 const ID: CommandError = CommandError::Field { field: "topic id" };
+const STORE: CommandError = CommandError::Field { field: "store id" };
 const VALUES: CommandError = CommandError::Field { field: "configuration" };
 
 /// At least one partition, each with at least one replica.
