@@ -17,6 +17,7 @@ mod history;
 mod limits;
 mod listing;
 mod manifest;
+mod no_records;
 mod partition;
 mod positions;
 mod prune;

@@ -30,6 +30,9 @@ pub(crate) struct Args {
     directory: PathBuf,
     #[command(flatten)]
     selection: Selection,
+    /// Omit all records; for a cluster whose topics can be recovered from tiered storage
+    #[arg(long, conflicts_with = "full")]
+    no_records: bool,
     /// Omit group offsets and queues
     #[arg(long)]
     no_groups: bool,
@@ -65,6 +68,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         topics: args.selection.apply(names).map_err(unmatched)?,
         users: !args.no_users,
         credentials: !args.no_credentials,
+        records: !args.no_records,
         full: args.full,
         groups: !args.no_groups,
         wait: args.wait,

@@ -40,6 +40,8 @@ pub(super) struct Run {
     users: Option<usize>,
     bytes: u64,
     incomplete: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    no_records: bool,
 }
 
 impl Run {
@@ -54,6 +56,7 @@ impl Run {
             users: manifest.users(),
             bytes: manifest.bytes(),
             incomplete: manifest.is_incomplete(),
+            no_records: manifest.no_records,
         }
     }
 }
@@ -92,7 +95,7 @@ pub(super) fn table(runs: &[Run]) -> Table {
             run.groups.to_string(),
             run.queues.to_string(),
             run.users.map_or("-".to_owned(), |users| users.to_string()),
-            show_size(run.bytes),
+            if run.no_records { "no records".to_owned() } else { show_size(run.bytes) },
             if run.incomplete { "incomplete" } else { "-" }.to_owned(),
         ]);
     }

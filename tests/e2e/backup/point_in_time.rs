@@ -127,6 +127,7 @@ async fn changes_right_after_the_time_of_a_run_are_not_restored_to_that_time() {
         topics,
         users: false,
         credentials: false,
+        records: true,
         full: false,
         groups: true,
         wait: PATIENCE,

@@ -16,7 +16,7 @@ use super::manifest::{Manifest, Topic};
 use super::partition::Job;
 use super::positions::{self, Blocked, Positions};
 use super::restore::SOURCE_PREFIX;
-use super::{Error, access, queues};
+use super::{Error, access, no_records, queues};
 use crate::tasks::{blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
@@ -32,6 +32,8 @@ pub struct CreateOptions {
     pub users: bool,
     /// Whether password hashes, public keys and push URLs are copied.
     pub credentials: bool,
+    /// Whether records are copied.
+    pub records: bool,
     /// Whether all records are copied again, so that the run shares no files with earlier ones.
     pub full: bool,
     /// Whether group offsets and queues are copied.
@@ -75,16 +77,11 @@ pub async fn create(
     let (access, passwords) = access::export(&admin, options).await?;
     let root = directory.clone();
     let backup = blocking(move || Backup::lock(&root)).await?;
-    let previous = match backup.manifest(None) {
-        Err(Error::NoRun { .. }) => None,
-        Ok(Manifest { cluster_id: theirs, .. }) if theirs != cluster_id => {
-            return Err(Error::OtherCluster { path: directory.path().to_owned(), theirs, ours: cluster_id });
-        }
-        manifest => Some(manifest?),
-    };
+    let previous = previous_run(&backup, &cluster_id, options)?;
     let mut manifest = Manifest {
         run: previous.as_ref().map_or(1, |manifest| manifest.run + 1),
         time_ms: 0,
+        no_records: !options.records,
         cluster_id,
         defaults: BTreeMap::new(),
         topics: Vec::new(),
@@ -103,7 +100,7 @@ pub async fn create(
     let open = OpenTransactions::list(&admin).await;
 
     let (waiting, waits) = watch::channel(true);
-    let copy = copy(&admin, &backup, previous.as_ref(), sources, options.full, &waits, records);
+    let copy = copy(&admin, &backup, previous.as_ref(), sources, options, &waits, records);
     let end_wait = async {
         tokio::time::sleep(options.wait).await;
         waiting.send_replace(false);
@@ -113,7 +110,7 @@ pub async fn create(
     manifest.all_topics &= topics.len() + restoring.len() == options.topics.len();
     manifest.topics = topics;
     let blocked = Blocked::all(&manifest);
-    if !blocked.is_empty() {
+    if options.records && !blocked.is_empty() {
         let open = open.locate(&admin).await;
         manifest.warnings.extend(blocked.iter().map(|partition| partition.warning(&open)));
         if manifest.groups() + manifest.queues() > 0 {
@@ -130,6 +127,24 @@ pub async fn create(
     backup.commit(&manifest, passwords.as_deref())?;
     warnings.extend(manifest.warnings.iter().map(|warning| warning.text.clone()));
     Ok(Created { manifest, warnings })
+}
+
+/// The run that a new one continues.
+fn previous_run(
+    backup: &Backup,
+    cluster_id: &str,
+    options: &CreateOptions,
+) -> Result<Option<Manifest>, Error> {
+    let path = backup.root().path().to_owned();
+    match backup.manifest(None) {
+        Err(Error::NoRun { .. }) => Ok(None),
+        Ok(Manifest { cluster_id: theirs, .. }) if theirs != cluster_id => {
+            Err(Error::OtherCluster { path, theirs, ours: cluster_id.to_owned() })
+        }
+        // Pruning would otherwise delete the records, and keep only the runs without them.
+        Ok(manifest) if manifest.no_records == options.records => Err(Error::MixedRuns { path }),
+        manifest => manifest.map(Some),
+    }
 }
 
 /// Reads the positions, and then the topics: a consumer may have written its results to a partition that was just added.
@@ -264,10 +279,13 @@ async fn copy(
     backup: &Backup,
     previous: Option<&Manifest>,
     sources: Vec<Source>,
-    full: bool,
+    options: &CreateOptions,
     waits: &watch::Receiver<bool>,
     records: &Arc<AtomicU64>,
 ) -> Result<(Vec<Topic>, Vec<String>), Error> {
+    if !options.records {
+        return Ok(no_records::entries(sources.into_iter().map(|source| source.entry).collect()));
+    }
     let previous = previous.map(Manifest::by_id).unwrap_or_default();
     let mut jobs = Vec::new();
     for Source { id, entry, .. } in &sources {
@@ -281,7 +299,7 @@ async fn copy(
             previous: before.next().copied(),
             target: *target,
             is_compacted: entry.is_compacted(),
-            full,
+            full: options.full,
             waits: waits.clone(),
             records: Arc::clone(records),
         }));

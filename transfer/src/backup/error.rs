@@ -42,6 +42,17 @@ pub enum Error {
     Damaged { path: PathBuf, damage: Damage },
     #[error("{} has format version {format}, and this release reads version {FORMAT}: upgrade caudal", path.display())]
     Format { path: PathBuf, format: u32 },
+    #[error("runs with and without --no-records cannot share {}: choose another directory", path.display())]
+    MixedRuns { path: PathBuf },
+    #[error(
+        "the backup has no records, and topic {topic:?} has not been recovered: run `caudal remote recover` in a new \
+         cluster first, or pass --exclude"
+    )]
+    NotRecovered { topic: String },
+    #[error(
+        "the backup has no records, so --until cannot restore a point in time: pass --run for earlier positions"
+    )]
+    UntilWithoutRecords,
     #[error("{} is not a backup: it has no directory named manifests", path.display())]
     NotBackup { path: PathBuf },
     #[error("{} is neither empty nor a backup: choose another directory", path.display())]

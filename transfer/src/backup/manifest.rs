@@ -27,6 +27,9 @@ pub struct Manifest {
     pub cluster_id: String,
     /// The built-in values of topic settings.
     pub(super) defaults: BTreeMap<String, String>,
+    /// Whether records were omitted. This is the same for all runs of a directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_records: bool,
     /// Sorted by name.
     pub topics: Vec<Topic>,
     /// By name.
@@ -79,6 +82,10 @@ pub struct Topic {
 pub(super) type Groups = BTreeMap<String, BTreeMap<i32, GroupOffset>>;
 
 impl Topic {
+    pub(super) fn is_tiered(&self) -> bool {
+        self.settings.get("remote.storage.enable").is_some_and(|value| value == "true")
+    }
+
     pub(super) fn is_compacted(&self) -> bool {
         self.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
     }

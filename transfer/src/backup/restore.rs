@@ -14,6 +14,7 @@ use super::extent::Extent;
 use super::groups::{self, PlannedGroup};
 use super::history::History;
 use super::limits::RESTORE_BYTES;
+use super::no_records::{self, Recovered};
 use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
 use super::rewind::{self, TopicState};
@@ -130,44 +131,19 @@ impl<'a> Restore<'a> {
     ) -> Result<Restore<'a>, Error> {
         let (admin, latest) = (client.admin(), &history.latest);
         let cluster = admin.describe_cluster().await?;
-        let (mut specs, mut topics, mut warnings) =
-            (Vec::new(), BTreeMap::new(), history.warnings(&options.topics, options.all_topics));
-        for (original, name) in &options.topics {
-            let unfinished = match import::state(client, name).await? {
-                TargetState::Missing => None,
-                TargetState::Importing { source, .. } => Some(source),
-                TargetState::Writable if options.skip_existing => {
-                    warnings.push(format!("topic {name:?} already exists, and is left as it is"));
-                    continue;
-                }
-                TargetState::Writable => return Err(Error::Exists { topic: name.clone() }),
-            };
-            let Some(state) = TopicState::find(backup, history, original, &mut warnings).await? else {
-                continue;
-            };
-            let mut spec = TargetSpec {
-                name: name.clone(),
-                source: source(history, &state),
-                partitions: i32::try_from(state.partitions.len()).unwrap_or(i32::MAX),
-                replicas: options.replicas,
-                config: state.topic().settings.clone(),
-            };
-            if let Some(theirs) = unfinished.filter(|source| *source != spec.source) {
-                return Err(Error::OtherImport {
-                    topic: spec.name,
-                    resume: resume(&theirs),
-                    theirs,
-                    ours: spec.source,
-                });
-            }
-            let omitted = tiering::select(&mut spec.config, options.tiered_storage);
-            warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));
-            fit(&mut spec, state.topic().replicas, cluster.brokers.len(), &mut warnings);
-            validate(client, &spec).await?;
+        let (mut specs, mut warnings) = (Vec::new(), history.warnings(&options.topics, options.all_topics));
+        let (recovered, mut topics) = Recovered::find(client, backup, history, &options.topics).await?;
+        for (original, name) in
+            options.topics.iter().filter(|(original, _)| !recovered.originals.contains(*original))
+        {
+            let planned =
+                plan_topic(client, backup, history, options, original, cluster.brokers.len(), &mut warnings);
+            let Some((spec, state)) = planned.await? else { continue };
             specs.push(spec);
             topics.insert(name.clone(), state);
         }
-        let saved = rewind::positions(history, &mut topics, &mut warnings);
+        let mut saved = rewind::positions(history, &mut topics, &mut warnings);
+        recovered.keep_positions(client, &mut topics, &mut saved, &mut warnings).await?;
         let groups = groups::plan(client, &topics, &mut warnings).await?;
         let names = topics.iter().map(|(name, state)| (state.topic().id.as_str(), name.as_str())).collect();
         let originals = history.names_by_id();
@@ -183,7 +159,11 @@ impl<'a> Restore<'a> {
         let revived = if is_own { missing.warnings() } else { Vec::new() };
         warnings.extend_from_slice(&revived);
         let summary = Summary {
-            topics: specs.iter().map(|spec| RestoredTopic::new(spec, &topics[&spec.name])).collect(),
+            topics: specs
+                .iter()
+                .map(|spec| RestoredTopic::new(spec, &topics[&spec.name]))
+                .chain(recovered.summary(&topics))
+                .collect(),
             queues: queues.iter().map(|queue| queue.name.clone()).collect(),
             users: missing.users.len(),
             acls: missing.acls.len(),
@@ -241,7 +221,7 @@ impl<'a> Restore<'a> {
         for queue in &self.queues {
             queue.restore(&self.client.admin(), &self.topics).await?;
         }
-        let names: Vec<&str> = self.topics.keys().map(String::as_str).collect();
+        let names: Vec<&str> = self.specs.iter().map(|spec| spec.name.as_str()).collect();
         Ok(import::finish(self.client, &names).await?)
     }
 
@@ -270,6 +250,54 @@ impl<'a> Restore<'a> {
         }
         Ok(())
     }
+}
+
+/// Checks a topic that the restore creates or resumes; `None` if it is left out.
+async fn plan_topic(
+    client: &Client,
+    backup: &Backup,
+    history: &History,
+    options: &RestoreOptions,
+    original: &str,
+    brokers: usize,
+    warnings: &mut Vec<String>,
+) -> Result<Option<(TargetSpec, TopicState)>, Error> {
+    let name = &options.topics[original];
+    let unfinished = match import::state(client, name).await? {
+        TargetState::Missing => None,
+        TargetState::Importing { source, .. } => Some(source),
+        TargetState::Writable if options.skip_existing => {
+            warnings.push(format!("topic {name:?} already exists, and is left as it is"));
+            return Ok(None);
+        }
+        TargetState::Writable => return Err(Error::Exists { topic: name.clone() }),
+    };
+    let Some(mut state) = TopicState::find(backup, history, original, warnings).await? else {
+        return Ok(None);
+    };
+    if history.latest.no_records {
+        no_records::skip_records(&mut state, warnings);
+    }
+    let mut spec = TargetSpec {
+        name: name.clone(),
+        source: source(history, &state),
+        partitions: i32::try_from(state.partitions.len()).unwrap_or(i32::MAX),
+        replicas: options.replicas,
+        config: state.topic().settings.clone(),
+    };
+    if let Some(theirs) = unfinished.filter(|source| *source != spec.source) {
+        return Err(Error::OtherImport {
+            topic: spec.name,
+            resume: resume(&theirs),
+            theirs,
+            ours: spec.source,
+        });
+    }
+    let omitted = tiering::select(&mut spec.config, options.tiered_storage);
+    warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));
+    fit(&mut spec, state.topic().replicas, brokers, warnings);
+    validate(client, &spec).await?;
+    Ok(Some((spec, state)))
 }
 
 /// The value of `import.source`. It names everything that decides the restored records, so that two restores never mix.

@@ -108,7 +108,11 @@ impl TopicState {
                     let committed_ms = committed.committed_ms.unwrap_or(i64::MAX).min(version.run.time_ms);
                     let is_later = history.until.is_some_and(|until| committed_ms > until.time_ms);
                     // Later offsets will belong to new records.
-                    let offset = committed.offset.min(extent.end);
+                    let mut offset = committed.offset.min(extent.end);
+                    if version.run.no_records {
+                        // A consumer below the log start might skip to the end.
+                        offset = offset.max(extent.start);
+                    }
                     self.groups.entry(group.clone()).or_default().entry(partition).or_insert_with(|| {
                         if is_later && !allows_later && offset > extent.start {
                             reset.insert(format!("group {group:?}"));

@@ -53,6 +53,8 @@ impl RequestContext {
         }
         let is_importing = |new: &NewOffset| match self.topic_by_id(new.partition.topic)? {
             topic if topic.config.importing => Ok(()),
+            // A topic from a remote store gets its offsets from a backup.
+            topic if topic.remote.is_some_and(|epoch| epoch.takeovers > 0) => Ok(()),
             topic => {
                 Err(Refusal::NotImporting { topic: topic.name.to_string(), import_source: String::new() })
             }

@@ -1,0 +1,137 @@
+//! Runs without records. Their tiered topics come from the remote store, and a restore gives those only their positions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use caudal_client::{Client, OffsetSpec, TopicId};
+
+use super::Error;
+use super::directory::Backup;
+use super::groups::{self, with_retries};
+use super::history::History;
+use super::manifest::{Partition, Topic};
+use super::queues::Queue;
+use super::restore::RestoredTopic;
+use super::rewind::TopicState;
+
+/// Gives the topics of a new run empty partitions. Also returns warnings.
+pub(super) fn entries(mut topics: Vec<Topic>) -> (Vec<Topic>, Vec<String>) {
+    for topic in &mut topics {
+        topic.partitions = vec![
+            Partition { copy: 0, start: 0, end: 0, bytes: 0, names_crc32c: 0 };
+            topic.high_watermarks.len()
+        ];
+    }
+    let untiered = topics.iter().filter(|topic| !topic.is_tiered());
+    let warnings = untiered
+        .map(|topic| format!("topic {:?} is not tiered, so its records cannot be restored", topic.name))
+        .collect();
+    (topics, warnings)
+}
+
+/// Makes a topic that is restored empty continue at its previous offsets.
+pub(super) fn skip_records(state: &mut TopicState, warnings: &mut Vec<String>) {
+    let Topic { name, high_watermarks, .. } = state.topic().clone();
+    warnings
+        .push(format!("topic {name:?} is restored empty: the backup has no records, and it was not tiered"));
+    for (extent, end) in state.partitions.iter_mut().zip(high_watermarks) {
+        (extent.start, extent.end, extent.last_end) = (end, end, end);
+    }
+}
+
+/// The selected topics that `caudal remote recover` has created. There are none if the run has records.
+#[derive(Default)]
+pub(super) struct Recovered {
+    /// Their names in the backup.
+    pub(super) originals: BTreeSet<String>,
+    /// Their ids and replication factors, by their names in the cluster.
+    topics: BTreeMap<String, (TopicId, i32)>,
+}
+
+impl Recovered {
+    /// Finds them by id, whatever they are named now. Also returns their states.
+    pub(super) async fn find(
+        client: &Client,
+        backup: &Backup,
+        history: &History,
+        selected: &BTreeMap<String, String>,
+    ) -> Result<(Recovered, BTreeMap<String, TopicState>), Error> {
+        let (admin, mut recovered, mut states) = (client.admin(), Recovered::default(), BTreeMap::new());
+        if !history.latest.no_records {
+            return Ok((recovered, states));
+        }
+        if history.until.is_some() {
+            return Err(Error::UntilWithoutRecords);
+        }
+        let mut existing: BTreeMap<_, _> =
+            admin.list_topics(false).await?.into_iter().map(|it| (it.id.to_string(), it)).collect();
+        if admin.describe_cluster().await?.cluster_id == history.latest.cluster_id {
+            existing.clear();
+        }
+        for saved in history.latest.topics.iter().filter(|it| selected.contains_key(&it.name)) {
+            let topic = match existing.remove(&saved.id) {
+                Some(topic) => topic,
+                None if saved.is_tiered() => return Err(Error::NotRecovered { topic: saved.name.clone() }),
+                None => continue,
+            };
+            let Some(mut state) = TopicState::find(backup, history, &saved.name, &mut Vec::new()).await?
+            else {
+                continue;
+            };
+            // No record of a partition that was added after the run is finished.
+            state.partitions.resize(topic.partitions.unsigned_abs() as usize, Default::default());
+            let partitions = Vec::from_iter(0..topic.partitions);
+            let starts = admin.list_offsets(&topic.name, &partitions, OffsetSpec::Start).await?;
+            let ends = admin.list_offsets(&topic.name, &partitions, OffsetSpec::End).await?;
+            for ((extent, (_, start)), (_, end)) in state.partitions.iter_mut().zip(starts).zip(ends) {
+                (extent.start, extent.end) = (start?.offset.unwrap_or(0), end?.offset.unwrap_or(0));
+            }
+            recovered.originals.insert(saved.name.clone());
+            recovered.topics.insert(topic.name.clone(), (topic.id, topic.replicas));
+            states.insert(topic.name, state);
+        }
+        Ok((recovered, states))
+    }
+
+    /// These topics are in use, so a restore leaves out the positions that they already have.
+    pub(super) async fn keep_positions(
+        &self,
+        client: &Client,
+        states: &mut BTreeMap<String, TopicState>,
+        queues: &mut BTreeMap<String, Queue>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        if self.topics.is_empty() {
+            return Ok(());
+        }
+        let admin = client.admin();
+        let mut committed = with_retries(client, || groups::export(&admin)).await?;
+        for (name, state) in states {
+            let own = self.topics.get(name).and_then(|(id, _)| committed.remove(id));
+            for (group, own) in own.unwrap_or_default() {
+                let Some(saved) = state.groups.get_mut(&group) else { continue };
+                saved.retain(|partition, _| !own.contains_key(partition));
+                warnings
+                    .push(format!("group {group:?} already has offsets for topic {name:?}, and keeps them"));
+            }
+            state.groups.retain(|_, offsets| !offsets.is_empty());
+        }
+        for queue in
+            with_retries(client, || crate::queues::list(&admin)).await?.into_iter().map(|it| it.queue)
+        {
+            if queue.topics.iter().any(|it| self.topics.contains_key(&it.topic))
+                && queues.remove(&queue.name).is_some()
+            {
+                warnings.push(format!("queue {:?} already exists, and is left as it is", queue.name));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn summary(&self, states: &BTreeMap<String, TopicState>) -> Vec<RestoredTopic> {
+        let topics = self.topics.iter().map(|(name, &(_, replicas))| {
+            let (partitions, groups) = (states[name].partitions.len() as i32, states[name].groups.len());
+            RestoredTopic { name: name.clone(), partitions, replicas, groups, bytes: 0 }
+        });
+        topics.collect()
+    }
+}
