@@ -247,6 +247,7 @@ fn run_boxed(
     let listeners = (ports.by_shard(&broker.transport, broker.connections), others);
     let threads = Shards::start(&broker, meta, logs, listeners, &http_server.state)?;
     let bound = (grpc, peer, http_server.address, kafka_address);
+    waiting.spawn(threads.upkeep.clone().run());
     let served = waiting.block_on(broker.serve(bound, &mut shutdown, on_ready));
     threads.join();
     http_server.close();

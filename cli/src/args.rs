@@ -7,8 +7,8 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use crate::values::parse_duration;
 use crate::{
-    access, backup, bench, cluster, completions, consume, group, log, migrate, produce, queue, security,
-    serve, topic, transaction, user,
+    access, backup, bench, cluster, completions, consume, group, log, migrate, produce, queue, remote,
+    security, serve, topic, transaction, user,
 };
 
 const EXAMPLES: &str = "Examples:
@@ -111,6 +111,7 @@ pub(crate) enum Command {
     #[command(aliases = ["acl", "acls"])]
     Access(access::Args),
     Backup(backup::Args),
+    Remote(remote::Args),
     Log(log::Args),
     Bench(bench::Args),
     Completions(completions::Args),

@@ -25,6 +25,7 @@ mod migrate;
 mod private_file;
 mod produce;
 mod queue;
+mod remote;
 mod security;
 mod serve;
 mod signals;
@@ -123,6 +124,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::User(args) => block_on(interruptible(user::run(&context, args))),
         Command::Access(args) => block_on(interruptible(access::run(&context, args))),
         Command::Backup(args) => block_on(interruptible(backup::run(&context, args))),
+        Command::Remote(args) => block_on(interruptible(remote::run(&context, args))),
         // These commands handle signals themselves: they report how far they got, or clean up.
         Command::Consume(args) => block_on(consume::run(&context, args)),
         Command::Produce(args) => block_on(produce::run(&context, args)),

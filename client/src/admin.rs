@@ -20,6 +20,7 @@ mod queues;
 mod record_counts;
 mod recovery;
 mod redrive;
+mod remote;
 mod remote_storage;
 mod rules;
 mod security;
@@ -50,6 +51,9 @@ pub use queue_state::{
 pub use queues::{QueueAlteration, QueueBuilder};
 pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
 pub use redrive::Redriven;
+pub use remote::{
+    RecoveredTopic, RemoteOffsets, RemoteRecovery, RemoteTopic, RemoteTopics, RemoteVerification,
+};
 pub use remote_storage::PartitionStorage;
 pub use rules::{AccessExplanation, AlteredRules, Operation, Resource, Rule};
 pub use security::{BrokerSecurity, ToleratedClient};

@@ -76,6 +76,9 @@ pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
     QueueList, QueueOffset, QueueOwner, QueuePartition, QueuePosition, QueueTopic, QueueTotals, Redriven,
 };
+pub use admin::{
+    RecoveredTopic, RemoteOffsets, RemoteRecovery, RemoteTopic, RemoteTopics, RemoteVerification,
+};
 pub use caudal_proto::batch::Codec;
 pub use caudal_proto::secret::Secret;
 pub use caudal_proto::v1::Reason;

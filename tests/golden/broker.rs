@@ -136,7 +136,10 @@ impl Broker {
             ShardEffect::Machine(Effect::Send { .. })
             | ShardEffect::Machine(Effect::Heartbeats { .. })
             | ShardEffect::Machine(Effect::Statuses(_)) => {}
-            ShardEffect::Clean(_) | ShardEffect::Tier(_) | ShardEffect::CleanerStuck { .. } => {}
+            ShardEffect::Adopt(_)
+            | ShardEffect::Clean(_)
+            | ShardEffect::Tier(_)
+            | ShardEffect::CleanerStuck { .. } => {}
             ShardEffect::Read(_) | ShardEffect::Mended { .. } | ShardEffect::Damage { .. } => {}
         }
     }

@@ -24,6 +24,7 @@ pub(crate) fn effect(names: &Names, effect: &ShardEffect) -> String {
             format!("opened {}{}", names.partition(*partition), damage(reader))
         }
         ShardEffect::Tier(task) => format!("tier {}", names.partition(task.partition)),
+        ShardEffect::Adopt(task) => format!("adopt {}", names.partition(task.partition)),
         ShardEffect::Clean(task) => format!("clean {}", names.partition(task.partition)),
         ShardEffect::CleanerStuck { partition, text } => {
             format!("cleaner of {} stuck: {text:?}", names.partition(*partition))

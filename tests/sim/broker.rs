@@ -406,6 +406,7 @@ impl Broker {
             }
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
             ShardEffect::Tier(_)
+            | ShardEffect::Adopt(_)
             | ShardEffect::CleanerStuck { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. }

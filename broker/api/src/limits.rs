@@ -212,6 +212,9 @@ pub const CONFIRM_MISSING_MS: u64 = 2_000;
 /// How long a forwarded request may take: the client gives up before.
 pub const FORWARD_MS: u64 = 30_000;
 
+/// Concurrent calls of `caudal remote` on one broker. Each has threads of its own, and may hold a whole object in memory.
+pub const REMOTE_ADMIN_CALLS_MAX: usize = 4;
+
 /// How long a forwarded request waits for a leader. The SDK gives each of three brokers 10 s, and must hear that it may retry.
 pub const ELECTION_WAIT_MS: u64 = 5_000;
 

@@ -45,6 +45,8 @@ impl Node {
             voters: born,
             only: placement.nodes.len() == 1,
             successor: placement.successor,
+            // Only the recovery of a tiered partition raises the revision.
+            adopts: Some(placement.remote_epoch).filter(|epoch| epoch.revision > 0),
             config: Arc::clone(&config),
             topic: Arc::clone(&topic),
         });

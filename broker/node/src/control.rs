@@ -204,10 +204,10 @@ impl Node {
         for partition in partitions {
             let placement = &topic.partitions[partition as usize];
             let partition = PartitionId { topic: topic.id, partition };
-            let lived = before
-                .and_then(|before| before.partitions.get(partition.partition as usize))
-                .and_then(|placement| placement_on(placement, here));
-            let lives = placement_on(placement, here);
+            let lived = before.and_then(|before| {
+                placement_on(before, before.partitions.get(partition.partition as usize)?, here)
+            });
+            let lives = placement_on(topic, placement, here);
             if let Some(gone) =
                 lived.filter(|lived| lives.as_ref().is_none_or(|lives| !lives.goes_on_from(lived.here)))
             {
@@ -226,7 +226,7 @@ impl Node {
     fn tell_deleted(&mut self, topic: &Topic) {
         let here = self.options.identity.node;
         for (partition, placement) in topic.placements() {
-            if let Some(placement) = placement_on(placement, here) {
+            if let Some(placement) = placement_on(topic, placement, here) {
                 self.tell_shard(partition, ShardMessage::Delete { partition, replica: placement.here });
             }
         }
@@ -291,7 +291,7 @@ impl Node {
 }
 
 /// The placement of a partition's replicas for a broker that has one of them; `None` if it has none.
-fn placement_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaPlacement> {
+fn placement_on(topic: &Topic, placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaPlacement> {
     let here = placement.all().find(|(home, _)| *home == node)?.1;
     let ids = |homes: &[(NodeId, ReplicaId)]| homes.iter().map(|(_, replica)| *replica).collect::<Vec<_>>();
     Some(ReplicaPlacement {
@@ -305,7 +305,7 @@ fn placement_on(placement: &PartitionPlacement, node: NodeId) -> Option<ReplicaP
             .unwrap_or_default(),
         successor: placement.successor.filter(|successor| successor.replica == here),
         epoch: placement.epoch,
-        remote_epoch: Default::default(),
+        remote_epoch: topic.remote_epoch(placement),
     })
 }
 

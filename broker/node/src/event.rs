@@ -23,6 +23,9 @@ use crate::consensus;
 pub const NO_ROOM_FOR_LOG: &str =
     "not enough disk space for a new log: free disk space, and it will be created";
 
+/// How the reason begins for which a partition is closed while its adoption fails. It is opened when that succeeds.
+pub const AWAITS_ADOPTION: &str = "its recovery is waiting for the remote store";
+
 /// Identifies a request that waits for a reply. The runtime chooses it; the state machine only returns it.
 pub type Ticket = u64;
 
@@ -412,6 +415,8 @@ pub enum Output {
         only: bool,
         /// Set if it takes over another replica's log.
         successor: Option<SuccessorReplica>,
+        /// The epoch in which a successor must first adopt the partition's objects.
+        adopts: Option<caudal_broker_log::Epoch>,
         config: Arc<TopicConfig>,
         /// The topic's name, for messages.
         topic: Arc<str>,

@@ -315,6 +315,7 @@ impl EventLoop {
                 ShardEffect::CleanerStuck { partition, text } => {
                     self.note_problem(ProblemKind::CleanerStuck, partition, text)
                 }
+                ShardEffect::Adopt(task) => self.parts.views.request_adoption(task),
                 ShardEffect::Clean(task) => {
                     self.parts.views.cleaner.submit(*task, self.parts.clock.now().mono_ms)
                 }

@@ -9,6 +9,7 @@
 //!
 //! One round is at the disk at a time; what later passes write gathers for the next one.
 
+mod adoption;
 mod clean_fetches;
 mod cleaning;
 mod leftovers;
@@ -39,6 +40,7 @@ use caudal_broker_state::TopicConfig;
 use self::room::Logs;
 use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
+pub use adoption::Adoption;
 pub use cleaning::CleanStep;
 pub use paced::{PacedSync, PacedSyncDone};
 pub use reading::LogRead;
@@ -55,6 +57,8 @@ pub enum ShardInput {
     Machine(Input),
     /// A step of a repair that ran on another thread.
     Repair(RepairStep),
+    /// The result of [`ShardEffect::Adopt`].
+    Adopted(Adoption, Result<Option<caudal_broker_tiered::Adopted>, String>),
     /// A result of work on clean files that ran on another thread.
     Clean(PartitionId, CleanStep),
     /// A job on the remote store has ended.
@@ -85,6 +89,8 @@ pub enum ShardEffect {
     },
     /// Work on a log's files that another thread has to do: entries for a follower, or a repair.
     Read(LogRead),
+    /// A new Raft group needs the objects of its predecessors.
+    Adopt(Adoption),
     /// A run for the cleaner.
     Clean(Box<CleanTask>),
     /// A job on the remote store. [`ShardInput::Tier`] must follow.
@@ -136,6 +142,7 @@ pub struct Shard {
     restarting: BTreeMap<PartitionId, log_restarts::RestartingLog>,
     /// Logs that are being taken over by another replica id.
     taking_over: BTreeMap<PartitionId, successors::TakeOver>,
+    adopting: BTreeMap<PartitionId, adoption::Adopting>,
     /// Logs that are being repaired.
     repairs: BTreeMap<PartitionId, repairs::Repair>,
     next_repair: u64,
@@ -260,6 +267,7 @@ impl Shard {
             creating: BTreeMap::new(),
             restarting: BTreeMap::new(),
             taking_over: BTreeMap::new(),
+            adopting: BTreeMap::new(),
             repairs: BTreeMap::new(),
             next_repair: 0,
             compacted: cleaning::CompactedLogs::default(),
@@ -286,6 +294,7 @@ impl Shard {
     pub fn handle(&mut self, now: Now, input: ShardInput) {
         let input = match input {
             ShardInput::Machine(input) => input,
+            ShardInput::Adopted(task, result) => return self.adoption_done(now, task, result),
             ShardInput::Repair(step) => return self.repair_step(now, step),
             ShardInput::Clean(partition, step) => return self.clean_step(now, partition, step),
             ShardInput::Tier(partition, done) => return self.tier_done(now, partition, *done),
@@ -326,6 +335,7 @@ impl Shard {
             self.touched.append(&mut self.unmarked);
             self.create_again();
             self.restart_again();
+            self.retry_adoptions();
             self.look_for_room(now);
             self.look_for_damage(now);
             self.look_at_compacted(now);

@@ -1,18 +1,27 @@
 //! Whether this broker uses the same remote store as its cluster. Until it has read the cluster's file there, it uploads nothing,
 //! adopts nothing and deletes no uploaded segment.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use parking_lot::Mutex;
 use uuid::Uuid;
 
+use crate::shard::Adoption;
 use crate::views::Views;
 
 const UNCHECKED: &str = "the remote store has not been checked yet";
 
-/// The result of the last check, and the store id for which it holds.
+/// What the upkeep of the store shares with the other threads.
 #[derive(Debug, Default)]
-pub struct StoreCheck(Mutex<Option<(Option<Uuid>, Result<(), String>)>>);
+pub struct StoreCheck {
+    /// The result of the last check, and the store id for which it holds.
+    last: Mutex<Option<(Uuid, Result<(), String>)>>,
+    /// The controller's failing tasks.
+    failures: Mutex<BTreeMap<&'static str, String>>,
+    /// At most one for each replica.
+    adoptions: Mutex<Vec<Adoption>>,
+}
 
 /// The name of a cluster's file in the store.
 pub fn cluster_file(store_id: Uuid) -> String {
@@ -25,12 +34,14 @@ impl Views {
     /// # Errors
     /// The store is unreachable, is the wrong one, or has not been checked.
     pub fn check_store(&self) -> Result<(), String> {
-        self.last_store_check().unwrap_or_else(|| Err(UNCHECKED.to_owned()))
+        self.last_store_check()
+            .unwrap_or_else(|| Err(self.store_problem().unwrap_or_else(|| UNCHECKED.to_owned())))
     }
 
-    /// Why the last check failed, if it did.
+    /// Why the last check or a task of the controller failed, if one did.
     pub fn store_problem(&self) -> Option<String> {
-        self.last_store_check()?.err()
+        let failure = || self.store_check.failures.lock().values().next().cloned();
+        self.last_store_check().and_then(Result::err).or_else(failure)
     }
 
     /// Reads the cluster's file, and blocks meanwhile.
@@ -44,23 +55,33 @@ impl Views {
             file.read().map(drop).map_err(|error| match error.kind() {
                 ErrorKind::NotFound => format!(
                     "{file} does not exist, so this is not the cluster's remote store: check remote.url and the mount; if \
-                     the store has moved, copy all of its files"
+                     the store has moved, copy all of its files; if only this file was deleted, create it empty"
                 ),
                 _ => format!("cannot read {file}: {error}"),
             })
         });
-        *self.store_check.0.lock() = Some((Some(id), result.clone()));
+        *self.store_check.last.lock() = Some((id, result.clone()));
         result
     }
 
-    /// For the controller: it cannot create the cluster's file.
-    pub fn note_unusable_store(&self, why: String) {
-        *self.store_check.0.lock() = Some((None, Err(why)));
+    /// Notes why a task of the controller fails, or that it does not.
+    pub fn note_store_task(&self, task: &'static str, failure: Option<String>) {
+        let mut failures = self.store_check.failures.lock();
+        failures.remove(task);
+        failures.extend(failure.map(|why| (task, why)));
+    }
+
+    pub(crate) fn request_adoption(&self, task: Adoption) {
+        self.store_check.adoptions.lock().push(task);
+    }
+
+    /// The adoptions that shards have requested since the last call.
+    pub fn take_adoptions(&self) -> Vec<Adoption> {
+        std::mem::take(&mut self.store_check.adoptions.lock())
     }
 
     fn last_store_check(&self) -> Option<Result<(), String>> {
-        let (id, result) = self.store_check.0.lock().clone()?;
-        let catalog = self.catalog();
-        (catalog.uses_store() && id == catalog.store_id()).then_some(result)
+        let (id, result) = self.store_check.last.lock().clone()?;
+        (Some(id) == self.catalog().store_id()).then_some(result)
     }
 }

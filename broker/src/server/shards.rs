@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use caudal_broker_inventory::Upkeep;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
@@ -35,6 +36,8 @@ pub(super) struct Shards {
     /// It ends last: accepted batches are answered only when other brokers have them.
     peers: PeerThread,
     cleaner: CleanerThread,
+    /// For the thread that started them to run.
+    pub(super) upkeep: Upkeep,
     life: Arc<Lifecycle>,
 }
 
@@ -82,8 +85,9 @@ impl Shards {
             (Arc::clone(&broker.meters), broker.clock),
         )
         .map_err(ServeError::Thread)?;
-        let mut shards = Shards { threads: vec![thread], rounds, peers, cleaner, life };
         let handle = Handle::new(inboxes.clone());
+        let upkeep = broker.upkeep(handle.clone());
+        let mut shards = Shards { upkeep, threads: vec![thread], rounds, peers, cleaner, life };
         let contexts = broker.contexts(handle.clone());
         broker.cluster_questions.runs(handle.clone(), Arc::clone(&broker.views), contexts[0].clone());
         state.set_running(broker.running(handle, &contexts[0]));
@@ -169,6 +173,11 @@ impl Broker {
         let mut disk = Disk::new(Arc::clone(&self.fs), self.folder.root().to_owned(), meta);
         disk.set_lock_file(self.folder.lock_file().clone());
         disk
+    }
+
+    fn upkeep(&self, handle: Handle) -> Upkeep {
+        let (views, mailboxes) = (Arc::clone(&self.views), Arc::clone(&self.mailboxes));
+        Upkeep { views, handle, mailboxes, clock: self.clock, cluster_id: self.about.cluster.clone() }
     }
 
     fn contexts(&self, handle: Handle) -> Vec<RequestContext> {

@@ -64,7 +64,7 @@ pub(super) const VALIDATION_LEVEL: u32 = 4;
 pub const LARGE_BATCHES_LEVEL: u32 = 4;
 
 /// From this level on, topics can be tiered.
-pub const TIERING_LEVEL: u32 = 4;
+pub(super) const TIERING_LEVEL: u32 = 4;
 
 /// From this level on, the age of open transactions and the limits for transactional ids are replicated.
 pub const TRANSACTION_LIMITS_LEVEL: u32 = 4;

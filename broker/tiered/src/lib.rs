@@ -8,6 +8,7 @@ mod block;
 mod build;
 mod by_time;
 mod descent;
+mod epochs;
 mod error;
 mod garbage;
 mod header;
@@ -16,10 +17,12 @@ mod names;
 mod objects;
 mod read;
 mod store;
+mod verification;
 
 pub use block::Block;
 pub use build::{Object, Upload};
 pub use descent::Group;
+pub use epochs::{Adopted, AdoptionError};
 pub use error::{Defect, Error};
 pub use garbage::{Retention, Sweep};
 pub use header::Header;
@@ -27,6 +30,7 @@ pub use names::{Name, epoch_name, parse_epoch, partition_directory, topic_direct
 pub use objects::{Confirmation, Objects};
 pub use read::{Chunk, Read};
 pub use store::{MemoryStore, Store};
+pub use verification::Verified;
 
 #[cfg(test)]
 mod tests;

@@ -182,6 +182,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         }
         details => details?,
     };
+    crate::remote::note_tiered(context, &admin, [topic.as_str()].into()).await;
     if !args.dry_run {
         if !args.yes {
             lines(place, &details).for_each(|[name, text]| context.note(&format!("{name}: {text}")));

@@ -26,6 +26,12 @@ type Planned = Vec<(TopicPartition, RecoveryDetails)>;
 
 pub(super) async fn run(context: &Context, admin: &Admin, args: &Args) -> Result<(), Failure> {
     let planned = plan(admin, &args.lost).await?;
+    crate::remote::note_tiered(
+        context,
+        admin,
+        planned.iter().map(|(place, _)| place.topic.as_str()).collect(),
+    )
+    .await;
     if planned.is_empty() {
         context.note("no partition needs recovery");
     }

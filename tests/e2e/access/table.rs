@@ -193,6 +193,13 @@ fn grpc_on_the_cluster() -> Vec<GrpcCall> {
     let mut calls = vec![
         call("DescribeCluster", &[], ()),
         call("ThrottleMoves", &[on_cluster(AlterConfigs)], ()),
+        call("ListRemoteTopics", &[on_cluster(Describe)], ()),
+        call("RecoverRemoteTopic", &[on_cluster(Alter)], ()),
+        call(
+            "VerifyRemotePartition",
+            &[on_cluster(Alter)],
+            with!(v1::VerifyRemotePartitionRequest { topic: TOPIC }),
+        ),
         call("DescribeBalancer", &[on_cluster(Describe)], ()),
         call("Scrub", &[on_cluster(Alter)], with!(v1::ScrubRequest { begin: true })),
     ];

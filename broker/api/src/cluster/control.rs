@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caudal_broker_base::ids::NodeId;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_state::{AccessChange, Quota, Reply, Request, SubjectKind, UserChange};
+use caudal_broker_state::{AccessChange, Quota, RemoteChange, Reply, Request, SubjectKind, UserChange};
 use caudal_proto::{methods, v1};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -91,6 +91,9 @@ fn changes(asked: &Request, reply: &Reply) -> Vec<String> {
         }
         (Request::RemoveNode { node, validate_only: false }, Reply::Done(Ok(()))) => {
             vec![format!("removed node {node}")]
+        }
+        (Request::Remote(RemoteChange::TakeOver(found, _)), Reply::Done(Ok(()))) if !found.validate_only => {
+            vec![format!("recovered topic {:?} ({}) from the remote store", found.topic.name, found.topic.id)]
         }
         (Request::Balancer(request), Reply::Done(Ok(()))) => super::balancer::audit_text(request),
         (Request::UseLevel(level), Reply::Done(Ok(()))) => vec![format!("activated format level {level}")],

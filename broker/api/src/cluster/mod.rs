@@ -9,6 +9,7 @@ pub(crate) mod members;
 mod moves;
 mod problems;
 mod recover;
+mod remote_topics;
 mod removal;
 mod scrub;
 pub(crate) mod shards;

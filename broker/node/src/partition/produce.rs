@@ -4,6 +4,7 @@ use bytes::Bytes;
 use caudal_broker_base::ids::{Index, Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{Entry, Kind, RoomFor};
+use caudal_broker_state::limits::TIERED_RECOVERY_GAP;
 use caudal_broker_state::{Answered, Durability, ProducerFrame, TRANSACTIONAL_PRODUCER_IDS, Verdict};
 use caudal_proto::batch::{self, Header};
 
@@ -296,7 +297,14 @@ impl OpenReplica {
     /// than any report did, and would hide new records at their offsets.
     fn resume_at(&self, placement: &ReplicaPlacement) -> Option<Offset> {
         let clean_to = self.clean_targets.as_ref().map(|targets| targets.own().clean_to).unwrap_or_default();
-        Some(placement.successor?.resume_at.max(clean_to))
+        let planned = placement.successor?.resume_at;
+        // So may the remote store. An import skips nothing.
+        let adopted = self.start.head.map(|head| head.adopted_end.0).filter(|end| *end > 0 && planned.0 > 0);
+        Some(
+            planned
+                .max(clean_to)
+                .max(Offset(adopted.map_or(0, |end| end.saturating_add(TIERED_RECOVERY_GAP)))),
+        )
     }
 }
 

@@ -98,6 +98,8 @@ impl Partition {
     pub(crate) fn report(&self, down: &BTreeSet<NodeId>) -> Option<ReplicaReport> {
         match &self.state {
             ReplicaState::Opening => None,
+            // A second recovery would discard the surviving log.
+            ReplicaState::Closed { why } if why.starts_with(crate::AWAITS_ADOPTION) => None,
             ReplicaState::Closed { .. } => Some(match &self.left {
                 Some(left) => ReplicaReport::clone(left),
                 None => nothing_known(self.placement.here, Condition::Closed),

@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{
-    Entry, Fatal, Fs, Job, Log, LogConfig, LogStart, MARK_UNKNOWN, MetaChange, MetaField, OpenError,
+    Entry, Epoch, Fatal, Fs, Job, Log, LogConfig, LogStart, MARK_UNKNOWN, MetaChange, MetaField, OpenError,
     PartitionMeta, Recovered, UncommittedTail, Voters,
 };
 use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
 use caudal_broker_node::{Effect, Input, LogEvent, Now, Output};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
+use caudal_broker_tiered::Adopted;
 
+use super::adoption::{Adoption, start_after};
 use super::reading::{LogRead, Work};
 use super::replica_start::replica_start;
 use super::{Creating, OpenLog, Owner, Shard, ShardEffect, Snapshotting, Unsynced, log_config};
 use crate::limits::{DISK_STALL_TICKS, STATE_SEGMENT_BYTES, TICK_MS};
 
 /// A replica whose log is to be opened or created.
-struct ReplicaToOpen {
+pub(super) struct ReplicaToOpen {
     replica: ReplicaId,
     /// All voters of the partition when it was created; empty for a replica that starts from a leader's snapshot.
     voters: Vec<u64>,
@@ -26,6 +28,32 @@ struct ReplicaToOpen {
     only: bool,
     /// Set if it takes over another replica's log, or goes on without one.
     successor: Option<SuccessorReplica>,
+    /// The epoch in which a successor has yet to adopt the partition's objects.
+    adopts: Option<Epoch>,
+    adopted: Option<Adopted>,
+}
+
+impl ReplicaToOpen {
+    /// A successor after its adoption.
+    pub(super) fn adopter(successor: SuccessorReplica, adopted: Option<Adopted>) -> ReplicaToOpen {
+        let (replica, successor) = (successor.replica, Some(successor));
+        ReplicaToOpen { replica, voters: vec![replica.0], only: false, successor, adopts: None, adopted }
+    }
+
+    /// Where its log begins if it is created.
+    fn start(&self, partition: PartitionId) -> LogStart {
+        match (self.successor, &self.adopted) {
+            // A replica without voters waits for a leader, whose snapshot tells it where to begin.
+            _ if self.voters.is_empty() => LogStart::genesis(partition, Index(1), Term(0)),
+            (None, _) => LogStart::genesis(partition, FIRST_INDEX, FOUNDING_TERM),
+            (Some(successor), Some(adopted)) => start_after(partition, successor.term, adopted),
+            (Some(SuccessorReplica { term, resume_at, .. }), None) => LogStart {
+                next_offset: resume_at,
+                log_start: resume_at,
+                ..LogStart::genesis(partition, FIRST_INDEX, term.max(FOUNDING_TERM))
+            },
+        }
+    }
 }
 
 /// A function that opens a log.
@@ -59,8 +87,9 @@ impl Shard {
             }
             Output::Commit { partition, index } => self.change(partition, MetaField::Commit(index)),
             Output::Conf { partition, applied, voters } => self.keep_voters(partition, applied, voters),
-            Output::Open { partition, replica, voters, only, successor, config, topic } => {
-                self.open(now, partition, ReplicaToOpen { replica, voters, only, successor }, config, topic);
+            Output::Open { partition, replica, voters, only, successor, adopts, config, topic } => {
+                let replica = ReplicaToOpen { replica, voters, only, successor, adopts, adopted: None };
+                self.open(now, partition, replica, config, topic);
             }
             Output::WasDurable(partition, index) => {
                 self.change(partition, MetaField::Durable { index, term: Term(0) })
@@ -68,6 +97,7 @@ impl Shard {
             Output::Reopen { partition } => self.reopen(now, partition),
             Output::Closed { partition, why } => tracing::error!(%partition, %why, "the partition is closed"),
             Output::Configure { partition, config } => {
+                self.adopting.entry(partition).and_modify(|adopting| adopting.config = Arc::clone(&config));
                 if let Some(open) = self.logs.get_mut(&partition) {
                     open.log.set_config(log_config(&config));
                     open.log.use_journal(!config.is_paced());
@@ -204,14 +234,16 @@ impl Shard {
     }
 
     /// Opens a log that existed at the start, or creates one.
-    fn open(
+    pub(super) fn open(
         &mut self,
         now: Now,
         partition: PartitionId,
-        ReplicaToOpen { replica, voters, only, successor }: ReplicaToOpen,
+        to_open: ReplicaToOpen,
         config: Arc<TopicConfig>,
         topic: Arc<str>,
     ) {
+        let start = to_open.start(partition);
+        let ReplicaToOpen { replica, voters, only, successor, adopts, adopted } = to_open;
         let held = self.held(partition);
         if self.deleted.get(&partition).copied().max(held.filter(|held| *held != replica)) >= Some(replica) {
             // This is an old command of the control log: the one that deletes the replica follows.
@@ -220,9 +252,12 @@ impl Shard {
         if held == Some(ReplicaId(0)) {
             return self.open_orphan(now, partition, (replica, only), config, topic);
         }
+        if let Some((successor, epoch)) = successor.zip(adopts).filter(|_| held != Some(replica)) {
+            return self.begin_adoption(Adoption { partition, replica, epoch }, successor, config, topic);
+        }
         if let Some(before) = held.filter(|held| *held < replica) {
             if let Some(successor) = successor.filter(|successor| successor.of == Some(before)) {
-                return self.take_over(now, partition, successor, config, topic);
+                return self.take_over(now, partition, (successor, adopted), config, topic);
             }
             // The command that deleted it is older than the snapshot that this start began with.
             self.delete(partition, before);
@@ -240,18 +275,13 @@ impl Shard {
                 self.log_event(now, partition, LogEvent::Lost { why, durable: Index(0) });
             }
             recorded => {
-                // A replica without voters waits for a leader, whose snapshot tells it where to begin.
-                let start = match (voters.is_empty(), successor) {
-                    (true, _) => LogStart::genesis(partition, Index(1), Term(0)),
-                    (false, None) => LogStart::genesis(partition, FIRST_INDEX, FOUNDING_TERM),
-                    (false, Some(SuccessorReplica { term, resume_at, .. })) => LogStart {
-                        next_offset: resume_at,
-                        log_start: resume_at,
-                        ..LogStart::genesis(partition, FIRST_INDEX, term.max(FOUNDING_TERM))
-                    },
-                };
                 let voters = Voters { voters, ..Voters::default() };
                 let recorded = recorded.map(|(meta, _)| meta);
+                let start = recorded
+                    .as_ref()
+                    .map(PartitionMeta::start)
+                    .filter(|it| it.head.is_some())
+                    .unwrap_or(start);
                 let creating = Creating {
                     replica,
                     start,
@@ -433,6 +463,9 @@ impl Shard {
         if self.held(partition).max(creating) > Some(replica) {
             // An old command of the control log, applied again at a start: this replica is newer.
             return;
+        }
+        if self.adopting.get(&partition).is_some_and(|adopting| adopting.task.replica <= replica) {
+            self.adopting.remove(&partition);
         }
         let deleted = self.deleted.entry(partition).or_insert(replica);
         *deleted = replica.max(*deleted);

@@ -13,13 +13,15 @@ use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term, Topic
 use caudal_broker_log::{Head, Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
 use caudal_broker_node::{LogEvent, Now};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
+use caudal_broker_tiered::Adopted;
 
-use super::outputs::log_config_of;
-use super::{Shard, recovered_groups};
+use super::outputs::{ReplicaToOpen, log_config_of};
+use super::{Shard, adoption, recovered_groups};
 
 /// A log that is being taken over.
 pub(super) struct TakeOver {
     successor: SuccessorReplica,
+    adopted: Option<Adopted>,
     /// The log's record: the old replica's until the successor's is written.
     meta: PartitionMeta,
     config: Arc<TopicConfig>,
@@ -48,7 +50,7 @@ impl Shard {
         if only || meta.voters.is_some() {
             self.recovered.insert(partition, (meta, opened));
             let successor = SuccessorReplica { replica, of: None, term: Term(0), resume_at: Offset(0) };
-            return self.take_over(now, partition, successor, config, topic);
+            return self.take_over(now, partition, (successor, None), config, topic);
         }
         meta.replica_id = replica.0;
         match opened {
@@ -65,7 +67,7 @@ impl Shard {
         &mut self,
         now: Now,
         partition: PartitionId,
-        successor: SuccessorReplica,
+        (successor, adopted): (SuccessorReplica, Option<Adopted>),
         config: Arc<TopicConfig>,
         topic: Arc<str>,
     ) {
@@ -76,7 +78,8 @@ impl Shard {
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
         self.repairs.remove(&partition);
-        self.taking_over.insert(partition, TakeOver { successor, meta, config, topic, recorded: None });
+        self.taking_over
+            .insert(partition, TakeOver { successor, adopted, meta, config, topic, recorded: None });
         if self.in_flight.is_none() {
             self.take_over_all(now);
         }
@@ -100,7 +103,13 @@ impl Shard {
         let recovered = Log::open(Arc::clone(&self.fs), &self.root, partition, &taking_over.meta, config)
             .map_err(|error| error.to_string())?;
         recovered.end_here(&*self.fs).map_err(|error| error.to_string())?;
-        let inherited = inherited(&taking_over.successor, &taking_over.meta, &recovered);
+        let mut inherited = inherited(&taking_over.successor, &taking_over.meta, &recovered);
+        if let Some(adopted) = adoption::merge(taking_over.adopted, &mut inherited, &recovered)
+            .map_err(|error| error.to_string())?
+        {
+            self.replace_survivor(now, partition, recovered, inherited.term, adopted);
+            return Ok(());
+        }
         let mut changes = vec![MetaField::Inherited(Box::new(inherited))];
         if partition.topic == TopicId::GROUPS && taking_over.successor.of.is_some() {
             let log = (partition, &taking_over.meta, &recovered);
@@ -117,6 +126,27 @@ impl Shard {
         }
         taking_over.recorded = Some(self.rounds + 1);
         Ok(())
+    }
+
+    /// Deletes a log that ends before the partition's objects or contradicts them, and creates one that continues them.
+    fn replace_survivor(
+        &mut self,
+        now: Now,
+        partition: PartitionId,
+        log: Recovered,
+        term: Term,
+        adopted: Adopted,
+    ) {
+        let Some(TakeOver { successor, meta, config, topic, .. }) = self.taking_over.remove(&partition)
+        else {
+            return;
+        };
+        tracing::warn!(%partition, %topic, "the surviving log is replaced by the records in the remote store");
+        let survivor = ReplicaId(meta.replica_id);
+        self.recovered.insert(partition, (meta, Ok(log)));
+        self.delete(partition, survivor);
+        let replica = ReplicaToOpen::adopter(SuccessorReplica { term, ..successor }, Some(adopted));
+        self.open(now, partition, replica, config, topic);
     }
 
     /// Called after each round: opens the logs whose record it wrote, for their successors.

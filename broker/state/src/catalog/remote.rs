@@ -146,7 +146,8 @@ impl Catalog {
     }
 
     pub(super) fn begin_remote_deletion(&mut self, topic: &Topic) {
-        if let Some(epoch) = topic.remote {
+        // Without a store id, this cluster has uploaded nothing.
+        if let Some(epoch) = topic.remote.filter(|epoch| self.store_id.is_some() || epoch.takeovers > 0) {
             let deletion = RemoteDeletion {
                 partitions: topic.partition_count(),
                 epoch: Epoch { revision: self.revision, ..epoch },

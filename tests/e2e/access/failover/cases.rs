@@ -113,6 +113,10 @@ fn on_the_cluster() -> Vec<Case> {
         case(DESCRIBE_BALANCER, Default::default()),
         case(CONFIGURE_BALANCER, Default::default()),
         case(PIN_PARTITIONS, Default::default()),
+        case(LIST_REMOTE_TOPICS, Default::default()),
+        case(RECOVER_REMOTE_TOPIC, Default::default()).rejected(Reason::InvalidArgument),
+        case(VERIFY_REMOTE_PARTITION, with!(v1::VerifyRemotePartitionRequest { topic: READ }))
+            .rejected(Reason::InvalidArgument),
         case(HOLD_BALANCER, Default::default()),
         case(RECOVER_PARTITION, recovery).rejected(Reason::UnknownTopic),
         case(SKIP_LOST_OFFSETS, with!(v1::SkipLostOffsetsRequest { topic: READ, accept_loss: true })),

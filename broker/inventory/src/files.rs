@@ -1,0 +1,169 @@
+//! The JSON files that describe clusters and topics. Fields may be added, and keep their meaning.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+
+use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_log::Epoch;
+use caudal_broker_runtime::store_check::cluster_file;
+use caudal_broker_state::{Annotations, ConfigSource, ConfigValue, Topic, TopicValues};
+use caudal_broker_tiered::{epoch_name, parse_epoch, topic_directory};
+use caudal_store::Location;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ClusterFile {
+    pub(crate) cluster_id: String,
+    pub(crate) refreshed_ms: i64,
+}
+
+impl ClusterFile {
+    pub(crate) fn write(&self, root: &Location, store_id: Uuid) -> Result<(), String> {
+        write(&root.join(&cluster_file(store_id)), self)
+    }
+}
+
+/// What another cluster needs to create the topic.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TopicFile {
+    pub(crate) name: String,
+    pub(crate) store_id: String,
+    pub(crate) updated_ms: Option<i64>,
+    pub(crate) partitions: i32,
+    pub(crate) replicas: i32,
+    settings: BTreeMap<String, String>,
+    broker_defaults: BTreeMap<String, String>,
+    defaults: BTreeMap<String, String>,
+    pub(crate) annotations: Annotations,
+    pub(crate) was_imported: bool,
+}
+
+impl TopicFile {
+    pub(crate) fn new(topic: &Topic, store_id: Uuid) -> TopicFile {
+        let from = |source| {
+            let values = topic.values.iter().filter(|(_, value)| value.source == source);
+            values.map(|(key, value)| (key.clone(), value.value.clone())).collect()
+        };
+        TopicFile {
+            name: topic.name.to_string(),
+            store_id: store_id.to_string(),
+            updated_ms: None,
+            partitions: topic.partition_count(),
+            replicas: topic.partitions.first().map_or(1, |first| first.wanted().len() as i32),
+            settings: from(ConfigSource::Topic),
+            broker_defaults: from(ConfigSource::Broker),
+            defaults: from(ConfigSource::Default),
+            annotations: Annotations::clone(&topic.annotations),
+            was_imported: topic.was_imported,
+        }
+    }
+
+    /// Stands in for a file that is lost. Its settings delete nothing.
+    pub(crate) fn unknown(id: TopicId) -> TopicFile {
+        let settings = [("remote.storage.enable", "true"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        TopicFile { name: format!("recovered-{id}"), settings, ..TopicFile::default() }
+    }
+
+    pub(crate) fn values(&self) -> TopicValues {
+        let mut values = TopicValues::new();
+        for (pairs, source) in [
+            (&self.defaults, ConfigSource::Default),
+            (&self.broker_defaults, ConfigSource::Broker),
+            (&self.settings, ConfigSource::Topic),
+        ] {
+            values.extend(
+                pairs.iter().map(|(key, value)| (key.clone(), ConfigValue { value: value.clone(), source })),
+            );
+        }
+        values
+    }
+}
+
+/// The directory of a topic, as listed.
+pub(crate) struct TopicDirectory {
+    location: Location,
+    /// Its topic files in ascending order. A version is the topic's epoch with the revision of the catalog.
+    pub(crate) versions: Vec<Epoch>,
+    /// The partitions that have a directory, in ascending order.
+    pub(crate) partitions: Vec<PartitionId>,
+}
+
+impl TopicDirectory {
+    pub(crate) fn list(root: &Location, topic: TopicId) -> Result<TopicDirectory, String> {
+        let location = root.join(&topic_directory(topic));
+        let names = names(&location)?;
+        let version = |name: &String| parse_epoch(name.strip_prefix("topic-")?.strip_suffix(".json")?);
+        let mut versions: Vec<Epoch> = names.iter().filter_map(version).collect();
+        let numbers = names.iter().filter_map(|name| name.parse().ok());
+        let mut partitions: Vec<_> = numbers.map(|partition| PartitionId { topic, partition }).collect();
+        versions.sort_unstable();
+        partitions.sort_unstable();
+        Ok(TopicDirectory { location, versions, partitions })
+    }
+
+    /// The newest topic file.
+    pub(crate) fn read(&self) -> Result<Parsed<TopicFile>, String> {
+        match self.versions.last() {
+            Some(version) => read(&self.location.join(&file_name(*version))),
+            None => Ok(Err(format!("{} has no topic file", self.location))),
+        }
+    }
+
+    pub(crate) fn has_file_after(&self, version: Epoch) -> bool {
+        self.versions.last().is_some_and(|newest| *newest > version)
+    }
+
+    /// Replaces the topic file, unless a later controller or another cluster has written one.
+    pub(crate) fn replace(&self, version: Epoch, file: &TopicFile) -> Result<(), String> {
+        if self.has_file_after(version) {
+            return Ok(());
+        }
+        write(&self.location.join(&file_name(version)), file)?;
+        self.delete_files(|other| other < version)
+    }
+
+    pub(crate) fn delete_files(&self, filter: impl Fn(Epoch) -> bool) -> Result<(), String> {
+        let names: Vec<String> =
+            self.versions.iter().copied().filter(|it| filter(*it)).map(file_name).collect();
+        self.location
+            .delete(&names)
+            .map_err(|error| format!("cannot delete files in {}: {error}", self.location))
+    }
+}
+
+fn file_name(version: Epoch) -> String {
+    format!("topic-{}.json", epoch_name(version))
+}
+
+/// The topics that have a directory, including deleted ones.
+pub(crate) fn topic_ids(root: &Location) -> Result<Vec<TopicId>, String> {
+    Ok(names(&root.join("topics"))?.iter().filter_map(|name| name.parse().ok().map(TopicId)).collect())
+}
+
+pub(crate) fn names(directory: &Location) -> Result<Vec<String>, String> {
+    match directory.names() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        names => names.map_err(|error| format!("cannot list {directory}: {error}")),
+    }
+}
+
+/// A document, or why a working store does not have it.
+pub(crate) type Parsed<T> = Result<T, String>;
+
+pub(crate) fn read<T: DeserializeOwned>(file: &Location) -> Result<Parsed<T>, String> {
+    match file.read() {
+        Ok(bytes) => {
+            Ok(serde_json::from_slice(&bytes).map_err(|error| format!("{file} is damaged: {error}")))
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Err(format!("{file} does not exist"))),
+        Err(error) => Err(format!("cannot read {file}: {error}")),
+    }
+}
+
+fn write(file: &Location, document: &impl Serialize) -> Result<(), String> {
+    let bytes = serde_json::to_vec_pretty(document).expect("invariant: the documents are JSON");
+    file.write(bytes.into()).map_err(|error| format!("cannot write {file}: {error}"))
+}

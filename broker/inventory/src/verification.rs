@@ -1,0 +1,53 @@
+//! Checks a partition's objects against the head that its leader has applied.
+
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_log::Reader;
+use caudal_broker_runtime::clock::Clock;
+use caudal_broker_runtime::views::Views;
+use caudal_broker_tiered::Objects;
+use caudal_proto::v1;
+
+use crate::limits::VERIFY_MS;
+use crate::listing::unavailable;
+
+/// Checks the objects after the number `cursor` for about a second.
+pub fn verify(
+    views: &Views,
+    reader: &Reader,
+    cursor: Option<u64>,
+    clock: Clock,
+) -> Result<v1::VerifyRemotePartitionResponse, Refusal> {
+    let head = reader.head().unwrap_or_default();
+    let log_start = || reader.log_start().max(reader.head().unwrap_or_default().log_start);
+    let mut response = v1::VerifyRemotePartitionResponse {
+        log_start: log_start().0,
+        end_offset: head.link.end.max(log_start()).0,
+        recovered_end: head.adopted_end.0,
+        cursor,
+        ..Default::default()
+    };
+    if cursor.is_none() {
+        return Ok(response);
+    }
+    let root = views.probe_store().and_then(|()| views.remote.location()).map_err(unavailable)?;
+    let (objects, until_ms) = (Objects::new(&root, reader.partition()), clock.now().mono_ms + VERIFY_MS);
+    while let Some(after) = response.cursor.filter(|_| clock.now().mono_ms < until_ms) {
+        let next =
+            objects.verify_next(&head, log_start(), after).map_err(|error| unavailable(error.to_string()))?;
+        response.cursor = next.as_ref().map(|object| object.number);
+        let Some(object) = next else { break };
+        response.objects += 1;
+        response.bytes += object.bytes;
+        // Retention may have deleted the object meanwhile.
+        for (message, range) in object.damage.into_iter().filter(|(_, range)| range.last >= log_start()) {
+            let (first_offset, last_offset) = (range.first.max(log_start()).0, range.last.0);
+            let offsets =
+                (first_offset <= last_offset).then_some(v1::OffsetRange { first_offset, last_offset });
+            response.damage.push(v1::RemoteDamage { message, offsets });
+        }
+    }
+    if !response.damage.is_empty() {
+        views.probe_store().map_err(unavailable)?;
+    }
+    Ok(response)
+}
