@@ -215,7 +215,8 @@ fn run_boxed(
         }
     };
     let remote = Arc::new(RemoteStore::new(&config.remote, folder.root()));
-    let readers = Readers::start(clock).map_err(ServeError::Thread)?;
+    let views = Arc::new(Views::with_remote(shards, remote));
+    let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
     let broker = Broker {
         about: Arc::new(About {
             topic_defaults: config.topic.clone(),
@@ -229,7 +230,7 @@ fn run_boxed(
         identity: peers::identity(&home, transport.directory().me(), address, &config),
         life: Arc::clone(life),
         meters: Arc::clone(&http_server.meters),
-        views: Arc::new(Views::with_remote(shards, remote)),
+        views,
         catch_up: Arc::new(CatchUpReader::new(readers.clone(), clock, config.move_bytes_per_second)),
         readers,
         clock,

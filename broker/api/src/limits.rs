@@ -266,6 +266,12 @@ pub const STATISTICS_DISK_WAIT_MS: u64 = 1_000;
 /// How long a request for records waits for their repair; then it is answered without them, and the client asks again.
 pub const REPAIR_WAIT_MS: u64 = 10_000;
 
+/// Partitions of one fetch or stream that download from the remote store at a time: about as many bytes as fit into a response.
+pub const DOWNLOADS_PER_READER_MAX: usize = 16;
+
+/// How long a long poll holds back an error of the remote store. Kafka's clients would otherwise retry without a pause.
+pub const REMOTE_ERROR_PAUSE_MS: u64 = 500;
+
 /// How long the searches by time of one request wait for repairs; less than another broker waits for the response.
 pub const TIMES_REPAIR_WAIT_MS: u64 = 2_500;
 
@@ -332,6 +338,9 @@ pub const FETCH_OMITTED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How many offsets at the end of a partition are read to learn whether a consumer's lag is only markers and aborted records.
 pub const OMITTED_OFFSETS_SCANNED_MAX: i64 = 100_000;
+
+/// The same if they must be downloaded from the remote store, which may happen for every scrape.
+pub const OMITTED_OFFSETS_DOWNLOADED_MAX: i64 = 100;
 
 /// A batch that the broker builds is closed at this size, because every read of one of its records decodes it from the start.
 pub const SPLIT_BATCH_BYTES: usize = 1024 * 1024;

@@ -22,6 +22,7 @@ pub mod catch_up;
 pub mod cleaner;
 pub mod clock;
 pub mod clock_watch;
+pub mod cold;
 pub mod config;
 pub mod connections;
 pub mod control_rebuild;

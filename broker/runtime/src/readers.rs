@@ -1,7 +1,7 @@
 //! The reader pool: blocking reads outside the shards' threads.
 //!
 //! A shard's thread reads only the recent end of a log by itself, from memory. Everything else is read here, and every batch is
-//! verified each time.
+//! verified each time. Its threads never wait for the remote store: see [`Cold`].
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::clock::Clock;
+use crate::cold::{Cold, ColdStats};
 use crate::limits;
+use crate::views::Views;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -22,6 +24,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub struct Readers {
     jobs: mpsc::Sender<Job>,
     clock: Clock,
+    cold: Arc<Cold>,
 }
 
 /// The pool has ended, or the read panicked: the broker's log has the reason.
@@ -41,7 +44,20 @@ impl Readers {
             let waiting = Arc::clone(&waiting);
             std::thread::Builder::new().name(format!("reader-{number}")).spawn(move || serve(&waiting))?;
         }
-        Ok(Readers { jobs, clock })
+        Ok(Readers { jobs, clock, cold: Cold::new(None, clock) })
+    }
+
+    /// The same pool, with access to the broker's remote store.
+    pub fn with_cold(self, views: Arc<Views>) -> Readers {
+        Readers { cold: Cold::new(Some(views), self.clock), ..self }
+    }
+
+    pub fn cold(&self) -> &Arc<Cold> {
+        &self.cold
+    }
+
+    pub fn cold_stats(&self) -> ColdStats {
+        self.cold.stats()
     }
 
     /// How many reads wait for a thread.
@@ -71,7 +87,8 @@ impl Readers {
     /// Reads whole batches, from the one that contains `from`, all below `end`.
     ///
     /// # Errors
-    /// [`NotRead`]; the inner result has the log's error.
+    /// [`NotRead`]; the inner result has the log's error. After [`ReadError::Remote`], [download](Cold::download) its offset, and
+    /// read again.
     pub async fn read(
         &self,
         reader: &Arc<Reader>,
@@ -79,11 +96,28 @@ impl Readers {
         limit: ReadLimit,
         visibility: Visibility,
     ) -> Result<Result<ReadBatches, ReadError>, NotRead> {
-        if reader.is_recent(from) {
-            return Ok(reader.read_visible((from, end), limit, false, visibility));
+        let mut passed = ReadBatches::empty(from);
+        loop {
+            let range @ (from, _) = (passed.next_offset, end);
+            let local = if reader.is_recent(from) {
+                reader.read_visible(range, limit, false, visibility)
+            } else if (reader.log_start()..reader.local_start()).contains(&from) {
+                Err(ReadError::Remote { offset: from })
+            } else {
+                let reader = Arc::clone(reader);
+                self.run(move || reader.read_visible(range, limit, true, visibility)).await?
+            };
+            let is_cold = matches!(local, Err(ReadError::Remote { .. }));
+            let read = if is_cold { self.cold.read(reader, range, limit, visibility) } else { local };
+            let Ok(mut read) = read else { return Ok(read) };
+            read.has_omitted |= passed.has_omitted;
+            read.omitted_bytes += passed.omitted_bytes;
+            // Older Kafka clients pass a gap only together with the batch after it, which may be local.
+            if !(is_cold && read.batches.is_empty() && (from.plus(1).max(reader.local_start())..end).contains(&read.next_offset)) {
+                return Ok(Ok(read));
+            }
+            passed = read;
         }
-        let reader = Arc::clone(reader);
-        self.run(move || reader.read_visible((from, end), limit, true, visibility)).await
     }
 
     /// The first record at or after `from` and below `end`: its offset and append time.
@@ -96,6 +130,9 @@ impl Readers {
         from: Offset,
         end: Offset,
     ) -> Result<Result<Option<(Offset, i64)>, ReadError>, NotRead> {
+        if let Some(found) = self.cold.record_at(reader, from) {
+            return Ok(Ok(Some(found).filter(|(offset, _)| *offset < end)));
+        }
         let found = if reader.is_recent(from) {
             reader.record_at(from, end)
         } else {

@@ -1,12 +1,14 @@
 //! Reads the records at leased offsets.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_queues::{Leased, Outcome, Partition, Rules, Span};
 use caudal_proto::batch::{self, HEADER_BYTES};
 use caudal_proto::v1;
 use parking_lot::Mutex;
+use tokio::time::timeout;
 
 use super::chunks::{Chunk, Read};
 use super::limits::{READING_MS_MAX, UNREADABLE_MS};
@@ -124,8 +126,8 @@ impl Reading {
 }
 
 impl RequestContext {
-    /// Reads as the broker. `leased` is in ascending order.
-    pub(super) async fn read_leased(&self, rules: &Rules, leased: &[Leased]) -> Vec<Reading> {
+    /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail.
+    pub(super) async fn read_leased(&self, rules: &Rules, leased: &[Leased], patience_ms: Option<u64>) -> Vec<Reading> {
         let reading = |spans: &[Leased]| Reading {
             partition: spans[0].partition,
             unread: spans.to_vec().into(),
@@ -140,7 +142,12 @@ impl RequestContext {
             if reads.is_empty() {
                 return all;
             }
-            let found = context.chunks(rules, &reads).await;
+            let chunks = context.chunks(rules, &reads);
+            let found = match patience_ms.map(|ms| (since_ms + ms).saturating_sub(self.clock.now().mono_ms)) {
+                Some(left_ms) => timeout(Duration::from_millis(left_ms), chunks).await.ok(),
+                None => Some(chunks.await),
+            };
+            let found = found.unwrap_or_else(|| vec![Err("the read has timed out".to_owned()); reads.len()]);
             let (has_progress, now_ms) =
                 (found.iter().any(|it| matches!(it, Ok(Some(_)))), self.clock.now().mono_ms);
             for (reading, found) in readings.into_iter().zip(found) {

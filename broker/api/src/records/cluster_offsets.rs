@@ -48,6 +48,8 @@ async fn find_some(context: &RequestContext, places: &[(PartitionId, At)]) -> Ve
 
 /// Unlike `ListOffsets`, this does not confirm the leaderships, which takes a round trip for each partition.
 async fn find_here(context: &RequestContext, places: Vec<(PartitionId, At)>) -> Vec<FoundOffset> {
+    let lookups = places.iter().filter_map(|(id, at)| Some((context.views.partition(*id)?, *at)));
+    context.prepare_lookups(lookups.collect()).await;
     let (mut found, mut times) = (Vec::with_capacity(places.len()), Times::default());
     for (id, at) in places {
         let one =

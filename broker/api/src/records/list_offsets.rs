@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use caudal_broker_base::ids::{Offset, PartitionId};
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadLimit, Visibility};
+use caudal_broker_log::{ReadLimit, Reader, Visibility};
 use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_proto::v1;
 use caudal_proto::v1::list_offsets_item::At;
@@ -38,6 +38,11 @@ impl RequestContext {
             (view.state().replicas.len() > 1 && check_ready(self, &view).is_ok()).then_some(view.id)
         });
         let not_led = self.shards.not_led(shared.collect()).await;
+        let lookups = request.items.iter().filter_map(|item| {
+            let at = item.at.filter(|at| !matches!(at, At::Anchor(_)))?;
+            Some((locate::locate(self, item.topic.as_ref(), item.partition).ok()?, at))
+        });
+        self.prepare_lookups(lookups.collect()).await;
         let mut results = Vec::with_capacity(request.items.len());
         let mut times = Times::default();
         for item in request.items {
@@ -139,7 +144,7 @@ pub(crate) async fn find(
         }
     };
     let sparse_ranges = match (at, view.reader()) {
-        (At::Offset(from), Some(reader)) => reader.sparse_ranges(Offset(from).max(log_start)),
+        (At::Offset(from), Some(reader)) => context.readers.cold().sparse_ranges(&reader, Offset(from).max(log_start)),
         _ => Vec::new(),
     };
     Ok(v1::ListOffsetsResult {
@@ -223,10 +228,28 @@ impl Times {
         if let Some(found) = self.found.get(&(view.id, time)) {
             return Ok(*found);
         }
+        let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
+        let found = loop {
+            let local_start = reader.local_start();
+            let remote = context.readers.cold().look_up(&reader, time.into()).await?;
+            if remote.is_some() && time != Time::Newest {
+                break remote;
+            }
+            let local = self.search_local(context, view, Arc::clone(&reader), time).await;
+            // Otherwise segments were deleted meanwhile, and neither search may have seen their records.
+            if reader.local_start() <= local_start.max(reader.log_start()) {
+                break local?.into_iter().chain(remote).max_by_key(|(_, timestamp)| *timestamp);
+            }
+        };
+        let found = found.map(|(offset, timestamp)| (offset.max(view.log_start()), timestamp));
+        self.found.insert((view.id, time), found);
+        Ok(found)
+    }
+
+    async fn search_local(&mut self, context: &RequestContext, view: &PartitionView, reader: Arc<Reader>, time: Time) -> Result<Option<(Offset, i64)>, Refusal> {
         if self.ms > TIMES_MS_MAX {
             return Err(Refusal::Throttled { limit: "the time of one request for looking up timestamps" });
         }
-        let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
         let (clock, end) = (context.clock, view.high_watermark());
         let look = move || {
             let since = clock.now().mono_ms;
@@ -238,10 +261,7 @@ impl Times {
         };
         let (found, ms) = context.inflating.run(context.caller.address, look).await?;
         self.ms += ms;
-        let found = found.map_err(|error| reading::refusal(view, view.log_start(), error))?;
-        let found = found.map(|(offset, timestamp)| (offset.max(view.log_start()), timestamp));
-        self.found.insert((view.id, time), found);
-        Ok(found)
+        found.map_err(|error| reading::refusal(view, view.log_start(), error))
     }
 }
 

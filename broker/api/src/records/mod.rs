@@ -6,6 +6,7 @@ pub(crate) mod cluster_offsets;
 pub mod convert;
 mod corrections;
 pub(crate) mod counted;
+mod downloads;
 pub(crate) mod fetch;
 pub(crate) mod growth;
 mod import;
@@ -18,6 +19,7 @@ mod producers;
 mod read_ahead;
 pub(crate) mod reading;
 mod stream;
+mod tiered;
 
 pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;
@@ -27,6 +29,7 @@ pub use caudal_broker_runtime::partition_view::Watch;
 pub use caudal_broker_runtime::watcher::Watcher;
 
 pub use self::append::{Appended, Appender, Transaction};
+pub use self::downloads::Downloads;
 pub use self::list_offsets::{Time, Times};
 pub use self::partition::PartitionHandle;
 pub use self::poll::{Item, Poll, PollResult, Sizes};

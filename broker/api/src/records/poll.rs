@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_log::{ReadBatches, ReadLimit, Visibility};
+use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Visibility};
 use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::partition_view::Watch;
 use caudal_broker_runtime::watcher::Watcher;
@@ -15,6 +15,7 @@ use caudal_broker_state::Quota;
 use caudal_proto::batch::HEADER_BYTES;
 use tokio::time::{Sleep, sleep};
 
+use super::downloads::Downloads;
 use super::partition::PartitionHandle;
 use super::read_ahead::{ReadAhead, Wanted};
 use super::reading::{self, Failure};
@@ -66,7 +67,7 @@ impl Item {
 
 /// The result of one item.
 pub enum PollResult {
-    /// There are no records from the offset on yet.
+    /// There are no records from the offset on yet, or they are being downloaded.
     Nothing,
     /// The records are damaged, and being repaired.
     Damage,
@@ -119,7 +120,7 @@ pub struct Poll<'a> {
 
 impl Poll<'_> {
     /// Reads until there are enough records, an item is refused, the time is over or the broker stops. A repair of damaged
-    /// records is waited for even when `max_wait` is over.
+    /// records is waited for even when `max_wait` is over, and so is a download, except in Kafka's long polls.
     pub async fn run(&self) -> Vec<PollResult> {
         let over = sleep(self.max_wait);
         tokio::pin!(over);
@@ -140,22 +141,23 @@ impl Poll<'_> {
         let patience = sleep(Duration::from_millis(limits::REPAIR_WAIT_MS));
         let stopping = self.context.life.reached(Phase::Stopping);
         tokio::pin!(patience, stopping);
-        let mut round = self.read_all(&[]).await;
-        // Items that are left out may have records.
-        let waits = self.min_bytes > 0
-            && !self.max_wait.is_zero()
-            && self.items.iter().all(|item| item.max_bytes > 0);
+        let mut downloads = Downloads::default();
+        let mut round = self.read_all(&[], &mut downloads).await;
+        let waits = self.waits();
         let (watcher, mut idle, mut woken) = (Watcher::new(), Vec::new(), Vec::new());
-        while !self.is_enough(&round) && (waits || is_held_up(&round.found)) {
+        while !self.is_enough(&round) && (waits || self.is_held_up(&round)) {
             // Read again after watching: records that arrived in between wake nothing.
             let _watches = self.watch(&watcher, &round.found, &mut idle).await;
-            round = self.read_all(&idle).await;
-            let held_up = is_held_up(&round.found);
+            round = self.read_all(&idle, &mut downloads).await;
+            let held_up = self.is_held_up(&round);
             if self.is_enough(&round) || !(waits || held_up) {
                 break;
             }
+            let has_outage = round.found.iter().any(PollResult::is_outage);
             tokio::select! {
                 () = watcher.woken() => watcher.take(&mut woken),
+                _ = downloads.ready() => {}
+                () = async { sleep(Duration::from_millis(limits::REMOTE_ERROR_PAUSE_MS)).await }, if has_outage => break,
                 () = others.woken() => return (round.found, true),
                 () = &mut over, if !held_up => break,
                 () = &mut patience, if held_up => break,
@@ -197,22 +199,37 @@ impl Poll<'_> {
         watches
     }
 
+    fn waits(&self) -> bool {
+        // Items that are left out may have records.
+        self.min_bytes > 0 && !self.max_wait.is_zero() && self.items.iter().all(|item| item.max_bytes > 0)
+    }
+
+    /// Whether there is nothing to respond with because records are damaged or being downloaded. Kafka's clients poll again,
+    /// and their other requests wait behind this one.
+    fn is_held_up(&self, round: &Round) -> bool {
+        let awaits_download = round.is_downloading && !(self.sizes == Sizes::Exact && self.waits());
+        round.found.iter().all(|found| found.bytes() == 0)
+            && (awaits_download || round.found.iter().any(|found| matches!(found, PollResult::Damage)))
+    }
+
     fn is_enough(&self, round: &Round) -> bool {
         let bytes: usize = round.found.iter().map(PollResult::bytes).sum();
-        let refused = round.found.iter().any(|found| matches!(found, PollResult::Refused(_)));
+        let refused = round.found.iter().any(|found| matches!(found, PollResult::Refused(_)) && !found.is_outage());
         // Exact limits may keep a response below `min_bytes` however many records arrive.
         let is_full = self.sizes == Sizes::Exact && round.is_cut;
         // Waiting would delay the records after an aborted range, and read it again.
         let has_passed = round.omitted_bytes >= limits::READ_OMITTED_BYTES_MAX;
-        refused || is_full || has_passed || (bytes >= self.min_bytes && !is_held_up(&round.found))
+        refused || is_full || has_passed || round.is_cold_cut || (bytes >= self.min_bytes && !self.is_held_up(round))
     }
 
     /// Reads the items, except those with a watch in `idle`.
-    async fn read_all(&self, idle: &[Option<Watch>]) -> Round {
+    async fn read_all(&self, idle: &[Option<Watch>], downloads: &mut Downloads) -> Round {
         let mut round = Round {
             found: Vec::with_capacity(self.items.len()),
             left: self.max_bytes,
             is_cut: false,
+            is_cold_cut: false,
+            is_downloading: false,
             omitted_bytes: 0,
             next: Vec::new(),
         };
@@ -226,7 +243,7 @@ impl Poll<'_> {
             let found = if item.max_bytes == 0 || (round.left == 0 && self.sizes == Sizes::About) {
                 item.unread()
             } else {
-                self.read(item, &mut round).await.unwrap_or_else(PollResult::Refused)
+                self.read(item, &mut round, downloads).await.unwrap_or_else(PollResult::Refused)
             };
             misses += usize::from(matches!(found, PollResult::NoRoom) && round.left < item.max_bytes);
             round.left =
@@ -254,11 +271,11 @@ impl Poll<'_> {
     }
 
     /// Reads one item.
-    async fn read(&self, item: &Item, round: &mut Round) -> Result<PollResult, Refusal> {
+    async fn read(&self, item: &Item, round: &mut Round, downloads: &mut Downloads) -> Result<PollResult, Refusal> {
         if item.is_idle(self.context, self.visibility) {
             return Ok(PollResult::Nothing);
         }
-        let view = &item.view.as_ref().map_err(Clone::clone)?.0;
+        let partition @ PartitionHandle(view) = item.view.as_ref().map_err(Clone::clone)?;
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch, self.visibility)?
         else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
@@ -275,9 +292,7 @@ impl Poll<'_> {
         };
         let is_strict = matches!(limit, ReadLimit::AtMost(_));
         let wanted = Wanted { partition: view.id, reader, from, max_bytes, visibility: self.visibility };
-        let read_from =
-            |from| self.context.readers.read(&wanted.reader, (from, readable.end), limit, self.visibility);
-        let mut read = if is_strict && max_bytes < HEADER_BYTES {
+        let read = if is_strict && max_bytes < HEADER_BYTES {
             Ok(ReadBatches::empty(from))
         } else if let Some(ahead) = self.ahead
             && let Some(read) = ahead.take(&wanted).await
@@ -285,17 +300,11 @@ impl Poll<'_> {
         {
             Ok(read)
         } else {
-            read_from(from).await.map_err(|error| Refusal::Internal { why: error.to_string() })?
+            self.read_log(&wanted, readable.end, limit).await?
         };
-        while !self.stops_in_aborted
-            && let Ok(step) = &mut read
-        {
-            let (omitted, next) = (std::mem::take(&mut step.omitted_bytes), step.next_offset);
-            if omitted < limits::READ_OMITTED_BYTES_MAX || !step.batches.is_empty() || next >= readable.end {
-                break;
-            }
-            read = read_from(next).await.map_err(|error| Refusal::Internal { why: error.to_string() })?;
-        }
+        round.is_cold_cut |= read.as_ref().is_ok_and(|read| {
+            (from.plus(1)..readable.end).contains(&read.next_offset) && from < wanted.reader.local_start()
+        });
         round.omitted_bytes += read.as_ref().map_or(0, |read| read.omitted_bytes);
         match read {
             Ok(read) if read.batches.is_empty() && is_strict && read.next_offset < readable.end => {
@@ -315,8 +324,34 @@ impl Poll<'_> {
             }
             Err(error) => match reading::failure(self.context, view, item.offset, error) {
                 Failure::Repair(_) => Ok(PollResult::Damage),
+                Failure::Download(offset) => {
+                    downloads.start(self.context, partition, offset, round.found.len() as u32);
+                    round.is_downloading = true;
+                    Ok(PollResult::Nothing)
+                }
                 Failure::Refused(refusal) => Err(refusal),
             },
+        }
+    }
+
+    /// Reads once, or else to the end of an aborted range if the client cannot stop in it.
+    async fn read_log(&self, wanted: &Wanted, end: Offset, limit: ReadLimit) -> Result<Result<ReadBatches, ReadError>, Refusal> {
+        let (readers, mut from) = (&self.context.readers, wanted.from);
+        loop {
+            let read = readers.read(&wanted.reader, (from, end), limit, self.visibility).await;
+            match read.map_err(|error| Refusal::Internal { why: error.to_string() })? {
+                Ok(step) if !self.stops_in_aborted => {
+                    let is_cut = step.omitted_bytes >= limits::READ_OMITTED_BYTES_MAX
+                        || (step.omitted_bytes > 0 && step.next_offset < wanted.reader.local_start());
+                    if !is_cut || !step.batches.is_empty() || step.next_offset >= end {
+                        return Ok(Ok(ReadBatches { omitted_bytes: 0, ..step }));
+                    }
+                    from = step.next_offset;
+                }
+                // The range may be larger than the cache, so another attempt must not begin at its start.
+                Err(ReadError::Remote { offset }) if from > wanted.from => readers.cold().download(&wanted.reader, offset).await,
+                read => return Ok(read),
+            }
         }
     }
 }
@@ -328,6 +363,9 @@ struct Round {
     left: usize,
     /// Whether a partition has more records than were read.
     is_cut: bool,
+    /// The same for a read from the remote store. It ends with the cached records, and nothing signals further ones.
+    is_cold_cut: bool,
+    is_downloading: bool,
     /// The size of the aborted batches that were passed.
     omitted_bytes: usize,
     /// The reads that are worth beginning for the next poll, with their ends.
@@ -335,6 +373,10 @@ struct Round {
 }
 
 impl PollResult {
+    fn is_outage(&self) -> bool {
+        matches!(self, PollResult::Refused(Refusal::RemoteUnavailable { .. }))
+    }
+
     fn bytes(&self) -> usize {
         match self {
             PollResult::Batches(batches) => batches.iter().map(Bytes::len).sum(),
@@ -346,12 +388,6 @@ impl PollResult {
             | PollResult::Refused(_) => 0,
         }
     }
-}
-
-/// Whether there is nothing to answer with because records are damaged.
-fn is_held_up(found: &[PollResult]) -> bool {
-    found.iter().all(|found| found.bytes() == 0)
-        && found.iter().any(|found| matches!(found, PollResult::Damage))
 }
 
 #[cfg(test)]

@@ -40,13 +40,13 @@ struct Begun {
 }
 
 impl ReadAhead {
-    /// Begins these reads, each up to its end at most, in place of all earlier ones. Only committed records that are not recent
-    /// are read: they cannot change, and take no memory.
+    /// Begins these reads, each up to its end at most, in place of all earlier ones. Only committed records that are local and
+    /// not recent are read: they cannot change, and take no memory.
     pub(super) fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
         let begin = |(wanted, end): (Wanted, Offset)| {
             let Wanted { partition, reader, from, max_bytes, visibility } = wanted;
             let end = end.min(reader.committed());
-            if from >= end || reader.is_recent(from) {
+            if from >= end || reader.is_recent(from) || from < reader.local_start() {
                 return None;
             }
             let (readers, weak, (ask, asked)) =

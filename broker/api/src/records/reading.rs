@@ -113,10 +113,11 @@ impl RequestContext {
             _ => return Ok(None),
         };
         let reader = view.reader().ok_or(Refusal::LeaderNotReady)?;
-        let found = self.readers.run(move || reader.end_of_term(asked)).await;
+        let local = Arc::clone(&reader);
+        let found = self.readers.run(move || local.end_of_term(asked)).await;
         let found = found.map_err(|error| Refusal::Internal { why: error.to_string() })?;
         let found = found.map_err(|error| refusal(view, view.log_start(), error))?;
-        Ok(Some(match found {
+        Ok(Some(match self.end_of_term(&reader, asked, found).await? {
             // The log has no entry of such an old epoch any more.
             Some(ended) if ended.term == Term(0) => (epoch, ended.next_offset.min(end)),
             Some(ended) => (locate::epoch(ended.term), ended.next_offset.min(end)),
@@ -130,6 +131,8 @@ pub(crate) enum Failure {
     /// Records from this offset on are damaged, and another replica may have them. The shard knows, and wakes requests that
     /// wait for repairs of the partition.
     Repair(Offset),
+    /// The records at this offset must be downloaded first.
+    Download(Offset),
     /// The refusal that the client gets.
     Refused(Refusal),
 }
@@ -149,7 +152,10 @@ pub(crate) fn failure(
         };
         return Failure::Refused(Refusal::DataDamaged { first, last: last.min(lost.last) });
     }
-    Failure::Refused(refusal(view, from, error))
+    match error {
+        ReadError::Remote { offset } => Failure::Download(offset),
+        error => Failure::Refused(refusal(view, from, error)),
+    }
 }
 
 /// The refusal that a client gets for a failed read.

@@ -27,6 +27,8 @@ pub enum StreamRead {
     Batches { batches: Vec<Bytes>, bytes: usize, next: Offset, has_omitted: bool },
     /// The records from this offset on are damaged: wait with [`RequestContext::watch_repair`].
     Repair(Offset),
+    /// Download this offset with [`Downloads`](super::Downloads), and read again.
+    Download(Offset),
 }
 
 impl RequestContext {
@@ -76,6 +78,7 @@ impl RequestContext {
             }
             Err(error) => match reading::failure(self, &partition.0, from, error) {
                 Failure::Repair(first) => Ok(StreamRead::Repair(first)),
+                Failure::Download(offset) => Ok(StreamRead::Download(offset)),
                 Failure::Refused(refusal) => Err(refusal),
             },
         }

@@ -30,6 +30,7 @@ pub(super) async fn collect(
         }
         false => None,
     };
+    context.prepare_record_counts().await;
     // Ten thousand partitions take milliseconds, which the shard's producers must not wait for.
     let copy = context.clone();
     context.offload(move || response(&copy, &request, disk)).await
@@ -114,7 +115,7 @@ fn topic(
         if view.state().ready {
             let (log_start, high_watermark) = (view.log_start().0, view.high_watermark().0);
             let sparse =
-                view.reader().map(|reader| reader.sparse_ranges(view.log_start())).unwrap_or_default();
+                view.reader().map(|reader| context.readers.cold().sparse_ranges(&reader, view.log_start())).unwrap_or_default();
             records += count_records(&sparse, std::iter::once(log_start..high_watermark)).unsigned_abs();
             led.push(v1::PartitionStatistics {
                 partition: view.id.partition,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert};
+use caudal_broker_api::records::{Downloads, FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert};
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
@@ -52,6 +52,7 @@ pub(crate) async fn serve(
                 None => reading = false,
             },
             () = watcher.woken() => stream.woken(),
+            ready = stream.downloads.ready() => ready.into_iter().for_each(|number| stream.take_turn(number)),
             (number, result) = &mut stream.read, if stream.reading => stream.finish_read(number, result),
             () = stream.outlet.room(READ_AHEAD), if delay.is_none() && stream.wants_room() => {}
             () = async { sleep(delay.unwrap_or_default()).await }, if delay.is_some() => {}
@@ -79,6 +80,7 @@ struct Stream {
     watcher: Arc<Watcher>,
     subscriptions: BTreeMap<u32, Subscription>,
     turns: VecDeque<u32>,
+    downloads: Downloads,
     /// Bytes that may be sent. The last batch may exceed the credit, which makes this negative.
     credit: i64,
     max_bytes: usize,
@@ -121,6 +123,7 @@ impl Stream {
             watcher,
             subscriptions: BTreeMap::new(),
             turns: VecDeque::new(),
+            downloads: Downloads::default(),
             credit: i64::try_from(open.credit_bytes).unwrap_or(i64::MAX),
             max_bytes,
             visibility: convert::visibility(open.isolation)?,
@@ -314,6 +317,9 @@ impl Stream {
                 if subscription.watch.is_some() {
                     return;
                 }
+            }
+            Some(Ok(StreamRead::Download(offset))) => {
+                return self.downloads.start(&self.context, &subscription.view, offset, number);
             }
             Some(Err(refusal)) => return self.end(number, next_read.generation, &refusal),
             None => {}

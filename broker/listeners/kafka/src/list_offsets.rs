@@ -25,11 +25,14 @@ const EARLIEST: i64 = -2;
 /// The record with the largest timestamp.
 const NEWEST: i64 = -3;
 
-/// The first offset on the leader's own disk: that is the start of the log.
+/// The first offset on the leader's own disk.
 const EARLIEST_LOCAL: i64 = -4;
 
-/// The end of records in tiered storage, and the start of those not yet copied there: there is no tiered storage.
-const ELSEWHERE: [i64; 2] = [-5, -6];
+/// The last offset in the remote store.
+const LATEST_TIERED: i64 = -5;
+
+/// The first offset that has not been uploaded.
+const EARLIEST_PENDING: i64 = -6;
 
 /// Timestamps below this have no meaning in any supported version.
 const LOWEST: i64 = -6;
@@ -41,6 +44,7 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
     let mut items = Vec::new();
     for (topic, known) in request.topics.iter().zip(&found) {
         let Ok(known) = known else { continue };
+        start_searches(kafka, known, &topic.partitions);
         // By its id: there would be a copy of its name for each partition.
         let id = topic_id_bytes(known.id);
         items.extend(topic.partitions.iter().map(|wanted| v1::ListOffsetsItem {
@@ -49,8 +53,7 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
             at: match wanted.timestamp {
                 EARLIEST | EARLIEST_LOCAL => Some(At::Anchor(v1::OffsetAnchor::Start.into())),
                 timestamp if timestamp >= 0 => Some(At::TimestampMs(timestamp)),
-                LATEST | NEWEST => Some(At::Anchor(v1::OffsetAnchor::End.into())),
-                timestamp if ELSEWHERE.contains(&timestamp) => Some(At::Anchor(v1::OffsetAnchor::End.into())),
+                LATEST | NEWEST | LATEST_TIERED | EARLIEST_PENDING => Some(At::Anchor(v1::OffsetAnchor::End.into())),
                 _ => None,
             },
         }));
@@ -70,7 +73,9 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
                 }
             };
             let result = match (result, &known) {
-                (Ok(end), _) if ELSEWHERE.contains(&wanted.timestamp) => Ok(at(end, None)),
+                (Ok(end), Ok(known)) if wanted.timestamp <= EARLIEST_LOCAL && end.error.is_none() => {
+                    tier_boundary(kafka, known, wanted).map(|found| at(end, found.map(|offset| (offset, -1))))
+                }
                 (Ok(end), Ok(known)) if wanted.timestamp == NEWEST && end.error.is_none() => {
                     newest(kafka, known, wanted, &mut times).await.map(|found| at(end, found))
                 }
@@ -113,7 +118,7 @@ fn stable(
     wanted: &Partition,
     found: v1::ListOffsetsResult,
 ) -> Result<v1::ListOffsetsResult, Refusal> {
-    if found.offset < 0 || matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL) {
+    if found.offset < 0 || matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL | EARLIEST_PENDING) {
         return Ok(found);
     }
     let partition = kafka.context.partition_of(topic, wanted.partition_index)?;
@@ -125,6 +130,23 @@ fn stable(
         LATEST => v1::ListOffsetsResult { offset: end, ..found },
         _ => at(found, None),
     })
+}
+
+fn tier_boundary(kafka: &Kafka, topic: &KnownTopic, wanted: &Partition) -> Result<Option<Offset>, Refusal> {
+    let partition = kafka.context.partition_of(topic, wanted.partition_index)?;
+    Ok(match wanted.timestamp {
+        LATEST_TIERED => partition.remote_end().map(|end| Offset(end.0 - 1)),
+        EARLIEST_PENDING => partition.remote_end().map(|end| end.max(partition.log_start())),
+        _ => Some(partition.local_start()),
+    })
+}
+
+fn start_searches(kafka: &Kafka, topic: &KnownTopic, partitions: &[Partition]) {
+    for wanted in partitions.iter().filter(|wanted| wanted.timestamp == NEWEST) {
+        if let Ok(partition) = kafka.context.partition_of(topic, wanted.partition_index) {
+            kafka.context.start_search(&partition, Time::Newest);
+        }
+    }
 }
 
 async fn newest(
