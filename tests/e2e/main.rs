@@ -55,6 +55,7 @@ mod serve;
 mod share;
 mod streams;
 mod terminal;
+mod tiered;
 mod tls;
 mod topics;
 mod transactions;

@@ -58,7 +58,12 @@ impl History {
     fn of(reader: &Reader) -> Option<History> {
         // In this order, so that the head covers the local start.
         let (local_start, head) = (reader.local_start(), reader.head()?);
-        Some(History { partition: reader.partition(), head, log_start: reader.log_start().max(head.log_start), local_start })
+        Some(History {
+            partition: reader.partition(),
+            head,
+            log_start: reader.log_start().max(head.log_start),
+            local_start,
+        })
     }
 
     fn covers(&self, offset: Offset) -> bool {
@@ -84,7 +89,8 @@ impl Cold {
             headers: Cache::new(headers),
             chunks: Cache::new(bytes - headers - lookups),
             lookups: Cache::new(lookups),
-            cursors: Cursors::new(bytes), roots: Roots::default(),
+            cursors: Cursors::new(bytes),
+            roots: Roots::default(),
         })
     }
 
@@ -93,13 +99,23 @@ impl Cold {
     }
 
     /// As [`Reader::read_visible`], from the cache. [`ReadError::Remote`] has the offset to download first.
-    pub(crate) fn read(&self, reader: &Reader, (from, end): (Offset, Offset), limit: ReadLimit, visibility: Visibility) -> Result<ReadBatches, ReadError> {
+    pub(crate) fn read(
+        &self,
+        reader: &Reader,
+        (from, end): (Offset, Offset),
+        limit: ReadLimit,
+        visibility: Visibility,
+    ) -> Result<ReadBatches, ReadError> {
         let history = History::of(reader).filter(|history| history.covers(from));
-        let read = history.map(|history| self.read_cached(&history, Read::new((from, end.min(history.head.link.end)), limit, visibility)));
+        let read = history.map(|history| {
+            self.read_cached(&history, Read::new((from, end.min(history.head.link.end)), limit, visibility))
+        });
         match (read, History::of(reader)) {
             (Some(Ok(read)), _) => Ok(read),
             // Retention may have deleted the object during the read.
-            (_, Some(History { log_start, .. })) if from < log_start => Err(ReadError::BelowStart { log_start, first_index: Default::default() }),
+            (_, Some(History { log_start, .. })) if from < log_start => {
+                Err(ReadError::BelowStart { log_start, first_index: Default::default() })
+            }
             (Some(Err(error)), _) => Err(error),
             (None, _) => Err(std::io::Error::other("neither a segment nor an object has this offset").into()),
         }
@@ -113,7 +129,9 @@ impl Cold {
                 break;
             }
             let done = self.chunk_at(history, offset, OnMiss::Report).and_then(|(header, chunk)| {
-                objects.read_chunk(&mut read, &header, &chunk).map_err(|error| Miss::Failed(self.source.report(&error, self.now_ms())))
+                objects
+                    .read_chunk(&mut read, &header, &chunk)
+                    .map_err(|error| Miss::Failed(self.source.report(&error, self.now_ms())))
             });
             match done {
                 Ok(()) => {}
@@ -134,9 +152,16 @@ impl Cold {
 
     /// Starts to download the records at an offset. The future ends when a read will get them or an error, which takes
     /// a few seconds at most. If it is dropped, the current request to the store continues.
-    pub fn download(self: &Arc<Self>, reader: &Reader, offset: Offset) -> impl Future<Output = ()> + Send + use<> {
-        let (cold, history) = (Arc::clone(self), History::of(reader).filter(|history| history.covers(offset)));
-        let done = until_done(move || history.map_or(Ok(()), |history| cold.chunk_at(&history, offset, OnMiss::Download).map(drop)));
+    pub fn download(
+        self: &Arc<Self>,
+        reader: &Reader,
+        offset: Offset,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let (cold, history) =
+            (Arc::clone(self), History::of(reader).filter(|history| history.covers(offset)));
+        let done = until_done(move || {
+            history.map_or(Ok(()), |history| cold.chunk_at(&history, offset, OnMiss::Download).map(drop))
+        });
         async { drop(done.await) }
     }
 
@@ -163,11 +188,17 @@ impl Cold {
     }
 
     /// The header of the object that covers an offset, and the last group on the way there.
-    fn header_at(&self, history: &History, offset: Offset, on_miss: OnMiss) -> (Group, Result<Arc<Header>, Miss>) {
+    fn header_at(
+        &self,
+        history: &History,
+        offset: Offset,
+        on_miss: OnMiss,
+    ) -> (Group, Result<Arc<Header>, Miss>) {
         let mut group = Group::of(&self.roots.covering(history.partition, &history.head, offset));
         loop {
             let index = self.index(history, group, on_miss);
-            match index.as_ref().ok().and_then(|index| group.parts(index).find(|part| part.link.end > offset)) {
+            match index.as_ref().ok().and_then(|index| group.parts(index).find(|part| part.link.end > offset))
+            {
                 Some(part) => group = part,
                 None => return (group, index),
             }
@@ -179,12 +210,23 @@ impl Cold {
         self.get(&self.headers, key, on_miss, move |objects| objects.index(&group))
     }
 
-    fn chunk_at(&self, history: &History, offset: Offset, on_miss: OnMiss) -> Result<(Arc<Header>, Arc<Chunk>), Miss> {
+    fn chunk_at(
+        &self,
+        history: &History,
+        offset: Offset,
+        on_miss: OnMiss,
+    ) -> Result<(Arc<Header>, Arc<Chunk>), Miss> {
         let header = self.header_at(history, offset, on_miss).1?;
         self.chunk(history, &header, offset, on_miss).map(|chunk| (header, chunk))
     }
 
-    fn chunk(&self, history: &History, header: &Arc<Header>, offset: Offset, on_miss: OnMiss) -> Result<Arc<Chunk>, Miss> {
+    fn chunk(
+        &self,
+        history: &History,
+        header: &Arc<Header>,
+        offset: Offset,
+        on_miss: OnMiss,
+    ) -> Result<Arc<Chunk>, Miss> {
         let (blocks, header) = (header.chunk_at(offset), Arc::clone(header));
         if blocks.is_empty() {
             return Ok(Arc::default());
@@ -201,12 +243,17 @@ impl Cold {
         on_miss: OnMiss,
         work: impl FnOnce(Objects<'_>) -> Result<V, Error> + Send + 'static,
     ) -> Result<V, Miss> {
-        if on_miss == OnMiss::Download && let Some(slot) = cache.claim(key, self.clock) {
+        if on_miss == OnMiss::Download
+            && let Some(slot) = cache.claim(key, self.clock)
+        {
             let (source, clock) = (Arc::clone(&self.source), self.clock);
-            self.pool.submit(key.0.topic, Box::new(move || {
-                let result = work(Objects::new(&*source, key.0));
-                slot.fill(result.map_err(|error| source.report(&error, clock.micros() / 1000)));
-            }));
+            self.pool.submit(
+                key.0.topic,
+                Box::new(move || {
+                    let result = work(Objects::new(&*source, key.0));
+                    slot.fill(result.map_err(|error| source.report(&error, clock.micros() / 1000)));
+                }),
+            );
         }
         match cache.get(key, self.now_ms()) {
             Err(Miss::Running(running)) if running.is_overdue() => {
@@ -223,7 +270,9 @@ impl Cold {
 }
 
 /// Makes the first attempt at once, and another whenever the download that it needed has ended.
-fn until_done<T: Send>(attempt: impl Fn() -> Result<T, Miss> + Send) -> impl Future<Output = Result<T, Refusal>> + Send {
+fn until_done<T: Send>(
+    attempt: impl Fn() -> Result<T, Miss> + Send,
+) -> impl Future<Output = Result<T, Refusal>> + Send {
     let mut result = attempt();
     async move {
         loop {

@@ -113,7 +113,10 @@ impl Readers {
             read.has_omitted |= passed.has_omitted;
             read.omitted_bytes += passed.omitted_bytes;
             // Older Kafka clients pass a gap only together with the batch after it, which may be local.
-            if !(is_cold && read.batches.is_empty() && (from.plus(1).max(reader.local_start())..end).contains(&read.next_offset)) {
+            if !(is_cold
+                && read.batches.is_empty()
+                && (from.plus(1).max(reader.local_start())..end).contains(&read.next_offset))
+            {
                 return Ok(Ok(read));
             }
             passed = read;

@@ -13,7 +13,7 @@ use caudal_proto::batch::{self, Builder, Codec, Marker};
 
 use crate::{Error, MemoryStore, Name, Object, Objects, Upload};
 
-const PARTITION: PartitionId = PartitionId::GROUPS;
+const PARTITION: PartitionId = PartitionId { partition: 7, ..PartitionId::CONTROL };
 
 /// Small, so that short histories have several levels.
 const FAN_OUT: u64 = 3;

@@ -12,6 +12,7 @@ mod growth;
 mod records;
 mod secured;
 mod subscriptions;
+mod tiered;
 
 use std::time::Duration;
 

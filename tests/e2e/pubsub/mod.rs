@@ -11,6 +11,7 @@ mod other_protocols;
 mod rest;
 mod schema;
 mod streaming;
+mod tiered;
 
 use caudal_harness::broker_bin::Broker;
 use caudal_harness::wait;

@@ -193,8 +193,10 @@ impl Mover {
             bytes: it.bytes.into(),
         };
         let mut sources = BTreeMap::new();
-        for reading in
-            self.context.read_leased(&definition.rules, &dead.iter().map(leased).collect::<Vec<_>>(), None).await
+        for reading in self
+            .context
+            .read_leased(&definition.rules, &dead.iter().map(leased).collect::<Vec<_>>(), None)
+            .await
         {
             let at = |offset| (reading.partition, offset);
             sources.extend(reading.records().map(|it| (at(it.offset), Ok(it.record.unwrap_or_default()))));

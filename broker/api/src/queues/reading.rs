@@ -127,7 +127,12 @@ impl Reading {
 
 impl RequestContext {
     /// Reads as the broker. `leased` is in ascending order. After `patience_ms`, the remaining reads fail.
-    pub(super) async fn read_leased(&self, rules: &Rules, leased: &[Leased], patience_ms: Option<u64>) -> Vec<Reading> {
+    pub(super) async fn read_leased(
+        &self,
+        rules: &Rules,
+        leased: &[Leased],
+        patience_ms: Option<u64>,
+    ) -> Vec<Reading> {
         let reading = |spans: &[Leased]| Reading {
             partition: spans[0].partition,
             unread: spans.to_vec().into(),

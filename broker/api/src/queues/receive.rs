@@ -182,10 +182,14 @@ impl RequestContext {
         }
         // An expired lease counts as a delivery attempt, so records are returned in time if the remote store is slow. Their
         // download continues, and serves the next lease.
-        let is_tiered = leased.leased.chunk_by(|one, next| one.partition.topic == next.partition.topic).any(|spans| {
-            self.views.topic_by_id(spans[0].partition.topic.into()).is_some_and(|topic| topic.config.tiering.enabled)
-        });
-        let readings = self.read_leased(rules, &leased.leased, is_tiered.then_some(u64::from(lease_ms / 2))).await;
+        let is_tiered =
+            leased.leased.chunk_by(|one, next| one.partition.topic == next.partition.topic).any(|spans| {
+                self.views
+                    .topic_by_id(spans[0].partition.topic.into())
+                    .is_some_and(|topic| topic.config.tiering.enabled)
+            });
+        let readings =
+            self.read_leased(rules, &leased.leased, is_tiered.then_some(u64::from(lease_ms / 2))).await;
         let now_ms = self.clock.now().mono_ms;
         self.queues.unreadable.note(queue, &readings, now_ms, now_ms - since_ms);
         let mut settlements: Vec<Settlement> =

@@ -22,7 +22,13 @@ pub struct Downloads {
 
 impl Downloads {
     /// Starts or defers the download of the records at an offset.
-    pub fn start(&mut self, context: &RequestContext, partition: &PartitionHandle, offset: Offset, number: u32) {
+    pub fn start(
+        &mut self,
+        context: &RequestContext,
+        partition: &PartitionHandle,
+        offset: Offset,
+        number: u32,
+    ) {
         if !self.numbers.insert(number) {
             return;
         }

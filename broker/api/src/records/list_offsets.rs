@@ -144,7 +144,9 @@ pub(crate) async fn find(
         }
     };
     let sparse_ranges = match (at, view.reader()) {
-        (At::Offset(from), Some(reader)) => context.readers.cold().sparse_ranges(&reader, Offset(from).max(log_start)),
+        (At::Offset(from), Some(reader)) => {
+            context.readers.cold().sparse_ranges(&reader, Offset(from).max(log_start))
+        }
         _ => Vec::new(),
     };
     Ok(v1::ListOffsetsResult {
@@ -246,7 +248,13 @@ impl Times {
         Ok(found)
     }
 
-    async fn search_local(&mut self, context: &RequestContext, view: &PartitionView, reader: Arc<Reader>, time: Time) -> Result<Option<(Offset, i64)>, Refusal> {
+    async fn search_local(
+        &mut self,
+        context: &RequestContext,
+        view: &PartitionView,
+        reader: Arc<Reader>,
+        time: Time,
+    ) -> Result<Option<(Offset, i64)>, Refusal> {
         if self.ms > TIMES_MS_MAX {
             return Err(Refusal::Throttled { limit: "the time of one request for looking up timestamps" });
         }

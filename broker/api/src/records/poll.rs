@@ -214,12 +214,17 @@ impl Poll<'_> {
 
     fn is_enough(&self, round: &Round) -> bool {
         let bytes: usize = round.found.iter().map(PollResult::bytes).sum();
-        let refused = round.found.iter().any(|found| matches!(found, PollResult::Refused(_)) && !found.is_outage());
+        let refused =
+            round.found.iter().any(|found| matches!(found, PollResult::Refused(_)) && !found.is_outage());
         // Exact limits may keep a response below `min_bytes` however many records arrive.
         let is_full = self.sizes == Sizes::Exact && round.is_cut;
         // Waiting would delay the records after an aborted range, and read it again.
         let has_passed = round.omitted_bytes >= limits::READ_OMITTED_BYTES_MAX;
-        refused || is_full || has_passed || round.is_cold_cut || (bytes >= self.min_bytes && !self.is_held_up(round))
+        refused
+            || is_full
+            || has_passed
+            || round.is_cold_cut
+            || (bytes >= self.min_bytes && !self.is_held_up(round))
     }
 
     /// Reads the items, except those with a watch in `idle`.
@@ -271,7 +276,12 @@ impl Poll<'_> {
     }
 
     /// Reads one item.
-    async fn read(&self, item: &Item, round: &mut Round, downloads: &mut Downloads) -> Result<PollResult, Refusal> {
+    async fn read(
+        &self,
+        item: &Item,
+        round: &mut Round,
+        downloads: &mut Downloads,
+    ) -> Result<PollResult, Refusal> {
         if item.is_idle(self.context, self.visibility) {
             return Ok(PollResult::Nothing);
         }
@@ -335,7 +345,12 @@ impl Poll<'_> {
     }
 
     /// Reads once, or else to the end of an aborted range if the client cannot stop in it.
-    async fn read_log(&self, wanted: &Wanted, end: Offset, limit: ReadLimit) -> Result<Result<ReadBatches, ReadError>, Refusal> {
+    async fn read_log(
+        &self,
+        wanted: &Wanted,
+        end: Offset,
+        limit: ReadLimit,
+    ) -> Result<Result<ReadBatches, ReadError>, Refusal> {
         let (readers, mut from) = (&self.context.readers, wanted.from);
         loop {
             let read = readers.read(&wanted.reader, (from, end), limit, self.visibility).await;
@@ -349,7 +364,9 @@ impl Poll<'_> {
                     from = step.next_offset;
                 }
                 // The range may be larger than the cache, so another attempt must not begin at its start.
-                Err(ReadError::Remote { offset }) if from > wanted.from => readers.cold().download(&wanted.reader, offset).await,
+                Err(ReadError::Remote { offset }) if from > wanted.from => {
+                    readers.cold().download(&wanted.reader, offset).await
+                }
                 read => return Ok(read),
             }
         }

@@ -50,7 +50,8 @@ impl RequestContext {
                 (At::TimestampMs(ms), _) => self.start_search(&PartitionHandle(view), Time::Since(ms)),
                 (At::Offset(from), Some(reader)) => {
                     // A consumer has no lag if only markers and aborted records remain, which takes the records to tell.
-                    let is_near_end = view.high_watermark().0.saturating_sub(from) <= OMITTED_OFFSETS_DOWNLOADED_MAX;
+                    let is_near_end =
+                        view.high_watermark().0.saturating_sub(from) <= OMITTED_OFFSETS_DOWNLOADED_MAX;
                     headers.extend(self.readers.cold().prepare_lag(&reader, Offset(from), is_near_end));
                 }
                 _ => {}
@@ -65,16 +66,25 @@ impl RequestContext {
             return;
         }
         let mut views = self.views.all();
-        views.retain(|view| view.reader().and_then(|it| it.head()).is_some_and(|head| head.adopted_end > view.log_start()));
+        views.retain(|view| {
+            view.reader().and_then(|it| it.head()).is_some_and(|head| head.adopted_end > view.log_start())
+        });
         self.prepare_lookups(views.into_iter().map(|view| (view, At::Offset(0))).collect()).await;
     }
 
     /// The end of a term, given its end in the local segments.
-    pub(super) async fn end_of_term(&self, reader: &Reader, term: Term, local: Option<TermEnd>) -> Result<Option<TermEnd>, Refusal> {
+    pub(super) async fn end_of_term(
+        &self,
+        reader: &Reader,
+        term: Term,
+        local: Option<TermEnd>,
+    ) -> Result<Option<TermEnd>, Refusal> {
         if local.is_some_and(|end| end.next_offset > reader.local_start()) {
             return Ok(local);
         }
         let remote = self.readers.cold().look_up(reader, Lookup::EndOfTerm(term)).await?;
-        Ok(remote.map(|(next_offset, term)| TermEnd { term: Term(term.cast_unsigned()), next_offset }).or(local))
+        Ok(remote
+            .map(|(next_offset, term)| TermEnd { term: Term(term.cast_unsigned()), next_offset })
+            .or(local))
     }
 }

@@ -114,8 +114,10 @@ fn topic(
         replicated_bytes += bytes;
         if view.state().ready {
             let (log_start, high_watermark) = (view.log_start().0, view.high_watermark().0);
-            let sparse =
-                view.reader().map(|reader| context.readers.cold().sparse_ranges(&reader, view.log_start())).unwrap_or_default();
+            let sparse = view
+                .reader()
+                .map(|reader| context.readers.cold().sparse_ranges(&reader, view.log_start()))
+                .unwrap_or_default();
             records += count_records(&sparse, std::iter::once(log_start..high_watermark)).unsigned_abs();
             led.push(v1::PartitionStatistics {
                 partition: view.id.partition,

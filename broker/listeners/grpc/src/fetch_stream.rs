@@ -11,7 +11,9 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
-use caudal_broker_api::records::{Downloads, FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert};
+use caudal_broker_api::records::{
+    Downloads, FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert,
+};
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;

@@ -53,7 +53,9 @@ pub(super) async fn list(kafka: &Kafka, _: &RequestHeader, request: Request) -> 
             at: match wanted.timestamp {
                 EARLIEST | EARLIEST_LOCAL => Some(At::Anchor(v1::OffsetAnchor::Start.into())),
                 timestamp if timestamp >= 0 => Some(At::TimestampMs(timestamp)),
-                LATEST | NEWEST | LATEST_TIERED | EARLIEST_PENDING => Some(At::Anchor(v1::OffsetAnchor::End.into())),
+                LATEST | NEWEST | LATEST_TIERED | EARLIEST_PENDING => {
+                    Some(At::Anchor(v1::OffsetAnchor::End.into()))
+                }
                 _ => None,
             },
         }));

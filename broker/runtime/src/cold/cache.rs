@@ -124,7 +124,10 @@ impl<K: Ord + Copy, V: Cached> Cache<K, V> {
                 order.insert(*uses, key);
                 entry.result.clone().map_err(Miss::Failed)
             }
-            (_, Some((ended, due_ms))) => Err(Miss::Running(Running { ended: ended.subscribe(), patience_ms: due_ms.saturating_sub(now_ms) })),
+            (_, Some((ended, due_ms))) => Err(Miss::Running(Running {
+                ended: ended.subscribe(),
+                patience_ms: due_ms.saturating_sub(now_ms),
+            })),
             (_, None) => Err(Miss::Absent),
         }
     }
@@ -152,10 +155,13 @@ impl<K: Ord + Copy, V: Cached> Cache<K, V> {
         };
         let state = &mut *self.state.lock();
         state.remove(key);
-        while state.bytes + bytes > self.capacity && let Some((_, oldest)) = state.order.pop_first() {
+        while state.bytes + bytes > self.capacity
+            && let Some((_, oldest)) = state.order.pop_first()
+        {
             state.remove(oldest);
         }
-        let has_hung = state.running.remove(&key).is_some_and(|(_, due_ms)| due_ms <= now_ms) && result.is_err();
+        let has_hung =
+            state.running.remove(&key).is_some_and(|(_, due_ms)| due_ms <= now_ms) && result.is_err();
         (state.uses, state.bytes) = (state.uses + 1, state.bytes + bytes);
         state.order.insert(state.uses, key);
         state.entries.insert(key, Entry { result, bytes, used: state.uses, expires_ms, has_hung });

@@ -32,7 +32,9 @@ impl Cursors {
         // Queues and Kinesis continue in the middle of their last read.
         let nearest = reads.range((partition, from)..=(partition, Offset(i64::MAX))).next();
         let continued = nearest.filter(|(_, read)| read.from <= from).map(|(key, _)| *key);
-        let window = continued.and_then(|key| reads.remove(&key)).map_or(1, |read| AHEAD_CHUNKS_MAX.min(2 * read.window));
+        let window = continued
+            .and_then(|key| reads.remove(&key))
+            .map_or(1, |read| AHEAD_CHUNKS_MAX.min(2 * read.window));
         if reads.len() >= self.budget {
             return 0;
         }
@@ -48,7 +50,8 @@ mod tests {
     #[test]
     fn sequential_readers_share_the_read_ahead() {
         let cursors = Cursors::new(20 * CACHE_BYTES_PER_AHEAD_CHUNK);
-        let read = |from, now_ms| cursors.advance(PartitionId::CONTROL, Offset(from), Offset(from + 10), now_ms);
+        let read =
+            |from, now_ms| cursors.advance(PartitionId::CONTROL, Offset(from), Offset(from + 10), now_ms);
         assert_eq!([0, 10, 15, 25, 35, 45].map(|from| read(from, 0)), [1, 2, 4, 8, 16, 16]);
         assert_eq!((read(900, 0), read(55, 1)), (1, 10));
         assert_eq!(read(65, CURSOR_KEPT_MS), 16);

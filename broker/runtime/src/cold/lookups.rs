@@ -34,7 +34,9 @@ impl History {
         match lookup {
             Lookup::Since(timestamp) => objects.offset_for_time(&head, log_start, timestamp),
             Lookup::Newest => objects.newest_record(&head, log_start),
-            Lookup::EndOfTerm(term) => Ok(objects.end_of_term(&head, log_start, term)?.map(|end| (end.next_offset, end.term.0.cast_signed()))),
+            Lookup::EndOfTerm(term) => Ok(objects
+                .end_of_term(&head, log_start, term)?
+                .map(|end| (end.next_offset, end.term.0.cast_signed()))),
         }
     }
 }
@@ -44,7 +46,11 @@ impl Cold {
     ///
     /// # Errors
     /// `RemoteUnavailable`, also for an unreadable object that may hold the result: to skip it would skip records.
-    pub fn look_up(self: &Arc<Self>, reader: &Reader, lookup: Lookup) -> impl Future<Output = Result<Found, Refusal>> + Send + use<> {
+    pub fn look_up(
+        self: &Arc<Self>,
+        reader: &Reader,
+        lookup: Lookup,
+    ) -> impl Future<Output = Result<Found, Refusal>> + Send + use<> {
         let may_match = |History { head, .. }: &History| match lookup {
             Lookup::Since(timestamp) => timestamp <= head.link.max_timestamp,
             Lookup::EndOfTerm(term) => term < head.link.term,
@@ -65,16 +71,21 @@ impl Cold {
     }
 
     /// Fetches the headers for [`Cold::record_at`] and [`Cold::sparse_ranges`], but waits only briefly. `None` if they need none.
-    pub fn prepare_lag(self: &Arc<Self>, reader: &Reader, from: Offset, with_records: bool) -> Option<impl Future<Output = ()> + Send + use<>> {
+    pub fn prepare_lag(
+        self: &Arc<Self>,
+        reader: &Reader,
+        from: Offset,
+        with_records: bool,
+    ) -> Option<impl Future<Output = ()> + Send + use<>> {
         let (cold, history) = (Arc::clone(self), History::cold_from(reader, from)?);
         let from = from.max(history.log_start);
         let header = until_done(move || {
             let newest = cold.index(&history, Group::of(&history.head), OnMiss::Download);
             let own = match with_records {
-            true => cold.chunk_at(&history, from, OnMiss::Download).map(drop),
-            false => cold.header_at(&history, from, OnMiss::Download).1.map(drop),
-        };
-        own.and(newest)
+                true => cold.chunk_at(&history, from, OnMiss::Download).map(drop),
+                false => cold.header_at(&history, from, OnMiss::Download).1.map(drop),
+            };
+            own.and(newest)
         });
         Some(async { drop(tokio::time::timeout(AGE_WAIT, header).await) })
     }
@@ -86,7 +97,9 @@ impl Cold {
         let from = from.max(history.log_start);
         let (group, header) = self.header_at(&history, from, OnMiss::Report);
         let block = header.ok().and_then(|header| header.blocks.get(header.block_at(from)).copied());
-        Some(block.map_or((from, group.link.append_time), |block| (from.max(Offset(block.first)), block.append_time)))
+        Some(block.map_or((from, group.link.append_time), |block| {
+            (from.max(Offset(block.first)), block.append_time)
+        }))
     }
 
     /// As [`Reader::sparse_ranges`], with those of the remote store if the head's header is cached.
@@ -99,6 +112,9 @@ impl Cold {
         };
         let header = self.index(&history, Group::of(&history.head), OnMiss::Report);
         let remote = header.iter().flat_map(|header| &header.sparse).map(clipped);
-        remote.filter(|range| range.next_offset - range.first_offset > range.records).chain(reader.sparse_ranges(history.local_start)).collect()
+        remote
+            .filter(|range| range.next_offset - range.first_offset > range.records)
+            .chain(reader.sparse_ranges(history.local_start))
+            .collect()
     }
 }

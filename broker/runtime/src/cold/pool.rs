@@ -57,10 +57,13 @@ impl Pool {
         let mut state = self.state.lock();
         if state.threads <= state.unfinished && state.threads < THREADS_MAX {
             let pool = Arc::clone(self);
-            let started = std::thread::Builder::new().name("cold-reader".to_owned()).spawn(move || pool.serve());
+            let started =
+                std::thread::Builder::new().name("cold-reader".to_owned()).spawn(move || pool.serve());
             state.threads += usize::from(started.is_ok());
         }
-        if state.threads > 0 && state.waiting.get(&topic).is_none_or(|jobs| jobs.len() < WAITING_PER_TOPIC_MAX) {
+        if state.threads > 0
+            && state.waiting.get(&topic).is_none_or(|jobs| jobs.len() < WAITING_PER_TOPIC_MAX)
+        {
             state.push(topic, job);
             self.submitted.notify_one();
         }

@@ -41,7 +41,8 @@ impl Source {
     }
 
     pub(super) fn stats(&self, cached_bytes: usize) -> ColdStats {
-        let [requests, bytes, errors] = [&self.requests, &self.bytes, &self.errors].map(|count| count.load(Relaxed));
+        let [requests, bytes, errors] =
+            [&self.requests, &self.bytes, &self.errors].map(|count| count.load(Relaxed));
         ColdStats { requests, bytes, errors, cached_bytes: cached_bytes as u64 }
     }
 
@@ -54,7 +55,9 @@ impl Source {
         }
         match *error {
             Error::Lost(OffsetRange { first, last }) => Refusal::DataDamaged { first, last },
-            Error::Object { offsets: Some(OffsetRange { first, last }), .. } => Refusal::ObjectDamaged { first, last, why: error.to_string() },
+            Error::Object { offsets: Some(OffsetRange { first, last }), .. } => {
+                Refusal::ObjectDamaged { first, last, why: error.to_string() }
+            }
             _ => Refusal::RemoteUnavailable { why: error.to_string() },
         }
     }
