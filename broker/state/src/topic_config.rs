@@ -173,6 +173,7 @@ pub fn resolve(set: &BTreeMap<String, String>, defaults: &TopicDefaults) -> Resu
             values.insert(name.to_owned(), value);
         }
     }
+    tiering::exempt_compacted(&mut values);
     if TopicConfig::from_values(&values)?.durability == Durability::Memory {
         // It is not the built-in value, which memory topics of the first release keep.
         let paced = ConfigValue { value: keys::PACED.to_owned(), source: ConfigSource::Default };

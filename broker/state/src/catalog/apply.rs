@@ -143,7 +143,7 @@ impl Catalog {
         let topic = self.still(&alteration.name, alteration.id)?;
         let values = altered(&topic.values, &alteration.values);
         let config = TopicConfig::from_values(&values)?;
-        tiering::check_change(&topic.config, &config)?;
+        tiering::check_change(&topic, &config)?;
         check_sizes(&config, self.level_in_use())?;
         check_against_replicas(&values, topic.replica_count())?;
         let changes = changes(&topic.values, &values);

@@ -205,7 +205,7 @@ impl Catalog {
         }
         let after = altered(&topic.values, &values);
         let config = TopicConfig::from_values(&after)?;
-        topic_config::tiering::check_change(&topic.config, &config)?;
+        topic_config::tiering::check_change(topic, &config)?;
         if !topic.config.tiering.enabled {
             self.check_store_is_shared(&config, defaults)?;
         }

@@ -117,15 +117,8 @@ pub(super) fn keep_records(topic: &mut Topic) {
     let never = ConfigValue { value: "-1".to_owned(), source: ConfigSource::Topic };
     topic.values.extend(["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), never.clone())));
     topic.values.remove(CLEANUP_POLICY);
-    if topic.config.tiering.copy_disabled {
-        // Without uploads, the local limits must equal the total ones.
-        topic.values.extend(
-            ["local.retention.ms", "local.retention.bytes"].map(|key| (key.to_owned(), never.clone())),
-        );
-        let tiering = &mut Arc::make_mut(&mut topic.config).tiering;
-        (tiering.local_retention_ms, tiering.local_retention_bytes) = (-1, -1);
-    }
-    let config = TopicConfig { retention_ms: None, retention_bytes: None, ..*topic.config };
+    let tiering = crate::topic_config::tiering::without_deletion(topic.config.tiering, &mut topic.values);
+    let config = TopicConfig { retention_ms: None, retention_bytes: None, tiering, ..*topic.config };
     topic.config = Arc::new(TopicConfig { deletes: true, compacts: false, ..config });
 }
 

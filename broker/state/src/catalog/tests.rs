@@ -24,6 +24,7 @@ mod levels;
 mod recover;
 mod survivors;
 mod throttles;
+mod tiering;
 mod topics;
 
 /// The entry of a broker.

@@ -3,7 +3,8 @@
 use caudal_broker_base::refusal::Refusal;
 
 use super::keys::{Accepts, TopicKey, acts_where_set};
-use super::{TopicConfig, invalid};
+use super::{CLEANUP_POLICY, ConfigSource, TopicConfig, Values, invalid};
+use crate::topic::Topic;
 
 /// The value of a local limit that stands for the topic's total limit.
 const AS_TOTAL: i64 = -2;
@@ -86,6 +87,23 @@ pub(super) fn is_new_value(name: &str, value: &str) -> bool {
     keys.iter().any(|key| key.name == name && key.default != value)
 }
 
+/// A broker that tiers new topics by default must still create compacted ones.
+pub(super) fn exempt_compacted(values: &mut Values) {
+    if values.get(CLEANUP_POLICY).is_some_and(|policy| policy.value.contains("compact")) {
+        values.retain(|name, value| name != ENABLE.name || value.source != ConfigSource::Broker);
+    }
+}
+
+/// For a topic whose settings may be out of date, and whose retention becomes unlimited.
+pub(crate) fn without_deletion(tiering: Tiering, values: &mut Values) -> Tiering {
+    values.remove(DELETE_ON_DISABLE.name);
+    if !tiering.copy_disabled {
+        return Tiering { delete_on_disable: false, ..tiering };
+    }
+    values.retain(|name, _| name != LOCAL_MS.name && name != LOCAL_BYTES.name);
+    Tiering { enabled: tiering.enabled, copy_disabled: true, ..Tiering::default() }
+}
+
 /// Rejects settings that contradict each other.
 pub(super) fn check(config: &TopicConfig) -> Result<(), Refusal> {
     let tiering = config.tiering;
@@ -122,9 +140,13 @@ pub(super) fn check(config: &TopicConfig) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Rejects a change that would delete records without consent.
-pub(crate) fn check_change(before: &TopicConfig, after: &TopicConfig) -> Result<(), Refusal> {
-    if before.tiering.enabled && !after.tiering.enabled && !after.tiering.delete_on_disable {
+/// Rejects a change that would delete records without consent, or compact uploaded ones.
+pub(crate) fn check_change(topic: &Topic, after: &TopicConfig) -> Result<(), Refusal> {
+    if after.compacts && topic.was_tiered() {
+        let why = "a topic that was tiered cannot be compacted, because uploaded records are never rewritten; create a new topic";
+        return Err(invalid(CLEANUP_POLICY, "compact", why.to_owned()));
+    }
+    if topic.config.tiering.enabled && !after.tiering.enabled && !after.tiering.delete_on_disable {
         let why = "this deletes the records that are only in the remote store; confirm it with \
                    remote.log.delete.on.disable=true, or keep them and stop uploads with remote.log.copy.disable=true";
         return Err(invalid(ENABLE.name, "false", why.to_owned()));
