@@ -39,6 +39,7 @@ use super::polling::Polling;
 use super::problems::ProblemKind;
 use super::shard::{LogRead, PacedSyncDone, RepairStep, Shard, ShardEffect, ShardInput};
 use super::tickets::Tickets;
+use super::uploads;
 use super::views::Views;
 use crate::limits;
 
@@ -109,6 +110,7 @@ impl EventLoop {
             if let Err(fatal) = self.serve().await {
                 self.parts.life.fail(fatal);
             }
+            self.parts.views.uploads.stop();
         })
     }
 
@@ -218,6 +220,9 @@ impl EventLoop {
             self.parts.shard.handle(now, ShardInput::Machine(Input::Shard(message)));
         }
         if std::mem::take(&mut self.ticked) {
+            if self.parts.shard.has_tiered_logs() {
+                self.parts.shard.set_tier_conditions(uploads::conditions(&self.parts.views));
+            }
             self.parts.shard.handle(now, ShardInput::Machine(Input::Tick));
             self.ticks += 1;
             if self.ticks.is_multiple_of(limits::SECOND_TICKS) {
@@ -303,7 +308,7 @@ impl EventLoop {
                 }
                 ShardEffect::Machine(Effect::Registered(node)) => self.parts.views.set_node(node),
                 ShardEffect::Read(read) => self.read(read),
-                ShardEffect::Tier(_) => {}
+                ShardEffect::Tier(task) => uploads::submit(*task, &self.parts.views, &self.parts.mailboxes),
                 ShardEffect::Mended { partition } => {
                     if let Some(view) = self.own.get(&partition) {
                         view.repaired();

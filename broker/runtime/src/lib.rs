@@ -58,6 +58,7 @@ pub mod store_check;
 pub mod system_limits;
 pub mod tickets;
 pub mod tls;
+pub mod uploads;
 pub mod usage;
 pub mod views;
 pub mod watchdog;

@@ -325,5 +325,8 @@ pub const CLEAN_LOOKS_PER_SECOND: usize = 1000;
 /// Ticks after which a failed run of the cleaner is repeated.
 pub const CLEAN_RETRY_TICKS: u64 = 50;
 
+/// How many jobs of tiered partitions run at once. Each holds at most one object in memory.
+pub const UPLOAD_WORKERS: usize = 4;
+
 /// How many logs of a shard fetch compacted records at a time. Each has a message of about 1 MiB in flight.
 pub const CLEAN_FETCHES_AT_ONCE: usize = 8;

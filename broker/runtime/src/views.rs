@@ -19,6 +19,7 @@ use super::problems::Problems;
 use super::remote_store::RemoteStore;
 use super::scrub::Scrub;
 use super::store_check::StoreCheck;
+use super::uploads::Uploads;
 use super::usage::UsageSources;
 use crate::limits::STATUSES_EARLY_MAX;
 
@@ -36,6 +37,8 @@ pub struct Views {
     pub scrub: Scrub,
     /// The cleaner's queue and counters.
     pub cleaner: Cleaner,
+    /// The jobs of tiered partitions, and their counters.
+    pub uploads: Uploads,
     partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionView>>>,
     pub(super) store_check: StoreCheck,
     catalog: ArcSwap<Catalog>,
@@ -65,6 +68,7 @@ impl Views {
             isolation: Isolation::default(),
             scrub: Scrub::default(),
             cleaner: Cleaner::default(),
+            uploads: Uploads::default(),
             partitions: RwLock::default(),
             store_check: StoreCheck::default(),
             catalog: ArcSwap::from_pointee(Catalog::default()),

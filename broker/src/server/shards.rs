@@ -159,7 +159,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         shards: u32::try_from(shards).unwrap_or(u32::MAX),
         seed: Uuid::new_v4().as_u64_pair().0,
         identity: broker.identity.clone(),
-        defaults: broker.config.topic.clone(),
+        defaults: broker.config.topic.clone().with_private_store(!broker.views.remote.is_configured()),
         budgets: broker.config.budgets,
         snapshot_entries: SNAPSHOT_ENTRIES,
         resting_from: RESTING_FROM_REPLICAS,

@@ -1,0 +1,114 @@
+//! Runs a job of a tiered partition, in steps between which the simulator can pause it.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use caudal_broker_log::{Head, ReadError};
+use caudal_broker_node::limits::UPLOAD_BYTES;
+use caudal_broker_node::{TierDone, TierJob, TierWork};
+use caudal_broker_tiered::{Confirmation, Error, Name, Object, Objects, Retention, Store, Upload};
+
+use crate::shard::{ShardInput, TierTask};
+
+/// What a job does next.
+pub enum Stage {
+    /// `random` must be new for each job.
+    Begin {
+        random: u64,
+    },
+    Put(Object),
+    Confirm(Head),
+    Delete(Vec<String>, TierDone),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Objects(#[from] Error),
+    #[error(
+        "{0} is newer than this replica's upload; if this persists, another cluster has taken the topic over, or this \
+             data directory is an old copy"
+    )]
+    Superseded(String),
+    #[error("the local log has no complete batch at offset {0}")]
+    NoProgress(i64),
+}
+
+impl TierTask {
+    /// Blocks on the store. A failed upload deletes nothing: its object may have been adopted.
+    pub fn step(&self, stage: Stage, store: &dyn Store) -> ControlFlow<Result<TierDone, String>, Stage> {
+        match self.try_step(stage, &Objects::new(store, self.partition)) {
+            Ok(flow) => flow.map_break(Ok),
+            Err(failure) => Break(Err(failure.to_string())),
+        }
+    }
+
+    /// The input that ends the job on its shard.
+    pub fn done(&self, result: Result<TierDone, String>) -> ShardInput {
+        ShardInput::Tier(self.partition, Box::new((self.job, result)))
+    }
+
+    fn try_step(&self, stage: Stage, objects: &Objects<'_>) -> Result<ControlFlow<TierDone, Stage>, Failure> {
+        Ok(match stage {
+            Stage::Begin { random } => return self.begin(random, objects),
+            Stage::Put(object) => {
+                objects.put(&object)?;
+                Continue(Stage::Confirm(object.head))
+            }
+            Stage::Confirm(head) => match objects.confirm(head.link.object)? {
+                Confirmation::Newest { has_sibling } => Break(TierDone::Uploaded { head, has_sibling }),
+                Confirmation::Superseded { by } => return Err(Failure::Superseded(by)),
+            },
+            Stage::Delete(garbage, done) => {
+                if !garbage.is_empty() {
+                    objects.delete(&garbage)?;
+                }
+                Break(done)
+            }
+        })
+    }
+
+    /// Otherwise a replica that can never confirm an upload would fill the store with orphans.
+    fn check_not_superseded(&self, objects: &Objects<'_>) -> Result<(), Failure> {
+        let parent = self.job.head.unwrap_or_default().link.object;
+        let newest = objects.list(&Name::Object(parent).to_string())?.pop();
+        let later = newest.filter(|name| name.rank() > (self.job.epoch, parent.number + 1));
+        later.map_or(Ok(()), |name| Err(Failure::Superseded(objects.path(name))))
+    }
+
+    fn begin(&self, random: u64, objects: &Objects<'_>) -> Result<ControlFlow<TierDone, Stage>, Failure> {
+        let TierJob { epoch, head: parent, log_start, accepts_loss, work, .. } = self.job;
+        let head = parent.unwrap_or_default();
+        Ok(match work {
+            TierWork::Upload { until } => {
+                if self.job.is_retry {
+                    self.check_not_superseded(objects)?;
+                }
+                let max_bytes = UPLOAD_BYTES as usize;
+                let upload = Upload { parent, epoch, random, log_start, until, max_bytes, accepts_loss };
+                let object = match objects.build(&self.reader, &upload) {
+                    // A trim was committed while the job waited.
+                    Err(Error::Log(ReadError::BelowStart { log_start, .. })) => {
+                        objects.build(&self.reader, &Upload { log_start, ..upload })?
+                    }
+                    built => built?,
+                };
+                if object.head.link.end == head.link.end && head.link.end < until {
+                    return Err(Failure::NoProgress(head.link.end.0));
+                }
+                Continue(Stage::Put(object))
+            }
+            TierWork::Retention { older_than, keep_bytes } => {
+                let Retention { log_start, oldest_append_time } =
+                    objects.retention_point(&head, log_start, older_than, keep_bytes)?;
+                Break(TierDone::Retention { log_start, oldest_append_time })
+            }
+            TierWork::Expire { from } => {
+                Continue(Stage::Delete(objects.expired(&head, from)?, TierDone::Expired))
+            }
+            TierWork::Sweep => {
+                let sweep = objects.sweep(&head)?;
+                Continue(Stage::Delete(sweep.garbage, TierDone::Swept { has_sibling: sweep.has_sibling }))
+            }
+        })
+    }
+}
