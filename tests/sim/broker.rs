@@ -16,7 +16,9 @@ use caudal_broker::node::{
 };
 use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
-use caudal_broker::runtime::shard::{LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions};
+use caudal_broker::runtime::shard::{
+    LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
+};
 use caudal_broker::state::{Catalog, TopicDefaults};
 use caudal_proto::peer;
 use prost::Message as _;
@@ -65,7 +67,7 @@ pub(crate) struct View {
 /// A running broker. It ends with the first error of its disk.
 pub(crate) struct Broker {
     profile: Profile,
-    shards: Vec<Shard>,
+    pub(crate) shards: Vec<Shard>,
     disk: Disk,
     removals: Removals,
     /// A checkpoint takes one step for each tick.
@@ -90,6 +92,7 @@ pub(crate) struct Broker {
     reads: Vec<LogRead>,
     /// The runs that wait for the cleaner. Only the first one may have begun.
     pub(crate) clean_tasks: VecDeque<CleanTask>,
+    pub(crate) tier_tasks: Vec<TierTask>,
     /// Messages with entries that went apart from those for followers in step.
     pub(crate) fed: usize,
     /// How many logs each round makes, and removes.
@@ -247,6 +250,7 @@ impl Broker {
             statuses: Vec::new(),
             reads: Vec::new(),
             clean_tasks: VecDeque::new(),
+            tier_tasks: Vec::new(),
             fed: 0,
             made: Vec::new(),
             removed: Vec::new(),
@@ -405,9 +409,9 @@ impl Broker {
                 self.views.insert(partition, View { reader, published: None, replica });
             }
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
-            ShardEffect::Tier(_)
+            ShardEffect::Tier(task) => self.tier_tasks.push(*task),
+            ShardEffect::CleanerStuck { .. }
             | ShardEffect::Adopt(_)
-            | ShardEffect::CleanerStuck { .. }
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. }
             | ShardEffect::Damage { .. } => {}

@@ -28,6 +28,7 @@ mod rot;
 mod scenes;
 mod self_healing;
 mod sharing;
+mod tiering;
 mod trace;
 mod transactions;
 mod words;

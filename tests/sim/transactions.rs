@@ -1,6 +1,6 @@
 //! Transactions: seeded random runs, and scenes for the rules that chance seldom tests (`docs/internals/transactions.md`).
 
-mod chaos;
+pub(crate) mod chaos;
 mod client;
 pub(crate) mod cluster;
 mod healing;

@@ -32,26 +32,31 @@ struct Chaos {
 
 /// Returns the cluster after healing. Its world lists what went wrong.
 pub(super) fn run(seed: u64, brokers: usize, steps: u64) -> Cluster {
-    let (mut world, mut rng) = (World::new(seed, brokers), Rng::new(seed, "transactions"));
+    let (mut world, rng) = (World::new(seed, brokers), Rng::new(seed, "transactions"));
     world.memory |= seed % 8 == 7;
     world.heavy = false;
     let compacts = seed.is_multiple_of(4);
     let settings =
         [("segment.ms", "1500"), ("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")];
-    let mut cluster = Cluster::new(world, &settings[..if compacts { 3 } else { 1 }]);
+    run_on(Cluster::new(world, &settings[..if compacts { 3 } else { 1 }]), rng, steps, !compacts)
+}
+
+/// As [`run`], on a cluster that is set up.
+pub(crate) fn run_on(mut cluster: Cluster, mut rng: Rng, steps: u64, trims: bool) -> Cluster {
     cluster.world.network.faulty = true;
     let clients = IDS.iter().map(|id| Client::new(id, &mut rng)).collect();
     let shared = Shared { rng, late: Vec::new(), owners: BTreeMap::new() };
     let mut chaos = Chaos { cluster, shared, clients, offset_requests: Vec::new(), stable: BTreeMap::new() };
     for _ in 0..steps {
         if chaos.cluster.world.wrong.is_empty() {
-            chaos.step(!compacts);
+            chaos.step(trims);
         }
     }
     let mut cluster = chaos.cluster;
     cluster
         .counts
         .extend([("crashes", cluster.world.coverage.counts.crashes), ("snapshots", cluster.snapshots.get())]);
+    cluster.tiers.iter_mut().for_each(|tiers| tiers.end_faults());
     cluster.heal();
     cluster
 }

@@ -19,6 +19,7 @@ use super::session::{Addressed, Request, Session, group_home, group_name};
 use crate::hosts::node;
 use crate::network::Letter;
 use crate::replies::{Slot, Waiting};
+use crate::tiering::tiers::Tiers;
 use crate::world::World;
 use crate::writer::records_of;
 
@@ -32,6 +33,8 @@ pub(crate) struct Cluster {
     pub(super) messages: Rc<RefCell<Vec<peer::Message>>>,
     /// How many snapshots of topics and coordinators were sent.
     pub(crate) snapshots: Rc<Cell<u64>>,
+    /// `None` unless the topic is tiered.
+    pub(crate) tiers: Option<Tiers>,
 }
 
 impl Cluster {
@@ -45,6 +48,7 @@ impl Cluster {
             counts: BTreeMap::new(),
             messages: Rc::default(),
             snapshots: Rc::default(),
+            tiers: None,
         };
         cluster.lose(|_| false);
         // The first request may only bring a level into use.
@@ -104,6 +108,7 @@ impl Cluster {
                 }
                 world.take_replies(at);
             }
+            self.tiers.iter_mut().for_each(|tiers| tiers.pulse(world));
         }
     }
 
@@ -211,8 +216,16 @@ impl Cluster {
         let mut next = Offset(from);
         while next < view.last_stable {
             let limit = ReadLimit::About(1 << self.world.rng.below(16));
-            let read =
-                reader.read_visible((next, view.last_stable), limit, true, Visibility::COMMITTED_RECORDS)?;
+            let (range, visibility) = ((next, view.last_stable), Visibility::COMMITTED_RECORDS);
+            let read = match (reader.read_visible(range, limit, true, visibility), &self.tiers) {
+                (Err(ReadError::Remote { .. }), Some(tiers)) => {
+                    match tiers.read(&reader, range, limit, visibility)? {
+                        Some(read) => read,
+                        None => break,
+                    }
+                }
+                (read, _) => read?,
+            };
             if read.next_offset <= next {
                 self.ledger
                     .wrong
