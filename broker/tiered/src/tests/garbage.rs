@@ -9,6 +9,7 @@ use crate::{Confirmation, Store};
 fn expiry_and_sweeps_delete_exactly_what_no_reader_needs() {
     for seed in seeds() {
         let (mut history, mut orphans) = (History::new(seed, 12), Vec::new());
+        history.objects().delete(&history.objects().sweep(&history.head()).unwrap().garbage).unwrap();
         let name = |head: &Head| Name::Object(head.link.object).to_string();
         for _ in 0..30 {
             let (previous, has_sibling) = (history.log_start, history.below(4) == 0);

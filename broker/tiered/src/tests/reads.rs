@@ -97,7 +97,7 @@ fn the_format_does_not_change() {
     let history = History::new(1, 5);
     let objects = history.store.0.lock();
     let bytes: Vec<u8> = objects.iter().flat_map(|(name, bytes)| [name.as_bytes(), bytes].concat()).collect();
-    assert_eq!(crc32fast::hash(&bytes), 0);
+    assert_eq!(crc32fast::hash(&bytes), 678_523_409);
 }
 
 #[test]
