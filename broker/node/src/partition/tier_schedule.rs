@@ -206,6 +206,10 @@ impl TierSchedule {
                 let rest_since = if is_complete { self.begun_at } else { now.mono_ms.saturating_sub(age_ms) };
                 self.pending_since = self.pending_since.map(|since| since.max(rest_since));
                 self.proposed = Some(head);
+                if job.head.is_some_and(|parent| parent.link.end <= parent.log_start) {
+                    // The parent had expired, and was kept only as the head.
+                    self.expired_to = self.expired_to.min(Offset(recorded_start.0 - 1));
+                }
                 if std::mem::replace(&mut self.has_sibling, has_sibling) {
                     self.sweep_within(now, FIRST_SWEEP_INTERVALS);
                 }
