@@ -49,6 +49,7 @@ mod readiness;
 mod rebalance;
 mod rebuild;
 mod recover;
+mod remote;
 mod rot;
 mod secured;
 mod serve;

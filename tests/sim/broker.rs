@@ -17,7 +17,7 @@ use caudal_broker::node::{
 use caudal_broker::runtime::cleaner::{CleanTask, KeyMapConfig};
 use caudal_broker::runtime::control_rebuild::{Alone, Logs, why_lost};
 use caudal_broker::runtime::shard::{
-    LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
+    Adoption, LogRead, PacedSync, Shard, ShardEffect, ShardInput, ShardOptions, TierTask,
 };
 use caudal_broker::state::{Catalog, TopicDefaults};
 use caudal_proto::peer;
@@ -93,6 +93,7 @@ pub(crate) struct Broker {
     /// The runs that wait for the cleaner. Only the first one may have begun.
     pub(crate) clean_tasks: VecDeque<CleanTask>,
     pub(crate) tier_tasks: Vec<TierTask>,
+    pub(crate) adoptions: Vec<Adoption>,
     /// Messages with entries that went apart from those for followers in step.
     pub(crate) fed: usize,
     /// How many logs each round makes, and removes.
@@ -251,6 +252,7 @@ impl Broker {
             reads: Vec::new(),
             clean_tasks: VecDeque::new(),
             tier_tasks: Vec::new(),
+            adoptions: Vec::new(),
             fed: 0,
             made: Vec::new(),
             removed: Vec::new(),
@@ -410,8 +412,8 @@ impl Broker {
             }
             ShardEffect::Clean(task) => self.clean_tasks.push_back(*task),
             ShardEffect::Tier(task) => self.tier_tasks.push(*task),
+            ShardEffect::Adopt(task) => self.adoptions.push(task),
             ShardEffect::CleanerStuck { .. }
-            | ShardEffect::Adopt(_)
             | ShardEffect::Configured { .. }
             | ShardEffect::Mended { .. }
             | ShardEffect::Damage { .. } => {}

@@ -237,7 +237,7 @@ impl World {
     /// Whether a replica may say that it takes no part: its disk was damaged after it was made.
     pub(crate) fn may_be_closed(&self, at: usize, id: PartitionId) -> bool {
         let Some((_, newest)) = self.rotten.get(&id).filter(|(host, _)| *host == at) else {
-            return self.is_given_up(at, id);
+            return self.is_given_up(at, id) || self.wiped == Some(id);
         };
         let catalog = self.hosts[at].broker.as_ref().and_then(|broker| broker.catalog.as_ref());
         let topic = catalog.and_then(|catalog| catalog.topic_by_id(id.topic));

@@ -53,6 +53,8 @@ pub(crate) struct World {
     pub(crate) rotten: BTreeMap<PartitionId, (usize, ReplicaId)>,
     /// The one of several brokers that lost its journal, or the record of what it promised.
     pub(crate) forgetful: Option<usize>,
+    /// A partition whose logs a scene has deleted.
+    pub(crate) wiped: Option<PartitionId>,
     pub(crate) hosts: Vec<Host>,
     /// How many of them the cluster began with.
     pub(crate) founders: usize,
@@ -131,6 +133,7 @@ impl World {
             decay: Rng::new(seed, "decay"),
             rotten: BTreeMap::new(),
             forgetful: None,
+            wiped: None,
             hosts: (0..hosts).map(founder).collect(),
             founders: hosts,
             heavy,

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use caudal_broker::ids::Offset;
 use caudal_broker::log::{ReadBatches, ReadError, ReadLimit, Reader, Visibility};
 use caudal_broker::node::TierConditions;
-use caudal_broker::runtime::shard::TierTask;
+use caudal_broker::runtime::shard::{ShardInput, TierTask};
 use caudal_broker::runtime::uploads::Stage;
 use caudal_broker_tiered::Objects;
 
@@ -64,6 +64,7 @@ impl Tiers {
             self.bucket.is_down ^= true;
         }
         self.bucket.deliver_late();
+        (0..world.hosts.len()).for_each(|at| self.adopt(at, world));
         for job in std::mem::take(&mut self.jobs) {
             let rest = self.step(job, world);
             self.jobs.extend(rest);
@@ -81,6 +82,18 @@ impl Tiers {
         if world.wrong.is_empty() {
             let checked = self.checker.check(world, &self.bucket);
             world.wrong.extend(checked.err());
+        }
+    }
+
+    fn adopt(&self, at: usize, world: &mut World) {
+        let Some(broker) = &mut world.hosts[at].broker else { return };
+        for task in std::mem::take(&mut broker.adoptions) {
+            let result = Objects::new(&self.bucket, task.partition).adopt(task.epoch);
+            world.input(
+                at,
+                task.partition,
+                ShardInput::Adopted(task, result.map_err(|error| error.to_string())),
+            );
         }
     }
 

@@ -22,6 +22,7 @@ mod configuration;
 mod groups;
 mod levels;
 mod recover;
+mod remote;
 mod survivors;
 mod throttles;
 mod tiering;

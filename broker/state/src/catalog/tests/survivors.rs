@@ -170,3 +170,14 @@ proptest! {
         prop_assert!(BrokerReport::from_bytes(&bytes).is_err());
     }
 }
+
+#[test]
+fn a_tiered_group_keeps_an_epoch_that_the_metadata_has_lost() {
+    let mut head = caudal_broker_log::Head::default();
+    head.link.object.epoch.revision = 77;
+    let recovered = LogReport { head: head.encode(), ..log(40, 20, &[40]) };
+    let (catalog, _) = plan(vec![report(4, &catalog_with([1, 2, 4]), vec![recovered])]);
+    let topic = catalog.topic("t").unwrap();
+    assert!(topic.config.tiering.enabled);
+    assert_eq!(topic.remote_epoch(&topic.partitions[0]), head.link.object.epoch);
+}
