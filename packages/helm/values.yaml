@@ -44,3 +44,8 @@ podAnnotations: {}
 # For files that settings refer to, such as tls.certificate.
 extraVolumes: []
 extraVolumeMounts: []
+
+# Credentials for tiered storage: environment variables, such as [{secretRef: {name: bucket}}], or an existing service
+# account with a workload identity. Do not put them in `settings`, which are visible in the pod's arguments.
+envFrom: []
+serviceAccountName: ""

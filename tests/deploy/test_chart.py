@@ -22,6 +22,8 @@ EVERY_VALUE = {
     "podAnnotations": {"team": "data"},
     "extraVolumes": [{"name": "tls", "secret": {"secretName": "tls"}}],
     "extraVolumeMounts": [{"name": "tls", "mountPath": "/tls"}],
+    "envFrom": [{"secretRef": {"name": "bucket"}}],
+    "serviceAccountName": "history",
 }
 
 

@@ -26,6 +26,9 @@ spec:
       {{- end }}
     spec:
       automountServiceAccountToken: false
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext:
@@ -65,6 +68,10 @@ spec:
                 secretKeyRef:
                   name: {{ required "set clusterKeySecret to a Secret with the cluster key: run `caudal security init` and `kubectl create secret generic caudal-key --from-file=cluster.key`" .Values.clusterKeySecret | quote }}
                   key: cluster.key
+          {{- with .Values.envFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: grpc, containerPort: 7171}
             - {name: peer, containerPort: 7172}
