@@ -48,7 +48,7 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory, remote_health,
     system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
@@ -393,6 +393,7 @@ impl Broker {
                 () = deleted_files::watch(&self.views, &self.mailboxes) => {}
                 () = OidcKeys::watch(self.oidc.as_ref(), &self.views.problems) => {}
                 () = watchdog::watch(&self.meters, &self.views.problems) => {}
+                () = remote_health::watch(self.clock, &self.views) => {}
                 () = in_place::watch(&self.folder, &self.life) => {}
                 () = self.watch_cluster() => {}
                 () = self.scrubber().run() => {}

@@ -48,6 +48,7 @@ pub mod polling;
 pub mod problems;
 pub mod process;
 pub mod readers;
+pub mod remote_health;
 pub mod remote_store;
 mod removals;
 pub mod scrub;

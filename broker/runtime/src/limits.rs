@@ -294,6 +294,12 @@ pub(crate) const UPLOAD_INTERVAL_MS: std::ops::RangeInclusive<u128> = 100..=86_4
 /// How long a request to remote storage is retried, or awaited without progress. It ends before clients' requests time out.
 pub(crate) const REMOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
+/// The pause between two checks of all tiered partitions for the health report.
+pub(crate) const REMOTE_HEALTH_INTERVAL: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// Upload lag is a problem above two upload intervals and this, which covers a slow upload and its retries.
+pub(crate) const UPLOAD_LAG_GRACE: std::time::Duration = std::time::Duration::from_secs(60);
+
 /// The largest key map of the cleaner. It holds 5.5 million keys; more take several runs. With a bit for each offset and the
 /// buffers for batches, a run stays below 128 MiB.
 pub const KEY_MAP_BYTES: usize = 96 * 1024 * 1024;

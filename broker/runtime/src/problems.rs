@@ -25,6 +25,8 @@ pub enum ProblemKind {
     OidcKeys,
     /// A compacted partition cannot be cleaned.
     CleanerStuck,
+    /// Remote storage is unusable, or uploads fail or lag.
+    RemoteStorage,
     /// A budget that users share is nearly full.
     BudgetNearlyFull,
     /// The owner of a queue cannot act, or its topic was recreated.
@@ -43,6 +45,7 @@ impl ProblemKind {
         ProblemKind::ControlRebuilt,
         ProblemKind::OidcKeys,
         ProblemKind::CleanerStuck,
+        ProblemKind::RemoteStorage,
         ProblemKind::BudgetNearlyFull,
         ProblemKind::QueueBlocked,
     ];
@@ -59,6 +62,7 @@ impl ProblemKind {
             ProblemKind::ControlRebuilt => "control-rebuilt",
             ProblemKind::OidcKeys => "oidc-keys",
             ProblemKind::CleanerStuck => "cleaner-stuck",
+            ProblemKind::RemoteStorage => "remote-storage",
             ProblemKind::BudgetNearlyFull => "budget-nearly-full",
             ProblemKind::QueueBlocked => "queue-blocked",
         }

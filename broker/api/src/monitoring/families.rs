@@ -124,6 +124,17 @@ families! {
     CLEANER_READ Counter "caudal_compaction_read_bytes_total" "Bytes of batches that the cleaner has read";
     CLEANER_REMOVED Counter "caudal_compaction_removed_records_total" "Records that the cleaner has removed";
 
+    REMOTE_BYTES Gauge "caudal_remote_bytes" "Size of a topic in remote storage";
+    REMOTE_PENDING Gauge "caudal_remote_pending_bytes" "Size of a topic's records that are not uploaded yet";
+    REMOTE_LAG Gauge "caudal_remote_upload_lag_seconds" "Longest time that a record of a topic has been waiting for its upload";
+    REMOTE_UPLOADS Counter "caudal_remote_uploads_total" "Objects uploaded";
+    REMOTE_UPLOADED Counter "caudal_remote_uploaded_bytes_total" "Bytes uploaded";
+    REMOTE_UPLOAD_FAILURES Counter "caudal_remote_upload_failures_total" "Failed uploads and deletions";
+    REMOTE_DOWNLOADS Counter "caudal_remote_downloads_total" "Requests to remote storage for reads";
+    REMOTE_DOWNLOADED Counter "caudal_remote_downloaded_bytes_total" "Bytes downloaded";
+    REMOTE_DOWNLOAD_FAILURES Counter "caudal_remote_download_failures_total" "Failed downloads";
+    REMOTE_CACHE Gauge "caudal_remote_cache_bytes" "Memory that holds downloaded records";
+
     UNFINISHED_TRANSACTIONS Gauge "caudal_transactions_unfinished" "Transactions that this broker coordinates, and that are open or wait for their markers";
     OLDEST_TRANSACTION Gauge "caudal_transaction_oldest_age_seconds" "Age of the oldest unfinished transaction that this broker coordinates, or that is open in a partition which it leads; 0 if there is none";
 

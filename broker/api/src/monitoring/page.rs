@@ -27,6 +27,7 @@ mod groups;
 mod partitions;
 mod queues;
 mod requests;
+mod tiering;
 mod transactions;
 
 /// How detailed the page is.
@@ -94,6 +95,7 @@ impl Collector for MetricsInput {
             budgets::write(broker, &self.state.meters, &self.stats, &mut writer)?;
             partitions::write(broker, &self.stats, self.detail, &mut writer)?;
             compaction::write(broker, &mut writer)?;
+            tiering::write(broker, self.state.clock.now().wall_ms, &mut writer)?;
             groups::write(broker, &self.state.meters.groups, &mut writer)?;
             queues::write(broker, &self.state.meters.groups, &mut writer)?;
             transactions::write(&self.stats, self.state.clock.now().wall_ms, &mut writer)?;

@@ -8,6 +8,7 @@ use caudal_broker_base::ids::TopicId;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
 use caudal_broker_runtime::process::DiskReading;
+use caudal_broker_runtime::remote_health;
 use caudal_broker_state::Topic;
 use caudal_proto::sparse::count_records;
 use caudal_proto::v1::{self, Measure};
@@ -109,6 +110,7 @@ fn topic(
     let mut views = topic.placements().filter_map(|(id, _)| context.views.partition(id)).peekable();
     views.peek()?;
     let (mut led, mut replicated_bytes, mut records) = (Vec::new(), 0, 0);
+    let now_ms = context.clock.now().wall_ms;
     for view in views {
         let bytes = view.reader().map_or(0, |reader| reader.bytes());
         replicated_bytes += bytes;
@@ -119,12 +121,16 @@ fn topic(
                 .map(|reader| context.readers.cold().sparse_ranges(&reader, view.log_start()))
                 .unwrap_or_default();
             records += count_records(&sparse, std::iter::once(log_start..high_watermark)).unsigned_abs();
+            let (tier, remote) = remote_health::status(&context.views, &view, now_ms).unzip();
+            let tier = tier.unwrap_or_default();
             led.push(v1::PartitionStatistics {
                 partition: view.id.partition,
                 log_start,
                 high_watermark,
                 bytes,
-                ..Default::default()
+                remote,
+                local_start: tier.local_start.0,
+                remote_end: tier.remote_end.0,
             });
         }
     }
@@ -135,7 +141,7 @@ fn topic(
         records,
         partitions: u32::try_from(led.len()).unwrap_or(u32::MAX),
         rates: Some(topic_rates(context, topic.id)),
-        remote: None,
+        remote: led.iter().filter_map(|partition| partition.remote).reduce(remote_health::sum),
     };
     Some((statistics, led))
 }

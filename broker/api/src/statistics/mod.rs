@@ -8,6 +8,7 @@ pub(crate) mod sampler;
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::Operation;
+use caudal_broker_runtime::remote_health;
 use caudal_broker_state::Member;
 use caudal_proto::methods;
 use caudal_proto::v1::{self, Measure};
@@ -90,6 +91,7 @@ fn add(sum: &mut v1::TopicStatistics, share: &v1::TopicStatistics) {
     sum.replicated_bytes += share.replicated_bytes;
     sum.records += share.records;
     sum.partitions += share.partitions;
+    sum.remote = sum.remote.into_iter().chain(share.remote).reduce(remote_health::sum);
     let (sum, share) = (sum.rates.get_or_insert_default(), share.rates.unwrap_or_default());
     sum.produced_records += share.produced_records;
     sum.produced_bytes += share.produced_bytes;

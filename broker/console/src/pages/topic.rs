@@ -89,6 +89,7 @@ pub(super) fn badges(topic: &Topic, states: &[v1::PartitionState]) -> Markup {
     let behind = states.iter().filter(|state| state.leader_node.is_some()).filter(is_behind).count();
     html! {
         @if topic.config.compacts { " " span.tag { "compacted" } }
+        @if topic.config.tiering.enabled { " " span.tag { "tiered" } }
         @if topic.config.importing { " " (badge(Tone::Warning, "import mode")) }
         @if offline > 0 { " " (badge(Tone::Bad, &format!("{} offline", count(offline)))) }
         @if behind > 0 { " " (badge(Tone::Warning, &format!("{} under-replicated", count(behind)))) }
