@@ -48,8 +48,8 @@ use crate::runtime::scrub::Scrubber;
 use crate::runtime::tls::{Renewal, TlsError};
 use crate::runtime::views::{Views, all_by_now};
 use crate::runtime::{
-    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory, remote_health,
-    system_limits, watchdog,
+    clock_watch, control_rebuild, data_format, deleted_files, disk_space, disk_usage, isolation, memory,
+    remote_health, system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
 use crate::{kafka, kinesis};

@@ -20,7 +20,9 @@ pub fn status(views: &Views, view: &PartitionView, now_ms: i64) -> Option<(TierS
     let statistics = RemoteStatistics {
         bytes: status.remote_bytes,
         pending_bytes: if tiering.uploads() { status.pending_bytes } else { 0 },
-        upload_lag_ms: status.pending_since_ms.map_or(0, |since| now_ms.saturating_sub(since).max(0).unsigned_abs()),
+        upload_lag_ms: status
+            .pending_since_ms
+            .map_or(0, |since| now_ms.saturating_sub(since).max(0).unsigned_abs()),
         failing: status.error.is_some() || views.store_problem().is_some(),
     };
     Some((status, statistics))
@@ -42,6 +44,10 @@ pub async fn watch(clock: Clock, views: &Views) {
     loop {
         tokio::time::sleep(REMOTE_HEALTH_INTERVAL).await;
         let mut found = problems(views, clock.now().wall_ms);
+        if let Some(why) = views.remote.recent_damage(clock.micros() / 1000) {
+            let text = format!("a recent read failed, because {why}: run `caudal remote verify`");
+            found.entry(views.remote.url()).or_insert(text);
+        }
         let before = std::mem::replace(&mut previous, found.keys().cloned().collect::<BTreeSet<String>>());
         found.retain(|subject, _| before.contains(subject));
         views.problems.replace(ProblemKind::RemoteStorage, found);
@@ -58,7 +64,9 @@ fn problems(views: &Views, now_ms: i64) -> BTreeMap<String, String> {
             let Some((status, statistics)) = status(views, &view, now_ms) else { continue };
             let lag = Duration::from_millis(statistics.upload_lag_ms);
             if let Some(cause) = status.error.or_else(|| delay(lag, views.remote.upload_interval)) {
-                found.entry(view.topic.to_string()).or_insert_with(|| format!("partition {}: {cause}", view.id.partition));
+                found
+                    .entry(view.topic.to_string())
+                    .or_insert_with(|| format!("partition {}: {cause}", view.id.partition));
             }
         }
     }
