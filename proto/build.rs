@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use prost_types::FileDescriptorSet;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "access",
     "cluster",
     "error",
@@ -14,6 +14,7 @@ const FILES: [&str; 13] = [
     "produce",
     "queue",
     "record",
+    "schema",
     "statistics",
     "topic",
     "transaction",

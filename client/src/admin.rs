@@ -23,6 +23,7 @@ mod redrive;
 mod remote;
 mod remote_storage;
 mod rules;
+pub(crate) mod schemas;
 mod security;
 mod topic_builder;
 mod transactions;

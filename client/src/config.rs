@@ -151,6 +151,10 @@ pub(crate) const QUEUE_COORDINATOR_CHECK: Duration = Duration::from_secs(5);
 pub(crate) const QUEUE_STALL_CHECK: Duration = Duration::from_secs(15);
 /// A redrive stores its progress after this many bytes, so an interruption repeats about that much.
 pub(crate) const REDRIVE_BYTES: u32 = 1024 * 1024;
+/// The size of one request of a schema import, which the broker appends as one batch.
+pub(crate) const SCHEMA_IMPORT_BYTES: usize = 512 * 1024;
+/// More schema ids than a registry is likely to assign between an export and its loss.
+pub(crate) const SCHEMA_IDS_SKIPPED: i32 = 100_000;
 
 /// How to reach a cluster.
 #[derive(Debug, Clone)]

@@ -204,6 +204,9 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::DeleteNotInPolicy
         | Reason::ImportMode
         | Reason::NotImporting
+        | Reason::InvalidSchema
+        | Reason::IncompatibleSchema
+        | Reason::SchemaConflict
         | Reason::OffsetCommitted
         | Reason::MoveUnderWay
         | Reason::NoMove
@@ -229,6 +232,8 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::UnknownUser
         | Reason::UnknownTransactionalId
         | Reason::UnknownQueue
+        | Reason::UnknownSubject
+        | Reason::UnknownSchema
         | Reason::UnknownGroup => ErrorKind::NotFound,
         Reason::TopicExists | Reason::UserExists | Reason::QueueExists => ErrorKind::Exists,
         Reason::TlsRequired | Reason::NotAuthenticated | Reason::NotAllowed => ErrorKind::Denied,

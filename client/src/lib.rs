@@ -12,6 +12,7 @@
 //! * [`TransactionalProducer`] writes to several partitions atomically. [`Processor`] reads, transforms and writes records
 //!   exactly once.
 //! * [`Admin`] creates, changes and describes topics, and manages consumer groups, queues, transactions, users and ACLs.
+//! * [`SchemaRegistry`] registers and finds Avro, Protobuf and JSON schemas.
 //! * [`Error`] describes a failure: [`ErrorKind`] is a closed set.
 //!
 //! # Compatibility
@@ -58,6 +59,10 @@ mod topic_wire;
 mod transaction;
 mod unreached;
 
+pub use admin::schemas::{
+    ImportedSchemas, RegisteredSchema, ResolvedSchema, SchemaCheck, SchemaDefinition, SchemaExport, SchemaImport, SchemaIncompatibility,
+    SchemaReference, SchemaRegistration, SchemaRegistry, SchemaSettings, SchemaSubject, SchemaVersion, SubjectList,
+};
 pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,
     GroupDescription, GroupExplanation, GroupKind, GroupList, GroupMember, GroupPartition, GroupState,

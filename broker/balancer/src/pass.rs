@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use caudal_broker_base::ids::{NodeId, PartitionId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId};
 use caudal_broker_state::{BalancerCommand, Catalog, Command, MoveReason, PartitionPlacement, Target};
 
 use crate::balancing::Balancing;
@@ -106,7 +106,7 @@ impl Pass {
             });
         }
         if is_suspect
-            || (id.topic == TopicId::GROUPS && placement.wanted().len() != self.group_replicas(placement))
+            || (id.topic.is_managed() && placement.wanted().len() != self.group_replicas(placement))
         {
             self.suspects.insert((intact, id));
         }

@@ -1,7 +1,7 @@
 //! Replaces the replicas that are lost, dead or on a broker that is leaving. The same rules hold during a move, whose target
 //! they change.
 
-use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, TopicId};
+use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId};
 use caudal_broker_state::{BalancerMode, Command, MoveReason, PartitionPlacement};
 
 use crate::brokers::{Broker, slots_for};
@@ -159,7 +159,7 @@ impl Pass {
     ) -> Option<(Vec<NodeId>, MoveReason)> {
         let (placement, before) = (case.placement, nodes(case.placement.wanted()));
         let count =
-            if case.id.topic == TopicId::GROUPS { self.group_replicas(placement) } else { before.len() };
+            if case.id.topic.is_managed() { self.group_replicas(placement) } else { before.len() };
         let mut to = before.clone();
         if count < to.len() && !failed.is_empty() {
             to.sort_by_key(|node| (failed.iter().any(|(it, _)| it == node), !self.brokers.is_up(*node)));
@@ -189,7 +189,7 @@ impl Pass {
         is_accepted.then_some((to, reason))
     }
 
-    /// Adds the replicas that a partition of `__groups` lacks: all or none.
+    /// Adds the replicas that a partition of an internal topic lacks: all or none.
     fn grow(
         &mut self,
         context: &Context<'_>,

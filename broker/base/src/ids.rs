@@ -16,6 +16,14 @@ impl TopicId {
     /// The topic of the partitions that hold consumer groups, in every cluster.
     pub const GROUPS: TopicId = TopicId(Uuid::from_u128(2));
 
+    /// The topic of the schema registry, in every cluster that has schemas.
+    pub const SCHEMAS: TopicId = TopicId(Uuid::from_u128(3));
+
+    /// Whether it is an internal topic that is placed like any other, and gains replicas as the cluster grows.
+    pub fn is_managed(self) -> bool {
+        self == TopicId::GROUPS || self == TopicId::SCHEMAS
+    }
+
     /// Whether its partitions hold a state machine: their entries are commands, not records.
     pub fn holds_state(self) -> bool {
         self == TopicId::CONTROL || self == TopicId::GROUPS

@@ -4,10 +4,12 @@
 
 mod access;
 mod group;
+mod registry;
 mod transaction;
 
 pub use access::AccessRefusal;
 pub use group::GroupRefusal;
+pub use registry::RegistryRefusal;
 pub use transaction::TransactionRefusal;
 
 use crate::ids::{NodeId, Offset};
@@ -382,6 +384,8 @@ pub enum Refusal {
     Group(#[from] GroupRefusal),
     #[error(transparent)]
     Access(#[from] AccessRefusal),
+    #[error(transparent)]
+    Registry(#[from] RegistryRefusal),
     /// A budget is used up.
     #[error("throttled: {limit} has reached its limit; try again")]
     Throttled {

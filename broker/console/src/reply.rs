@@ -131,6 +131,8 @@ impl From<PartitionError> for Failure {
             | Reason::UnknownPartition
             | Reason::UnknownGroup
             | Reason::UnknownQueue
+            | Reason::UnknownSubject
+            | Reason::UnknownSchema
             | Reason::UnknownTransactionalId
             | Reason::OffsetOutOfRange => StatusCode::NOT_FOUND,
             Reason::TopicExists | Reason::GroupNotEmpty => StatusCode::CONFLICT,

@@ -9,6 +9,7 @@
 //! * `balancer.rs`: plans and applies the requests and commands of the balancer (`throttles.rs`: Kafka's throttles);
 //! * `annotations.rs`: named values that are stored with topics;
 //! * `groups.rs`: the topic that holds consumer groups;
+//! * `schemas.rs`: the topic of the schema registry;
 //! * `leftovers.rs`: which logs on a broker's disk may be deleted;
 //! * `levels.rs`: the command level that the cluster uses;
 //! * `rebuild.rs`: restores the catalog of a single broker after commands were lost;
@@ -46,6 +47,7 @@ mod private_store;
 mod rebuild;
 mod recover;
 mod remote;
+mod schemas;
 mod snapshot;
 mod survivors;
 #[cfg(test)]
@@ -55,6 +57,7 @@ mod usage;
 
 pub use annotations::{Annotated, AnnotationChange, Annotations};
 pub use bounds::{ReplicaLimit, Takers};
+pub use schemas::SCHEMAS_TOPIC;
 pub use snapshot::SnapshotError;
 pub use throttles::{Throttle, ThrottleChange};
 
@@ -87,6 +90,7 @@ pub struct Catalog {
     next_node: NodeId,
     next_replica: ReplicaId,
     next_producer: i64,
+    schema_id_floor: i32,
     level_in_use: u32,
     access: Arc<Access>,
 }
@@ -149,6 +153,7 @@ impl Default for Catalog {
             remote_deletions: Arc::default(),
             next_node: FIRST_NODE,
             next_replica: FIRST_CONTROL_REPLICA,
+            schema_id_floor: 0,
             next_producer: 1,
             level_in_use: FIRST_LEVEL,
             access: Arc::default(),

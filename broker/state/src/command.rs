@@ -10,7 +10,7 @@ use super::balancing::BalancerCommand;
 use super::catalog::AnnotationChange;
 use super::level::{
     ANNOTATIONS_LEVEL, BALANCER_LEVEL, BUDGETS_LEVEL, CONTROL_REPLACED_LEVEL, FIRST_LEVEL,
-    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL, TIERING_LEVEL,
+    GROWTH_CHECKED_LEVEL, LEVEL, MOVE_RATE_LEVEL, SCHEMAS_LEVEL, TIERING_LEVEL,
 };
 use super::member::NewMember;
 use super::recovery::RecoverySpec;
@@ -43,6 +43,8 @@ pub enum Command {
     Annotate(Box<AnnotationChange>),
     /// Assigns a producer id.
     InitProducer,
+    /// See [`Catalog::schema_id_floor`](crate::Catalog::schema_id_floor).
+    RaiseSchemaIdFloor(i32),
     /// Adds the founders of the cluster, in the order of their numbers. Has no effect if there is a broker.
     Found { members: Vec<NewMember> },
     /// Adds a broker, or updates its entry.
@@ -144,6 +146,7 @@ impl TopicSpec {
         level_of(self.values.iter())
             .max(topic_config::sizes_level(|key| self.values.get(key)))
             .max(if self.pinned { BALANCER_LEVEL } else { FIRST_LEVEL })
+            .max(if self.id == TopicId::SCHEMAS { SCHEMAS_LEVEL } else { FIRST_LEVEL })
     }
 }
 
@@ -170,6 +173,7 @@ impl Command {
             Command::AlterTopics { topics } => {
                 topics.iter().map(Alteration::level).max().unwrap_or(FIRST_LEVEL)
             }
+            Command::RaiseSchemaIdFloor(_) => SCHEMAS_LEVEL,
             // An older release would ignore it.
             Command::Replace { partition, .. } if *partition == PartitionId::CONTROL => {
                 CONTROL_REPLACED_LEVEL

@@ -54,6 +54,9 @@ pub const KINESIS_EPOCHS_LEVEL: u32 = 4;
 /// From this level on, placements have epochs and pins, moves can be retargeted, and new brokers replace their predecessors.
 pub const BALANCER_LEVEL: u32 = 4;
 
+/// From this level on, there is a schema registry.
+pub const SCHEMAS_LEVEL: u32 = 4;
+
 /// From this level on, a new cluster starts at the newest level that all its founders support.
 pub(super) const FOUNDING_LEVEL: u32 = 4;
 

@@ -56,7 +56,7 @@ pub use balancing::{
 pub use budgets::Budgets;
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
-    ReplicaLimit, SnapshotError, Takers, Throttle, ThrottleChange,
+    ReplicaLimit, SCHEMAS_TOPIC, SnapshotError, Takers, Throttle, ThrottleChange,
 };
 pub use command::{Alteration, Command, CommandError, Growth, NewPartitions, TopicSpec};
 pub use groups::{
@@ -69,7 +69,7 @@ pub use groups::{
 pub use level::{
     ACCESS_LEVEL, ANNOTATIONS_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, FAIR_QUEUES_LEVEL, FIRST_LEVEL,
     GROWTH_CHECKED_LEVEL, KINESIS_EPOCHS_LEVEL, LARGE_BATCHES_LEVEL, LEVEL, MOVE_RATE_LEVEL,
-    PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL, TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
+    PLACEMENT_CHOSEN_LEVEL, QUEUES_LEVEL, SCHEMAS_LEVEL, TRANSACTION_LIMITS_LEVEL, TRANSACTIONS_LEVEL, USER_KEYS_LEVEL,
 };
 pub use member::{Member, NewMember};
 pub use producers::{ProducerFrame, Producers, ProducersError, Verdict};

@@ -51,6 +51,9 @@ pub const TIMESTAMP_AHEAD_MS_DEFAULT: i64 = 60 * 60 * 1000;
 /// them, and none of these is given again.
 pub const RECOVERY_OFFSETS_LEFT_OUT: i64 = 1_000_000;
 
+/// The schema ids that are skipped when registrations may have been lost, because clients cache them.
+pub const SCHEMA_IDS_SKIPPED: i32 = 100_000;
+
 /// Users of a cluster. Every broker has all of them in memory, and in each snapshot of the catalog.
 pub const USERS_MAX: usize = 10_000;
 

@@ -90,6 +90,10 @@ pub enum Request {
         /// Checks the request without changing anything.
         validate_only: bool,
     },
+    /// Creates the topic of the schema registry, unless it exists.
+    CreateSchemasTopic,
+    /// See [`Catalog::schema_id_floor`](crate::Catalog::schema_id_floor).
+    RaiseSchemaIdFloor(i32),
     /// Activates a format level.
     UseLevel(u32),
 }
@@ -101,6 +105,8 @@ impl Request {
             Request::CreateTopics { .. }
             | Request::AddPartitions { .. }
             | Request::InitProducer { .. }
+            | Request::CreateSchemasTopic
+            | Request::RaiseSchemaIdFloor(_)
             | Request::Balancer(BalancerRequest::Reassign { .. })
             | Request::Remote(RemoteChange::TakeOver(..))
             | Request::MovePartition { .. } => true,

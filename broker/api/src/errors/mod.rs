@@ -2,7 +2,7 @@
 
 pub(crate) mod reasons;
 
-pub use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal};
+pub use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal, RegistryRefusal};
 use caudal_proto::v1::PartitionError;
 use tonic::Status;
 

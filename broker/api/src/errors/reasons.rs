@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_broker_base::refusal::{AccessRefusal, GroupRefusal, Refusal, TransactionRefusal};
+use caudal_broker_base::refusal::{
+    AccessRefusal, GroupRefusal, Refusal, RegistryRefusal, TransactionRefusal,
+};
 use caudal_broker_base::violation::Violation;
 use caudal_proto::batch;
 use caudal_proto::v1::{PartitionError, Reason};
@@ -77,6 +79,7 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::RemoteUnavailable { .. } => (Reason::RemoteUnavailable, Again),
         Refusal::DiskFull { .. } | Refusal::NoRoomForLogs { .. } => (Reason::DiskFull, Again),
         Refusal::Group(refusal) => of_group(refusal),
+        Refusal::Registry(refusal) => of_registry(refusal),
         Refusal::Access(refusal) => (of_access(refusal), Wrong),
         Refusal::Throttled { .. } => (Reason::Throttled, Again),
         Refusal::PartitionClosed { .. } => (Reason::PartitionClosed, Operator),
@@ -135,6 +138,23 @@ fn of_transaction(refusal: &TransactionRefusal) -> (Reason, Advice) {
         | TransactionRefusal::StaleConnection => (Reason::TransactionInProgress, Again),
         TransactionRefusal::Full { .. } => (Reason::TransactionFull, Wrong),
     }
+}
+
+fn of_registry(refusal: &RegistryRefusal) -> (Reason, Advice) {
+    use RegistryRefusal as R;
+    let reason = match refusal {
+        R::UnknownSubject { .. } | R::SoftDeleted { version: None, .. } => Reason::UnknownSubject,
+        R::UnknownVersion { .. } | R::UnknownSchema { .. } | R::SoftDeleted { .. } => Reason::UnknownSchema,
+        R::InvalidSchema { .. } => Reason::InvalidSchema,
+        R::InvalidVersion { .. }
+        | R::InvalidLevel { .. }
+        | R::InvalidMode { .. }
+        | R::InvalidSubject { .. } => Reason::InvalidArgument,
+        R::Incompatible { .. } => Reason::IncompatibleSchema,
+        R::NotSoftDeleted { .. } | R::Referenced { .. } | R::Conflict { .. } => Reason::SchemaConflict,
+        R::Unavailable { .. } | R::Superseded => return (Reason::LeaderNotReady, Advice::Again),
+    };
+    (reason, Advice::Wrong)
 }
 
 fn of_access(refusal: &AccessRefusal) -> Reason {
@@ -227,6 +247,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         }
         Refusal::Throttled { limit } => values([("limit", limit)]),
         Refusal::Group(refusal) => about_group(refusal),
+        Refusal::Registry(refusal) => values([("error_code", &refusal.code())]),
         Refusal::Access(refusal) => about_access(refusal),
         Refusal::PartitionClosed { why } | Refusal::RemoteUnavailable { why } => values([("why", why)]),
         Refusal::Batch(_)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use caudal_broker_api::access::{Operation, ResourceType};
 use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::errors::{
-    AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, classify, metadata, partition_error,
+    AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, RegistryRefusal, classify, metadata, partition_error,
 };
 use caudal_broker_api::records::Offset;
 use caudal_broker_api::records::Violation;
@@ -84,6 +84,7 @@ fn samples() -> Vec<Refusal> {
     samples.extend(of_groups().map(Refusal::Group));
     samples.extend(of_transactions().map(Refusal::from));
     samples.extend(of_access().map(Refusal::Access));
+    samples.extend(of_registry().map(Refusal::Registry));
     samples.extend(
         [
             Error::TooShort { bytes: 1 },
@@ -96,6 +97,16 @@ fn samples() -> Vec<Refusal> {
         .map(Refusal::Batch),
     );
     samples
+}
+
+fn of_registry() -> [RegistryRefusal; 5] {
+    [
+        RegistryRefusal::UnknownSubject { subject: text() },
+        RegistryRefusal::UnknownSchema { schema: text() },
+        RegistryRefusal::InvalidSchema { why: text() },
+        RegistryRefusal::Incompatible { subject: text(), version: 1, why: text() },
+        RegistryRefusal::Conflict { why: text() },
+    ]
 }
 
 fn of_access() -> [AccessRefusal; 6] {

@@ -1,8 +1,9 @@
 //! Import mode: appends batches at the offsets that they carry, on the condition that the log ends where the importer expects.
+//! The schema registry appends to its topic in the same way.
 
 use bytes::Bytes;
-use caudal_broker_base::ids::{Index, Offset};
-use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::ids::{Index, Offset, TopicId};
+use caudal_broker_base::refusal::{Refusal, RegistryRefusal};
 use caudal_broker_log::{Kind, RoomFor};
 use caudal_proto::batch::Header;
 
@@ -29,7 +30,12 @@ impl Partition {
     ) -> Result<(), Refusal> {
         let replica = &self.writable()?.replica;
         let (end, last) = (replica.next_offset(), replica.last_proposed());
-        if !self.config.importing {
+        if self.id.topic == TopicId::SCHEMAS {
+            // Unlike importers, its writers have different records, so each must know whether it has won.
+            if import.expected_end != end {
+                return Err(RegistryRefusal::Superseded.into());
+            }
+        } else if !self.config.importing {
             return Err(Refusal::NotImporting {
                 topic: self.topic.to_string(),
                 import_source: String::new(),

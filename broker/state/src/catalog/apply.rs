@@ -32,6 +32,10 @@ impl Catalog {
             Command::AlterTopics { topics } => Reply::AlterTopics(each(topics, |alteration| {
                 (alteration.name.clone(), self.alter(alteration, &mut deltas))
             })),
+            Command::RaiseSchemaIdFloor(floor) => {
+                self.schema_id_floor = self.schema_id_floor.max(floor);
+                Reply::Done(Ok(()))
+            }
             Command::AddPartitions(growth) => Reply::AddPartitions(self.grow(growth, &mut deltas)),
             Command::Annotate(change) => Reply::Annotated(self.annotate(&change, &mut deltas)),
             Command::InitProducer => {
@@ -101,7 +105,7 @@ impl Catalog {
             let why = format!("{} is or was used by another topic: generate a new id", spec.id);
             return Err(Refusal::InvalidArgument { field: "topic id".to_owned(), why });
         }
-        let internal = spec.id == TopicId::GROUPS;
+        let internal = spec.id.is_managed();
         if !internal {
             self.check_room(&spec.partitions)?;
         }

@@ -55,6 +55,8 @@ impl Catalog {
             Request::RegisterNode(member) => self
                 .check_store_admits(&member, defaults)
                 .map_or_else(refuse, |()| self.plan_registration(member)),
+            Request::CreateSchemasTopic => self.plan_schemas_topic(takers),
+            Request::RaiseSchemaIdFloor(floor) => propose(Command::RaiseSchemaIdFloor(floor)),
             Request::ReplaceControl { said, lost } => self.plan_control_replacement(said, lost),
             Request::MovePartition { topic, partition, to, rate, validate_only } => {
                 self.plan_move(&topic, partition, to, rate, validate_only).unwrap_or_else(refuse)

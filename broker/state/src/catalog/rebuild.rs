@@ -9,6 +9,7 @@ use caudal_broker_log::PartitionMeta;
 
 use super::Catalog;
 use super::groups::GROUPS;
+use super::schemas::{self, SCHEMAS_TOPIC};
 use crate::member::NewMember;
 use crate::topic::{PartitionPlacement, Topic};
 use crate::topic_config::{CLEANUP_POLICY, ConfigSource, ConfigValue, TopicConfig, Values};
@@ -42,6 +43,7 @@ impl Catalog {
 
     /// Advances the counters past everything that lost commands may have used. Replica ids below `given` are in use.
     pub(super) fn skip_ids(&mut self, given: u64, now_ms: i64) {
+        self.skip_schema_ids();
         self.next_replica = ReplicaId(unused(self.next_replica.0.max(given), now_ms));
         self.next_producer = unused(self.next_producer.unsigned_abs(), now_ms) as i64;
         self.revision = unused(self.revision, now_ms);
@@ -86,8 +88,13 @@ impl Catalog {
 
     /// A topic of which only logs are left.
     pub(super) fn nameless(&self, id: TopicId) -> Topic {
-        let internal = id == TopicId::GROUPS;
-        let mut name = if internal { GROUPS.to_owned() } else { format!("recovered-{id}") };
+        let internal = id.is_managed();
+        let mut name = match id {
+            TopicId::GROUPS => GROUPS.to_owned(),
+            TopicId::SCHEMAS => SCHEMAS_TOPIC.to_owned(),
+            _ => format!("recovered-{id}"),
+        };
+        let values = if id == TopicId::SCHEMAS { schemas::values() } else { Values::new() };
         while self.topic(&name).is_some() {
             name.push('-');
         }
@@ -95,8 +102,8 @@ impl Catalog {
             id,
             name: name.into(),
             partitions: Vec::new(),
-            config: Arc::default(),
-            values: Values::new(),
+            config: Arc::new(TopicConfig::from_values(&values).unwrap_or_default()),
+            values,
             internal,
             annotations: Arc::default(),
             was_imported: false,

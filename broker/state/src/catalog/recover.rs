@@ -66,8 +66,8 @@ impl Catalog {
         partition: i32,
         evidence: &dyn Fn(PartitionId) -> Evidence,
     ) -> Result<(Recovery, RecoverySpec), Refusal> {
-        let groups = self.topic(topic).filter(|found| found.id == TopicId::GROUPS);
-        let found = groups.map_or_else(|| self.changeable(topic), |groups| Ok(&**groups))?;
+        let managed = self.topic(topic).filter(|found| found.id.is_managed());
+        let found = managed.map_or_else(|| self.changeable(topic), |managed| Ok(&**managed))?;
         let id = PartitionId { topic: found.id, partition };
         let placement = self.placement(id)?;
         let (named, evidence) = (format!("{topic}:{partition}"), evidence(id));
@@ -85,7 +85,7 @@ impl Catalog {
         let terms = evidence.reports.iter().map(|report| report.term);
         let term = terms.chain(evidence.told.map(|(term, _)| term)).fold(Term(0), Term::max);
         // Groups have no offsets, and an importer writes the same records at the same offsets again.
-        let resume_at = match groups.is_some() || found.config.importing {
+        let resume_at = match found.id == TopicId::GROUPS || found.config.importing {
             true => Offset(0),
             false if found.was_tiered() => Offset(known_end.0.saturating_add(TIERED_RECOVERY_GAP)),
             false => Offset(known_end.0.saturating_add(RECOVERY_OFFSETS_LEFT_OUT)),

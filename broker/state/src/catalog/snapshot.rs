@@ -50,6 +50,8 @@ struct WireCatalog {
     next_replica: u64,
     #[prost(int64, tag = "5")]
     next_producer: i64,
+    #[prost(int32, tag = "27")]
+    schema_id_floor: i32,
     #[prost(message, repeated, tag = "6")]
     members: Vec<WireMember>,
     #[prost(int32, repeated, tag = "14")]
@@ -174,6 +176,7 @@ impl Catalog {
             next_node: self.next_node.0,
             next_replica: self.next_replica.0,
             next_producer: self.next_producer,
+            schema_id_floor: self.schema_id_floor,
             members: self.members.values().map(write_member).collect(),
             retired: self.retired.iter().map(|node| node.0).collect(),
             balancer: WireSettings::new(self.balancer),
@@ -198,6 +201,7 @@ impl Catalog {
             next_node: NodeId(wire.next_node),
             next_replica: ReplicaId(wire.next_replica),
             next_producer: wire.next_producer,
+            schema_id_floor: wire.schema_id_floor,
             level_in_use: wire.version,
             ..Catalog::default()
         };

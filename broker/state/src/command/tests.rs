@@ -66,6 +66,7 @@ fn one_of_each() -> Vec<Command> {
         Command::Replace { partition: PartitionId::CONTROL, replica: ReplicaId(2) },
         Command::Recover(recovery(Some(ReplicaId(9)))),
         Command::Recover(recovery(None)),
+        Command::RaiseSchemaIdFloor(100_001),
         Command::UseLevel(2),
         Command::Balancer(BalancerCommand::Reinstate(NodeId(3))),
         Command::Balancer(BalancerCommand::FinishMoves(vec![(place(), 0)])),

@@ -21,7 +21,7 @@ struct WireCommand {
     level: u32,
     #[prost(
         oneof = "WireKind",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 33"
     )]
     kind: Option<WireKind>,
 }
@@ -38,6 +38,8 @@ enum WireKind {
     AddPartitions(WireTopic),
     #[prost(message, tag = "6")]
     InitProducer(WireInitProducer),
+    #[prost(int32, tag = "33")]
+    RaiseSchemaIdFloor(i32),
     #[prost(message, tag = "7")]
     RegisterNode(WireNewMember),
     #[prost(message, tag = "8")]
@@ -265,6 +267,7 @@ pub(super) fn encode(command: &Command) -> Bytes {
         Command::Remote(RemoteChange::TakeOver(spec, takeover)) => {
             WireKind::TakeOver(WireTakeover { topic: write_spec(spec), takeover: takeover.clone() })
         }
+        Command::RaiseSchemaIdFloor(floor) => WireKind::RaiseSchemaIdFloor(*floor),
         Command::Recover(spec) => WireKind::Recover(write_recovery(spec)),
         Command::Access(change) => WireKind::Access(WireAccessChange::new(change)),
         Command::UseLevel(level) => WireKind::Found(WireFound { members: Vec::new(), level: *level }),
@@ -297,6 +300,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Command, CommandError> {
         }),
         WireKind::Annotate(wire) => Command::Annotate(Box::new(read_annotation(wire)?)),
         WireKind::InitProducer(WireInitProducer {}) => Command::InitProducer,
+        WireKind::RaiseSchemaIdFloor(floor) => Command::RaiseSchemaIdFloor(floor),
         WireKind::RegisterNode(member) => Command::RegisterNode(read_member(member)?),
         WireKind::Found(WireFound { level, .. }) if level > 0 => Command::UseLevel(level),
         WireKind::Found(WireFound { members, .. }) => {

@@ -49,7 +49,7 @@ pub(super) fn condition(cause: Cause) -> String {
         Cause::NoLeader => "replicas cannot move without a leader and a quorum".to_owned(),
         Cause::MassOutage => "too many brokers are down for automatic repair and balancing".to_owned(),
         Cause::NoTarget(node) => format!("no broker can take the replicas of node {node}"),
-        Cause::NoTargetForGroups => "__groups has fewer than three replicas".to_owned(),
+        Cause::NoTargetForGroups => "__schemas or __groups has fewer than three replicas".to_owned(),
         Cause::FormatLevel(node) => {
             format!("moves to node {node}, which is down, cannot be redirected below format level 4")
         }
@@ -154,8 +154,8 @@ pub(in crate::cluster) fn report(
 /// Read from the catalog, so that the cluster is not healthy between the arrival of a third broker and the next pass.
 fn missing_group_replicas(catalog: &Catalog) -> Option<Wait> {
     let has_brokers = catalog.members().filter(|it| !it.is_leaving()).count() >= GROUP_REPLICAS;
-    let groups = catalog.topic_by_id(TopicId::GROUPS).filter(|_| has_brokers)?;
-    let mut short = groups.placements().filter(|(_, it)| it.wanted().len() < GROUP_REPLICAS);
+    let topics = [TopicId::GROUPS, TopicId::SCHEMAS].map(|id| catalog.topic_by_id(id).filter(|_| has_brokers));
+    let mut short = topics.into_iter().flatten().flat_map(|topic| topic.placements()).filter(|(_, it)| it.wanted().len() < GROUP_REPLICAS);
     let example = Some(short.next()?.0);
     Some(Wait {
         cause: Cause::NoTargetForGroups,
