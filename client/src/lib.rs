@@ -60,8 +60,9 @@ mod transaction;
 mod unreached;
 
 pub use admin::schemas::{
-    ImportedSchemas, RegisteredSchema, ResolvedSchema, SchemaCheck, SchemaDefinition, SchemaExport, SchemaImport, SchemaIncompatibility,
-    SchemaReference, SchemaRegistration, SchemaRegistry, SchemaSettings, SchemaSubject, SchemaVersion, SubjectList,
+    ImportedSchemas, RegisteredSchema, ResolvedSchema, SchemaCheck, SchemaDefinition, SchemaExport,
+    SchemaImport, SchemaIncompatibility, SchemaReference, SchemaRegistration, SchemaRegistry, SchemaSettings,
+    SchemaSubject, SchemaVersion, SubjectList,
 };
 pub use admin::{
     AccessExplanation, Admin, AlteredRules, BrokerSecurity, ClusterState, CommittedOffset, DeletedGroup,

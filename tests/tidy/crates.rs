@@ -5,8 +5,20 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 11] =
-    ["base", "fs", "log", "tiered", "queues", "state", "balancer", "node", "runtime", "inventory", "api"];
+const LAYERS: [&str; 12] = [
+    "base",
+    "fs",
+    "log",
+    "tiered",
+    "queues",
+    "state",
+    "registry",
+    "balancer",
+    "node",
+    "runtime",
+    "inventory",
+    "api",
+];
 
 /// The largest crate, in lines of Rust without tests: an edit compiles all of it again.
 const CRATE_LINES_MAX: usize = 20_000;

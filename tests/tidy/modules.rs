@@ -37,6 +37,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/log/src/", BYTES),
     ("broker/balancer/src/", PURE),
     ("broker/queues/src/", PURE),
+    ("broker/registry/src/", &["tokio", "tonic", "std::fs", "std::net", "std::time", "getrandom", "async"]),
     ("broker/state/src/", PURE),
     ("broker/node/src/", PURE),
     ("broker/node/src/consensus/", &["caudal_broker_state"]),

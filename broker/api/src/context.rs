@@ -27,6 +27,7 @@ use crate::records::growth::RoutedWrites;
 use crate::remote::Connections;
 use crate::remote::headers::ForwardHeaders;
 use crate::remote::outages::Outages;
+use crate::schemas::follower::Follower;
 use crate::server::About;
 use crate::statistics::sampler::Statistics;
 
@@ -53,6 +54,7 @@ pub struct RequestContext {
     /// Limits the long polls that are relayed at a time.
     pub(crate) polling: Arc<Permits>,
     pub(crate) routed_writes: Arc<RoutedWrites>,
+    pub(crate) schemas: Arc<Follower>,
     pub(crate) outages: Arc<Outages>,
     pub(crate) statistics: Arc<Statistics>,
     /// The ends of partitions, to check committed offsets.

@@ -11,6 +11,7 @@
 //! | [`records`] | append, fetch with a long poll, read as a stream, find an offset by time |
 //! | [`groups`] | membership, commits, lag, explanations, seek |
 //! | [`queues`] | create, alter, describe, seek, receive, settle |
+//! | [`schemas`] | register, find, delete, configure, export, import |
 //! | [`access`] | authenticate, check a permission, users, ACLs |
 //! | [`transactions`] | transactional producers, their offsets, and administration |
 //! | [`cluster`] | brokers, leaders, problems, reassignments |
@@ -40,6 +41,7 @@ pub mod queues;
 pub mod records;
 mod relay;
 mod remote;
+pub mod schemas;
 pub mod server;
 mod statistics;
 pub mod topics;

@@ -233,6 +233,15 @@ pub const RELAY_MS: u64 = 20_000;
 /// The pause between two attempts to reach a leader.
 pub const RELAY_PAUSE_MS: u64 = 50;
 
+/// How often a broker reads the schema registry's log without a request, and so how long it may miss a deletion.
+pub const SCHEMAS_POLL_MS: u64 = 1_000;
+
+/// How long a request waits for the schema registry's log. It outlasts an election.
+pub const SCHEMAS_WAIT_MS: u64 = ELECTION_WAIT_MS + 1_000;
+
+/// One read of the schema registry's log.
+pub const SCHEMAS_READ_BYTES: usize = 1024 * 1024;
+
 /// How long a request waits for this broker to apply a change that the controller has made.
 pub const CATALOG_WAIT_MS: u64 = 3_000;
 

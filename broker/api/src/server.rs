@@ -39,6 +39,7 @@ pub use crate::monitoring::monitor::RunningBroker;
 use crate::queues::dead_letters;
 use crate::remote::headers::ForwardHeaders;
 use crate::remote::{Connections, outages};
+use crate::schemas::follower;
 use crate::statistics::sampler::{self, Statistics};
 
 static BUILD: OnceLock<String> = OnceLock::new();
@@ -93,7 +94,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
-    let (queues, routed_writes) = (Arc::default(), Arc::default());
+    let (queues, routed_writes, schemas) = (Arc::default(), Arc::default(), Arc::default());
     let context = |(number, meter): (u32, &Arc<ShardMeter>)| RequestContext {
         shards: Shards::new(handle.clone()),
         security: Arc::clone(&security),
@@ -111,6 +112,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         queues: Arc::clone(&queues),
         polling: Arc::clone(&polling),
         routed_writes: Arc::clone(&routed_writes),
+        schemas: Arc::clone(&schemas),
         outages: Arc::clone(&outages),
         statistics: Arc::clone(&statistics),
         ends: Arc::clone(&ends),
@@ -124,12 +126,13 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
 }
 
 /// Starts a shard's periodic tasks, which end when the result is dropped. The first shard surveys the groups, moves dead
-/// letters, samples the statistics and watches for outages.
+/// letters, follows the schema registry, samples the statistics and watches for outages.
 pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     let (mut tasks, meter) = (JoinSet::new(), Arc::clone(&context.meter));
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
+        tasks.spawn(follower::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));
         tasks.spawn(dead_letters::run(context.as_broker()));
         tasks.spawn(sampler::run(context.as_broker()));

@@ -158,8 +158,7 @@ impl Pass {
         failed: &[(NodeId, MoveReason)],
     ) -> Option<(Vec<NodeId>, MoveReason)> {
         let (placement, before) = (case.placement, nodes(case.placement.wanted()));
-        let count =
-            if case.id.topic.is_managed() { self.group_replicas(placement) } else { before.len() };
+        let count = if case.id.topic.is_managed() { self.group_replicas(placement) } else { before.len() };
         let mut to = before.clone();
         if count < to.len() && !failed.is_empty() {
             to.sort_by_key(|node| (failed.iter().any(|(it, _)| it == node), !self.brokers.is_up(*node)));

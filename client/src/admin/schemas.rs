@@ -9,8 +9,9 @@ use caudal_proto::{methods, v1};
 
 pub use self::transfer::SchemaImport;
 pub use self::types::{
-    ImportedSchemas, RegisteredSchema, ResolvedSchema, SchemaCheck, SchemaDefinition, SchemaExport, SchemaIncompatibility,
-    SchemaReference, SchemaRegistration, SchemaSettings, SchemaSubject, SchemaVersion, SubjectList,
+    ImportedSchemas, RegisteredSchema, ResolvedSchema, SchemaCheck, SchemaDefinition, SchemaExport,
+    SchemaIncompatibility, SchemaReference, SchemaRegistration, SchemaSettings, SchemaSubject, SchemaVersion,
+    SubjectList,
 };
 use crate::client::Client;
 use crate::error::Error;
@@ -71,11 +72,21 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// See [`SchemaRegistry::by_id`].
-    pub async fn by_subject(&self, subject: &str, version: Option<i32>, deleted: bool) -> Result<ResolvedSchema, Error> {
+    pub async fn by_subject(
+        &self,
+        subject: &str,
+        version: Option<i32>,
+        deleted: bool,
+    ) -> Result<ResolvedSchema, Error> {
         self.get(Lookup::Subject(subject.to_owned()), version, deleted).await
     }
 
-    async fn get(&self, lookup: Lookup, version: Option<i32>, deleted: bool) -> Result<ResolvedSchema, Error> {
+    async fn get(
+        &self,
+        lookup: Lookup,
+        version: Option<i32>,
+        deleted: bool,
+    ) -> Result<ResolvedSchema, Error> {
         let request = v1::GetSchemaRequest { schema: Some(lookup), version, deleted };
         let response = self.client.call(methods::GET_SCHEMA, request).await?;
         Ok(ResolvedSchema {
@@ -89,10 +100,15 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// The schema is invalid or incompatible, or the subject is read-only.
-    pub async fn register(&self, subject: &str, schema: &SchemaDefinition) -> Result<SchemaRegistration, Error> {
+    pub async fn register(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+    ) -> Result<SchemaRegistration, Error> {
         let (subject, definition) = (subject.to_owned(), Some(schema.to_wire()));
         let request = v1::RegisterSchemaRequest { subject, definition, ..Default::default() };
-        let v1::RegisterSchemaResponse { id, version, created } = self.client.call(methods::REGISTER_SCHEMA, request).await?;
+        let v1::RegisterSchemaResponse { id, version, created } =
+            self.client.call(methods::REGISTER_SCHEMA, request).await?;
         Ok(SchemaRegistration { id, version, created })
     }
 
@@ -100,10 +116,24 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// The schema is invalid, or the version does not exist.
-    pub async fn check(&self, subject: &str, schema: &SchemaDefinition, version: Option<i32>) -> Result<SchemaCheck, Error> {
-        let request = v1::CheckSchemaRequest { subject: subject.to_owned(), definition: Some(schema.to_wire()), version };
+    pub async fn check(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        version: Option<i32>,
+    ) -> Result<SchemaCheck, Error> {
+        let request = v1::CheckSchemaRequest {
+            subject: subject.to_owned(),
+            definition: Some(schema.to_wire()),
+            version,
+        };
         let response = self.client.call(methods::CHECK_SCHEMA, request).await?;
-        let convert = |v1::SchemaIncompatibility { version, rule, path, problem }| SchemaIncompatibility { version, rule, path, problem };
+        let convert = |v1::SchemaIncompatibility { version, rule, path, problem }| SchemaIncompatibility {
+            version,
+            rule,
+            path,
+            problem,
+        };
         let incompatibilities = response.incompatibilities.into_iter().map(convert).collect();
         Ok(SchemaCheck { compatibility: response.compatibility, incompatibilities })
     }
@@ -112,7 +142,12 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// A version does not exist, another schema refers to it, or it must be soft-deleted first.
-    pub async fn delete(&self, subject: &str, version: Option<i32>, permanent: bool) -> Result<Vec<i32>, Error> {
+    pub async fn delete(
+        &self,
+        subject: &str,
+        version: Option<i32>,
+        permanent: bool,
+    ) -> Result<Vec<i32>, Error> {
         let request = v1::DeleteSchemasRequest { subject: subject.to_owned(), version, permanent };
         Ok(self.client.call(methods::DELETE_SCHEMAS, request).await?.versions)
     }
@@ -123,7 +158,8 @@ impl SchemaRegistry {
     /// The level is unknown, or the subject is read-only.
     pub async fn set_compatibility(&self, subject: Option<&str>, level: Option<&str>) -> Result<(), Error> {
         let [subject, level] = [subject, level].map(|it| it.unwrap_or_default().to_owned());
-        let request = v1::ConfigureSchemasRequest { subject, compatibility: Some(level), ..Default::default() };
+        let request =
+            v1::ConfigureSchemasRequest { subject, compatibility: Some(level), ..Default::default() };
         self.client.call(methods::CONFIGURE_SCHEMAS, request).await.map(drop)
     }
 

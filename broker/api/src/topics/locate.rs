@@ -147,9 +147,7 @@ fn usable(topic: Arc<Topic>) -> Result<Arc<Topic>, Refusal> {
 
 /// Finds a topic whose replicas and leaders may be moved: those of consumer groups and schemas too.
 pub(crate) fn movable(context: &RequestContext, name: &str) -> Result<Arc<Topic>, Refusal> {
-    context
-        .any_topic(name)
-        .and_then(|topic| if topic.id.is_managed() { Ok(topic) } else { usable(topic) })
+    context.any_topic(name).and_then(|topic| if topic.id.is_managed() { Ok(topic) } else { usable(topic) })
 }
 
 /// A reference to a topic by its name.

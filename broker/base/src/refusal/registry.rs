@@ -42,7 +42,8 @@ pub enum RegistryRefusal {
 }
 
 fn place(subject: &str, version: Option<i32>) -> String {
-    version.map(|version| format!("version {version} of ")).unwrap_or_default() + &format!("subject {subject:?}")
+    version.map(|version| format!("version {version} of ")).unwrap_or_default()
+        + &format!("subject {subject:?}")
 }
 
 impl RegistryRefusal {

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use caudal_broker_api::access::{Operation, ResourceType};
 use caudal_broker_api::cluster::NodeId;
 use caudal_broker_api::errors::{
-    AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, RegistryRefusal, classify, metadata, partition_error,
+    AccessRefusal, Advice, DOMAIN, GroupRefusal, Refusal, RegistryRefusal, classify, metadata,
+    partition_error,
 };
 use caudal_broker_api::records::Offset;
 use caudal_broker_api::records::Violation;

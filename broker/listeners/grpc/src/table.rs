@@ -71,6 +71,16 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
             .returning_records(),
         unary(SETTLE, Login, async |api, it| api.settle(it).await),
         unary(COORDINATE_QUEUE, Login, async |api, it| api.coordinate_queue(it).await),
+        // Schemas. The broker checks the permissions on each subject's topic.
+        unary(LIST_SUBJECTS, Login, async |api, it| api.list_subjects(it).await),
+        unary(GET_SCHEMA, Login, async |api, it| api.get_schema(it).await),
+        unary(REGISTER_SCHEMA, Login, async |api, it| api.register_schema(it).await),
+        unary(CHECK_SCHEMA, Login, async |api, it| api.check_schema(it).await),
+        unary(DELETE_SCHEMAS, Login, async |api, it| api.delete_schemas(it).await),
+        unary(CONFIGURE_SCHEMAS, Login, async |api, it| api.configure_schemas(it).await),
+        unary(EXPORT_SCHEMAS, Login, async |api, it| api.export_schemas(it).await),
+        unary(IMPORT_SCHEMAS, Login, async |api, it| api.import_schemas(it).await),
+        unary(COORDINATE_SCHEMAS, Login, async |api, it| api.coordinate_schemas(it).await),
         // Transfer. `Import` and `ImportOffsets` also require the permission to alter the cluster.
         unary(IMPORT, Topic(Write), async |api, it| api.import(it).await),
         unary(IMPORT_OFFSETS, Group(Read, Read), async |api, it| api.import_offsets(it).await),

@@ -15,12 +15,17 @@ impl SchemaRegistry {
     /// # Errors
     /// The registry is unavailable.
     pub async fn export(&self) -> Result<SchemaExport, Error> {
-        let SubjectList { mut subjects, settings, hidden, highest_id, following, revision } = self.subjects(true).await?;
-        let mut missing: BTreeSet<i32> = subjects.iter().flat_map(|it| &it.versions).map(|it| it.id).collect();
+        let SubjectList { mut subjects, settings, hidden, highest_id, following, revision } =
+            self.subjects(true).await?;
+        let mut missing: BTreeSet<i32> =
+            subjects.iter().flat_map(|it| &it.versions).map(|it| it.id).collect();
         let (mut schemas, mut next) = (Vec::new(), missing.first().copied());
         while let Some(from_id) = next {
-            let page = self.client.call(methods::EXPORT_SCHEMAS, v1::ExportSchemasRequest { from_id }).await?;
-            schemas.extend(page.schemas.into_iter().filter(|it| missing.remove(&it.id)).map(RegisteredSchema::from_wire));
+            let page =
+                self.client.call(methods::EXPORT_SCHEMAS, v1::ExportSchemasRequest { from_id }).await?;
+            schemas.extend(
+                page.schemas.into_iter().filter(|it| missing.remove(&it.id)).map(RegisteredSchema::from_wire),
+            );
             next = page.next_id;
         }
         for subject in &mut subjects {
@@ -31,7 +36,14 @@ impl SchemaRegistry {
 
     /// Builds an import, which keeps ids, GUIDs, versions, soft deletions and settings. Set its options, then call `run`.
     pub fn import<'a>(&'a self, source: &'a SchemaExport) -> SchemaImport<'a> {
-        SchemaImport { registry: self, source, dry_run: false, overwrite: false, skip_ids: false, following: None }
+        SchemaImport {
+            registry: self,
+            source,
+            dry_run: false,
+            overwrite: false,
+            skip_ids: false,
+            following: None,
+        }
     }
 }
 
@@ -82,7 +94,11 @@ impl SchemaImport<'_> {
         self.send(&requests, self.dry_run).await
     }
 
-    async fn send(&self, requests: &[v1::ImportSchemasRequest], validate_only: bool) -> Result<ImportedSchemas, Error> {
+    async fn send(
+        &self,
+        requests: &[v1::ImportSchemasRequest],
+        validate_only: bool,
+    ) -> Result<ImportedSchemas, Error> {
         let mut total = ImportedSchemas::default();
         for request in requests {
             let request = v1::ImportSchemasRequest { validate_only, ..request.clone() };
@@ -105,7 +121,8 @@ impl SchemaImport<'_> {
         }
         for subject in &self.source.subjects {
             for id in subject.versions.iter().map(|version| version.id) {
-                let missing = || invalid(format!("the source lacks schema {id} of subject {:?}", subject.name));
+                let missing =
+                    || invalid(format!("the source lacks schema {id} of subject {:?}", subject.name));
                 used.insert(id, *all.get(&id).ok_or_else(missing)?);
             }
         }
@@ -138,7 +155,11 @@ impl SchemaImport<'_> {
             reserve(&mut last, subject.encoded_len() + subject.name.len() * subject.versions.len());
             last.subjects.push(subject);
         }
-        requests.push(v1::ImportSchemasRequest { settings: Some(self.source.settings.to_wire()), following: self.following, ..last });
+        requests.push(v1::ImportSchemasRequest {
+            settings: Some(self.source.settings.to_wire()),
+            following: self.following,
+            ..last
+        });
         Ok(requests)
     }
 }

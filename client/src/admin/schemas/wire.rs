@@ -2,20 +2,30 @@
 
 use caudal_proto::v1;
 
-use super::types::{RegisteredSchema, SchemaDefinition, SchemaReference, SchemaSettings, SchemaSubject, SchemaVersion};
+use super::types::{
+    RegisteredSchema, SchemaDefinition, SchemaReference, SchemaSettings, SchemaSubject, SchemaVersion,
+};
 
 impl SchemaDefinition {
     pub(super) fn to_wire(&self) -> v1::SchemaDefinition {
         let SchemaDefinition { format, text, references, metadata } = self.clone();
-        let reference = |SchemaReference { name, subject, version }| v1::SchemaReference { name, subject, version };
-        v1::SchemaDefinition { format, text, references: references.into_iter().map(reference).collect(), metadata }
+        let reference =
+            |SchemaReference { name, subject, version }| v1::SchemaReference { name, subject, version };
+        v1::SchemaDefinition {
+            format,
+            text,
+            references: references.into_iter().map(reference).collect(),
+            metadata,
+        }
     }
 }
 
 impl RegisteredSchema {
     pub(super) fn from_wire(schema: v1::RegisteredSchema) -> RegisteredSchema {
-        let v1::SchemaDefinition { format, text, references, metadata } = schema.definition.unwrap_or_default();
-        let reference = |v1::SchemaReference { name, subject, version }| SchemaReference { name, subject, version };
+        let v1::SchemaDefinition { format, text, references, metadata } =
+            schema.definition.unwrap_or_default();
+        let reference =
+            |v1::SchemaReference { name, subject, version }| SchemaReference { name, subject, version };
         let references = references.into_iter().map(reference).collect();
         let definition = SchemaDefinition { format, text, references, metadata };
         RegisteredSchema { id: schema.id, guid: schema.guid[..].try_into().ok(), definition }
@@ -35,13 +45,16 @@ impl SchemaSettings {
     }
 
     pub(super) fn to_wire(&self) -> v1::SchemaSettings {
-        let [compatibility, mode] = [&self.compatibility, &self.mode].map(|it| it.clone().unwrap_or_default());
+        let [compatibility, mode] =
+            [&self.compatibility, &self.mode].map(|it| it.clone().unwrap_or_default());
         v1::SchemaSettings { compatibility, mode, normalize: self.normalize }
     }
 }
 
 impl SchemaVersion {
-    pub(super) fn from_wire(v1::SchemaVersion { version, id, deleted, format }: v1::SchemaVersion) -> SchemaVersion {
+    pub(super) fn from_wire(
+        v1::SchemaVersion { version, id, deleted, format }: v1::SchemaVersion,
+    ) -> SchemaVersion {
         SchemaVersion { version, id, deleted, format }
     }
 }
@@ -53,7 +66,12 @@ impl SchemaSubject {
     }
 
     pub(super) fn to_wire(&self) -> v1::SchemaSubject {
-        let version = |it: &SchemaVersion| v1::SchemaVersion { version: it.version, id: it.id, deleted: it.deleted, format: String::new() };
+        let version = |it: &SchemaVersion| v1::SchemaVersion {
+            version: it.version,
+            id: it.id,
+            deleted: it.deleted,
+            format: String::new(),
+        };
         let versions = self.versions.iter().map(version).collect();
         v1::SchemaSubject { name: self.name.clone(), versions, settings: Some(self.settings.to_wire()) }
     }

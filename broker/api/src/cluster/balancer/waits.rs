@@ -154,8 +154,13 @@ pub(in crate::cluster) fn report(
 /// Read from the catalog, so that the cluster is not healthy between the arrival of a third broker and the next pass.
 fn missing_group_replicas(catalog: &Catalog) -> Option<Wait> {
     let has_brokers = catalog.members().filter(|it| !it.is_leaving()).count() >= GROUP_REPLICAS;
-    let topics = [TopicId::GROUPS, TopicId::SCHEMAS].map(|id| catalog.topic_by_id(id).filter(|_| has_brokers));
-    let mut short = topics.into_iter().flatten().flat_map(|topic| topic.placements()).filter(|(_, it)| it.wanted().len() < GROUP_REPLICAS);
+    let topics =
+        [TopicId::GROUPS, TopicId::SCHEMAS].map(|id| catalog.topic_by_id(id).filter(|_| has_brokers));
+    let mut short = topics
+        .into_iter()
+        .flatten()
+        .flat_map(|topic| topic.placements())
+        .filter(|(_, it)| it.wanted().len() < GROUP_REPLICAS);
     let example = Some(short.next()?.0);
     Some(Wait {
         cause: Cause::NoTargetForGroups,

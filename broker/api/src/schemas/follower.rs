@@ -1,0 +1,126 @@
+//! Keeps this broker's copy of the registry up to date. One task reads the log, for all requests that wait.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use caudal_broker_base::ids::PartitionId;
+use caudal_broker_base::usage::SharedBudget;
+use caudal_broker_registry::limits::REGISTRY_BYTES_MAX;
+use caudal_broker_state::SCHEMAS_LEVEL;
+use caudal_proto::v1::coordinate_schemas_request::Action;
+use tokio::sync::{Mutex, Notify, watch};
+use tokio::time::timeout;
+
+use super::{LOG, Snapshot};
+use crate::RequestContext;
+use crate::errors::{Refusal, RegistryRefusal};
+use crate::limits::{SCHEMAS_POLL_MS, SCHEMAS_WAIT_MS};
+
+const CAPACITY: SharedBudget = SharedBudget {
+    name: "schema_bytes",
+    unit: "bytes of the schema registry",
+    advice: "at the limit, new schemas are rejected; delete unused subjects permanently",
+};
+
+#[derive(Default)]
+pub(crate) struct Follower {
+    /// Only a state that has reached the end of the log: a prefix of a compacted log is not consistent.
+    state: ArcSwapOption<caudal_broker_registry::State>,
+    /// Counts the requests for a catch-up.
+    requested: AtomicU64,
+    wake: Notify,
+    /// The number of requests that preceded the last catch-up, and its error.
+    served: watch::Sender<(u64, Option<Refusal>)>,
+    /// Lets the writers on the leader take turns. Safety does not depend on it.
+    pub(super) turn: Mutex<()>,
+}
+
+pub(super) fn unavailable(why: impl Into<String>) -> Refusal {
+    RegistryRefusal::Unavailable { why: why.into() }.into()
+}
+
+impl RequestContext {
+    /// The state that this broker has read last.
+    pub(crate) fn schema_snapshot(&self) -> Option<Snapshot> {
+        self.schemas.state.load_full()
+    }
+
+    /// A state with every change that was acknowledged before the call. Errors are retriable.
+    pub(crate) async fn current_schemas(&self) -> Result<Snapshot, Refusal> {
+        let (number, mut served) =
+            (self.schemas.requested.fetch_add(1, SeqCst) + 1, self.schemas.served.subscribe());
+        self.schemas.wake.notify_one();
+        let waiting =
+            timeout(Duration::from_millis(SCHEMAS_WAIT_MS), served.wait_for(|(last, _)| *last >= number));
+        let is_served = waiting.await.is_ok();
+        let error = served.borrow().1.clone();
+        error.map_or(Ok(()), Err)?;
+        self.schema_snapshot()
+            .filter(|_| is_served)
+            .ok_or_else(|| unavailable("its log cannot be read in time: try again"))
+    }
+}
+
+/// Makes no call by itself until the cluster has schemas.
+pub(crate) async fn run(context: RequestContext) {
+    let (follower, reported) = (&context.schemas, Arc::clone(&context.schemas));
+    context.report_usage(move || {
+        let state = reported.state.load_full().filter(|state| state.end() > 0);
+        Vec::from_iter(state.map(|state| CAPACITY.usage(state.bytes() as u64, REGISTRY_BYTES_MAX as u64)))
+    });
+    loop {
+        let number = follower.requested.load(SeqCst);
+        if context.has_schemas() || number > follower.served.borrow().0 {
+            let outcome = catch_up(&context).await.map(|state| follower.state.store(Some(state)));
+            follower.served.send_replace((number, outcome.err()));
+        }
+        let _ = timeout(Duration::from_millis(SCHEMAS_POLL_MS), follower.wake.notified()).await;
+    }
+}
+
+async fn catch_up(context: &RequestContext) -> Result<Snapshot, Refusal> {
+    if !context.has_schemas() && is_absent(context).await? {
+        return Ok(Snapshot::default());
+    }
+    let mut state = context.schema_snapshot().unwrap_or_default();
+    let (mut is_reload, mut epoch) = (state.end() == 0, None);
+    loop {
+        let page = context.call_registry(LOG, Action::ReadFrom(state.end())).await;
+        let page = page.map_err(|failed| unavailable(context.leader_error(LOG, &failed).message))?;
+        let (end, has_same_leader) = (page.end, *epoch.get_or_insert(page.epoch) == page.epoch);
+        if end == state.end() {
+            return Ok(state);
+        }
+        let applying = context.offload(move || {
+            let has_no_gap = Arc::make_mut(&mut state).apply(&page.batches, page.next_offset);
+            has_no_gap.map(|has_no_gap| (state, has_no_gap))
+        });
+        let (applied, has_no_gap) = applying.await??;
+        state = applied;
+        if !(has_no_gap || (is_reload && has_same_leader)) {
+            // A recovery may have discarded records that were applied, or compaction a tombstone that was not.
+            (state, is_reload, epoch) = (Snapshot::default(), true, None);
+        } else if state.end() >= end {
+            return Ok(state);
+        }
+    }
+}
+
+/// This broker's catalog may be behind, so the controller must confirm it.
+async fn is_absent(context: &RequestContext) -> Result<bool, Refusal> {
+    let has_old_broker =
+        matches!(context.views.catalog().check_level(SCHEMAS_LEVEL), Err(Refusal::OldBroker { .. }));
+    if has_old_broker && context.views.topics_are_known() {
+        return Ok(true);
+    }
+    let mut changes = context.views.changes();
+    let created = async { while !context.has_schemas() && changes.changed().await.is_ok() {} };
+    tokio::select! {
+        () = created => Ok(false),
+        confirmed = context.call_registry(PartitionId::CONTROL, Action::ConfirmAbsent(true)) => {
+            confirmed.map(|_| true).map_err(|it| unavailable(context.leader_error(PartitionId::CONTROL, &it).message))
+        }
+    }
+}

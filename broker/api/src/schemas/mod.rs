@@ -1,0 +1,109 @@
+//! The schema registry: keeps a copy of its state on every broker, and appends the changes that `caudal_broker_registry` decides.
+
+pub(crate) mod follower;
+mod leader;
+mod write;
+
+use std::sync::Arc;
+
+use caudal_broker_base::ids::{PartitionId, TopicId};
+use caudal_broker_base::rights::Right;
+use caudal_broker_registry::{Caller, State};
+pub use caudal_broker_registry::{LATEST, Stored, View};
+use caudal_proto::v1;
+use caudal_schema::{Schema, SchemaId};
+
+use crate::errors::{Failed, Refusal};
+use crate::{Boxed, RequestContext};
+
+const LOG: PartitionId = PartitionId { topic: TopicId::SCHEMAS, partition: 0 };
+
+pub(crate) type Snapshot = Arc<State>;
+
+impl Caller for RequestContext {
+    fn time_ms(&self) -> i64 {
+        self.clock.now().wall_ms
+    }
+
+    fn may(&self, right: Right<'_>) -> bool {
+        self.security.may(&self.caller, right)
+    }
+
+    fn require(&self, right: Right<'_>) -> Result<(), Refusal> {
+        self.check(right).map(drop)
+    }
+
+    fn require_producer(&self) -> Result<(), Refusal> {
+        self.on_producer().map(drop)
+    }
+}
+
+impl RequestContext {
+    /// Whether the registry has ever been written, as far as this broker knows.
+    pub fn has_schemas(&self) -> bool {
+        self.views.topic_by_id(TopicId::SCHEMAS).is_some()
+    }
+
+    /// Runs `read` on the reader pool. It sees every change that was acknowledged before the call, unless it only needs a
+    /// schema whose `id` this broker already knows.
+    ///
+    /// # Errors
+    /// Those of `read`, or the registry has no quorum.
+    pub async fn read_schemas<T: Send + 'static>(
+        &self,
+        id: Option<SchemaId>,
+        read: impl FnOnce(&View<'_>) -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Failed> {
+        let (state, context) = (self.schemas_with(id).await?, self.clone());
+        Ok(self.offload(move || read(&context.view(&state))).await??)
+    }
+
+    fn schemas_with(&self, id: Option<SchemaId>) -> Boxed<'_, Result<Snapshot, Refusal>> {
+        Box::pin(async move {
+            let is_known = |state: &Snapshot| {
+                id.and_then(|id| state.id_of(id))
+                    .is_some_and(|id| self.view(state).uses(id, true).next().is_some())
+            };
+            match self.schema_snapshot().filter(is_known) {
+                Some(state) => Ok(state),
+                None => self.current_schemas().await,
+            }
+        })
+    }
+
+    fn view<'a>(&'a self, state: &'a State) -> View<'a> {
+        View::new(state, self.views.catalog().schema_id_floor(), self)
+    }
+
+    pub async fn list_subjects(
+        &self,
+        request: v1::ListSubjectsRequest,
+    ) -> Result<v1::ListSubjectsResponse, Failed> {
+        self.read_schemas(None, move |view| view.list(&request)).await
+    }
+
+    pub async fn get_schema(&self, request: v1::GetSchemaRequest) -> Result<v1::GetSchemaResponse, Failed> {
+        self.read_schemas(View::requested_id(&request), move |view| view.get(&request)).await
+    }
+
+    /// Like [`RequestContext::get_schema`], but returns the id and the parsed schema.
+    pub async fn parsed_schema(&self, request: v1::GetSchemaRequest) -> Result<(i32, Arc<Schema>), Failed> {
+        let state = self.schemas_with(View::requested_id(&request)).await?;
+        let id = self.view(&state).find(&request)?.0.id;
+        Ok((id, self.offload(move || state.parsed(id)).await?.map_err(Refusal::from)?))
+    }
+
+    pub async fn check_schema(
+        &self,
+        request: v1::CheckSchemaRequest,
+    ) -> Result<v1::CheckSchemaResponse, Failed> {
+        self.read_schemas(None, move |view| view.check(&request)).await
+    }
+
+    pub async fn export_schemas(
+        &self,
+        request: v1::ExportSchemasRequest,
+    ) -> Result<v1::ExportSchemasResponse, Failed> {
+        self.read_schemas(None, move |view| Ok(view.export(request.from_id))).await
+    }
+}

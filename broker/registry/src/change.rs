@@ -1,0 +1,66 @@
+//! The outcome of a write: a response, and the records that must be appended first.
+
+use bytes::Bytes;
+use caudal_broker_base::refusal::{Refusal, RegistryRefusal};
+use caudal_broker_state::limits::{BATCH_BYTES_CEILING, SCHEMA_IDS_SKIPPED};
+use caudal_proto::batch::{self, Builder, Codec, Header};
+
+use crate::limits::REGISTRY_BYTES_MAX;
+use crate::record::{Counter, Record};
+use crate::view::View;
+
+/// The change is `None` if the registry is already as requested.
+pub type Decision<R> = Result<(R, Option<Change>), Refusal>;
+
+#[derive(Debug)]
+pub struct Change {
+    /// The log must still end at its base offset.
+    pub header: Header,
+    pub batch: Bytes,
+    /// The catalog's floor for ids must first be raised to this.
+    pub floor: Option<i32>,
+    /// For the audit log.
+    pub description: String,
+}
+
+pub(crate) fn conflict(why: String) -> Refusal {
+    RegistryRefusal::Conflict { why }.into()
+}
+
+impl View<'_> {
+    pub(crate) fn counter(&self) -> Counter {
+        Counter { highest_id: self.state.highest_id(self.floor), following: self.state.is_following() }
+    }
+
+    pub(crate) fn change(
+        &self,
+        mut records: Vec<Record>,
+        counter: Counter,
+        description: String,
+    ) -> Result<Option<Change>, Refusal> {
+        if records.is_empty() && counter == self.counter() {
+            return Ok(None);
+        }
+        let growth: isize = records.iter().map(|record| self.state.growth(record)).sum();
+        if growth > 0 && self.state.bytes().saturating_add_signed(growth) > REGISTRY_BYTES_MAX {
+            return Err(conflict(format!(
+                "the schema registry has reached its limit of {REGISTRY_BYTES_MAX} bytes: delete unused subjects permanently"
+            )));
+        }
+        records.push(Record::Counter(counter));
+        let mut builder = Builder::new();
+        for (key, value) in records.iter().map(Record::encode) {
+            let headers = std::iter::empty::<(&str, Option<&[u8]>)>();
+            builder.push(self.caller.time_ms(), Some(key.as_bytes()), value.as_deref(), headers)?;
+        }
+        let mut batch = Vec::from(builder.finish(Codec::None, None)?);
+        if batch.len() > BATCH_BYTES_CEILING {
+            return Err(conflict(format!(
+                "the change exceeds the limit of {BATCH_BYTES_CEILING} bytes: split it"
+            )));
+        }
+        batch::stamp(&mut batch, self.state.end(), 0);
+        let floor = Some(counter.highest_id).filter(|id| *id > self.floor.saturating_add(SCHEMA_IDS_SKIPPED));
+        Ok(Some(Change { header: Header::parse(&batch)?, batch: batch.into(), floor, description }))
+    }
+}

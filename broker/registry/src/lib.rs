@@ -1,0 +1,25 @@
+//! The schema registry without I/O. `docs/internals/schemas.md` describes the design.
+//!
+//! A [`State`] is the result of the registry's log. A [`View`] is that state as one caller may use it: it serves reads, and turns
+//! a write into a [`Change`], which is valid only while the log ends where the state does.
+
+#![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
+
+mod change;
+mod delete;
+mod import;
+pub mod limits;
+mod parse;
+mod permissions;
+mod record;
+mod register;
+mod settings;
+mod state;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use self::change::{Change, Decision};
+pub use self::permissions::Caller;
+pub use self::state::{State, Stored};
+pub use self::view::{LATEST, View};

@@ -1,0 +1,28 @@
+//! The limits of the registry. `caudal_schema::limits` has those of one schema.
+
+/// All schemas, versions and settings. Every broker keeps them in memory.
+pub const REGISTRY_BYTES_MAX: usize = 64 << 20;
+
+/// What a schema, a version or a subject's settings count besides their text.
+pub(crate) const ENTRY_BYTES: usize = 256;
+
+/// A topic's name and a record's full name fit.
+pub const SUBJECT_BYTES_MAX: usize = 1024;
+
+/// Versions of one subject, including soft-deleted ones. An import writes them in one batch.
+pub const VERSIONS_MAX: usize = 10_000;
+
+/// The metadata of one schema.
+pub const METADATA_BYTES_MAX: usize = 64 << 10;
+
+/// The text of the schemas that stay parsed. A parsed schema is many times as large.
+pub(crate) const CACHED_BYTES_MAX: usize = 8 << 20;
+
+/// The schemas in one page of an export. Generated gRPC clients accept 4 MiB.
+pub(crate) const EXPORT_PAGE_BYTES: usize = 1 << 20;
+
+/// The incompatibilities in an error message, which must fit into a gRPC header.
+pub(crate) const INCOMPATIBILITIES_SHOWN: usize = 3;
+
+/// The characters of a client's text that an error repeats.
+pub(crate) const SHOWN_CHARS_MAX: usize = 300;

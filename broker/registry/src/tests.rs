@@ -1,0 +1,1 @@
+//! Tests of the decisions, on a log in memory.
