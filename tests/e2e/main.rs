@@ -61,3 +61,4 @@ mod tls;
 mod topics;
 mod transactions;
 mod user_keys;
+mod validation;

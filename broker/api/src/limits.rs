@@ -71,6 +71,18 @@ pub const SKIP_LOST_CHECK_MS: u64 = 50;
 /// Threads of the reader pool that may inflate at a time: the others stay free for reads.
 pub const INFLATING_AT_ONCE: usize = READER_THREADS / 2;
 
+/// Threads that validate batches against schemas. Each holds one decompressed batch.
+pub const VALIDATING_AT_ONCE: usize = 8;
+
+/// How long the validation of one batch may take: less than the request timeout of Kafka's clients.
+pub const VALIDATION_SECONDS_MAX: u64 = 20;
+
+/// How long validation does not contact the registry after it was unavailable.
+pub const VALIDATION_RETRY_MS: u64 = 1000;
+
+/// The invalid records of a batch that are reported. More than a Pub/Sub or Kinesis request has entries.
+pub const VIOLATIONS_MAX: usize = 1024;
+
 /// How long one request may look up timestamps on a thread of the reader pool: each may inflate a batch. Clients wait for five
 /// seconds, and then ask again for what is left.
 pub const TIMES_MS_MAX: u64 = 2_000;

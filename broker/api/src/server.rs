@@ -37,6 +37,7 @@ use crate::limits::{
 use crate::listener::Starting;
 pub use crate::monitoring::monitor::RunningBroker;
 use crate::queues::dead_letters;
+use crate::records::validation::Validating;
 use crate::remote::headers::ForwardHeaders;
 use crate::remote::{Connections, outages};
 use crate::schemas::follower;
@@ -91,6 +92,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
     let security = Arc::new(Security::new(tls.mode(), Arc::clone(&views), clock, oidc, connections));
     let (connections, ends) = (Connections::new(tls), Arc::<Ends>::default());
     let (inflating, clients) = (Inflating::new(readers.clone()), Arc::<Clients>::default());
+    let validating = Arc::<Validating>::default();
     let polling = Arc::new(Permits::new(RELAY_POLLS_PER_CLIENT_MAX, RELAY_POLLS_MAX));
     usage::register(&views, Arc::clone(&meters), Arc::clone(&polling));
     let (outages, statistics) = (Arc::default(), Arc::new(Statistics::new(Arc::clone(&meters))));
@@ -101,6 +103,7 @@ pub fn contexts(parts: Parts) -> Vec<RequestContext> {
         views: Arc::clone(&views),
         readers: readers.clone(),
         inflating: inflating.clone(),
+        validating: Arc::clone(&validating),
         describing: Arc::new(Permits::new(DESCRIBING_AT_ONCE_PER_CLIENT, DESCRIBING_AT_ONCE)),
         slots: Arc::new(RequestSlots::new(Arc::clone(meter), Arc::clone(&clients))),
         turns: Turns::new(clock),

@@ -17,6 +17,7 @@ mod settings;
 mod state;
 #[cfg(test)]
 mod tests;
+pub mod validation;
 mod view;
 
 pub use self::change::{Change, Decision};

@@ -26,3 +26,9 @@ pub(crate) const INCOMPATIBILITIES_SHOWN: usize = 3;
 
 /// The characters of a client's text that an error repeats.
 pub(crate) const SHOWN_CHARS_MAX: usize = 300;
+
+/// The schema ids of an uncompressed batch with at most this many records are checked on the shard's thread.
+pub(crate) const INLINE_VALIDATION_RECORDS_MAX: i32 = 10_000;
+
+/// The versions of a subject that are tried for a value without a schema id.
+pub(crate) const BOUND_VERSIONS_MAX: usize = 20;

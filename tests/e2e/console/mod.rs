@@ -6,6 +6,7 @@ mod exposure;
 mod import_mode;
 mod login;
 mod permissions;
+mod validation;
 
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;

@@ -13,6 +13,7 @@ mod records;
 mod secured;
 mod subscriptions;
 mod tiered;
+mod validation;
 
 use std::time::Duration;
 

@@ -12,6 +12,7 @@ mod rest;
 mod schema;
 mod streaming;
 mod tiered;
+mod validation;
 
 use caudal_harness::broker_bin::Broker;
 use caudal_harness::wait;

@@ -15,7 +15,7 @@ const CLIENTS_KEPT: usize = 1024;
 
 /// One value for each client. It lives as long as a request of that client keeps it.
 #[derive(Debug)]
-pub(crate) struct ByClient<T>(Mutex<BTreeMap<IpAddr, Weak<T>>>);
+pub(crate) struct ByClient<T, K = IpAddr>(Mutex<BTreeMap<K, Weak<T>>>);
 
 /// The memory that each client uses, over all shards and listeners.
 pub(crate) type Clients = ByClient<Memory>;
@@ -42,15 +42,15 @@ impl Default for Memory {
     }
 }
 
-impl<T> Default for ByClient<T> {
-    fn default() -> ByClient<T> {
+impl<T, K> Default for ByClient<T, K> {
+    fn default() -> ByClient<T, K> {
         ByClient(Mutex::default())
     }
 }
 
-impl<T> ByClient<T> {
+impl<T, K: Ord> ByClient<T, K> {
     /// The value of a client: all callers share one as long as any of them keeps it, then a `new` one is made.
-    pub(crate) fn of(&self, client: IpAddr, new: impl FnOnce() -> T) -> Arc<T> {
+    pub(crate) fn of(&self, client: K, new: impl FnOnce() -> T) -> Arc<T> {
         let mut known = self.0.lock();
         if let Some(own) = known.get(&client).and_then(Weak::upgrade) {
             return own;

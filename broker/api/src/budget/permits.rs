@@ -7,12 +7,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::clients::ByClient;
 
-/// The clients that hold or await permits. A client is an address.
+/// The clients that hold or await permits. A client is an address by default.
 #[derive(Debug)]
-pub(crate) struct Permits {
+pub(crate) struct Permits<K = IpAddr> {
     of_one: usize,
     all: Arc<Semaphore>,
-    clients: ByClient<Semaphore>,
+    clients: ByClient<Semaphore, K>,
 }
 
 /// Allows the work until it is dropped.
@@ -22,9 +22,9 @@ pub(crate) struct Permit {
     _own: OwnedSemaphorePermit,
 }
 
-impl Permits {
+impl<K: Ord> Permits<K> {
     /// Allows `of_one` pieces of work at a time for one client, and `of_all` for all.
-    pub(crate) fn new(of_one: usize, of_all: usize) -> Permits {
+    pub(crate) fn new(of_one: usize, of_all: usize) -> Permits<K> {
         Permits { of_one, all: Arc::new(Semaphore::new(of_all)), clients: ByClient::default() }
     }
 
@@ -33,7 +33,7 @@ impl Permits {
     }
 
     /// Waits for a permit. The client's own limit comes first, so that other clients wait only for a few of its requests.
-    pub(crate) async fn take(&self, client: IpAddr) -> Permit {
+    pub(crate) async fn take(&self, client: K) -> Permit {
         let own = acquired(self.clients.of(client, || Semaphore::new(self.of_one))).await;
         Permit { _all: acquired(Arc::clone(&self.all)).await, _own: own }
     }

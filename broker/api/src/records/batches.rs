@@ -64,6 +64,20 @@ async fn checked(
         }
         None => check_form(view, bytes, now)?,
     };
+    if config.validation.is_enabled() {
+        match Box::pin(context.validate_batch(view.id.topic, &batch.bytes)).await {
+            // Only the partition knows whether this repeats a batch that was valid when it was stored.
+            Err(rejection @ (Refusal::SchemaViolation { .. } | Refusal::InvalidArgument { .. }))
+                if batch.header.has_producer() =>
+            {
+                return Ok(Admitted {
+                    batch: Batch { rejection: Some(Box::new(rejection)), ..batch },
+                    allowed,
+                });
+            }
+            validated => validated?,
+        }
+    }
     let is_plain = batch.header.codec() == Ok(Codec::None);
     if config.compacts && is_plain {
         check_keys(&view.topic, &batch.bytes)?;

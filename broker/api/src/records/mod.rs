@@ -20,6 +20,7 @@ mod read_ahead;
 pub(crate) mod reading;
 mod stream;
 mod tiered;
+pub(crate) mod validation;
 
 pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;

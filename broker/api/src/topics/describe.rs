@@ -115,7 +115,9 @@ async fn describe_topic(
     let describe = |(id, placement)| describe_partition(context, id, placement, topic.config.compacts);
     let partitions = steps.map(topic.placements(), describe).await;
     let shows_configs = context.may(Right::topic(Operation::DescribeConfigs, &topic.name));
-    let configs = topic.describe().into_iter().filter(|_| shows_configs).map(|(key, value)| {
+    // Every producer and consumer needs to know how values are encoded.
+    let is_shown = |key: &str| shows_configs || matches!(key, "schema.subject" | "schema.encoding");
+    let configs = topic.describe().into_iter().filter(|(key, _)| is_shown(key)).map(|(key, value)| {
         v1::ConfigEntry { key: key.to_owned(), value: value.value, source: source(value.source).into() }
     });
     v1::TopicDescription {

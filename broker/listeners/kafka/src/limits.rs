@@ -28,6 +28,9 @@ pub(super) const PRODUCE_LOCAL_MS: u64 = 30_000;
 /// Unwritten batches of idempotent producers that a connection remembers: those in flight, and as many rejected ones.
 pub(super) const UNWRITTEN_BATCHES_MAX: usize = 2 * PRODUCE_IN_FLIGHT_MAX;
 
+/// The batches that an idempotent producer sends to one partition without waiting for a response.
+pub(super) const IDEMPOTENT_BATCHES_IN_FLIGHT: u8 = 5;
+
 /// The longest throttle time for the quota of fetched bytes, so that clients which ignore it do not time out. Fetches return no
 /// records until the user is within its quota again.
 pub(super) const FETCH_THROTTLE_MS_MAX: u64 = 10_000;

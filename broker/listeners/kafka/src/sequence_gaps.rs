@@ -8,9 +8,16 @@ use std::collections::BTreeMap;
 use caudal_broker_api::errors::{Advice, Refusal, classify};
 use caudal_broker_api::topics::PartitionId;
 
-/// For each partition of a connection, the last request whose batch got a temporary refusal.
+use crate::limits::IDEMPOTENT_BATCHES_IN_FLIGHT;
+
+/// The temporary refusals of one connection.
 #[derive(Debug, Default)]
-pub(super) struct Refused(BTreeMap<PartitionId, u64>);
+pub(super) struct Refused {
+    /// For each partition, the last request whose batch got one.
+    last: BTreeMap<PartitionId, u64>,
+    /// How many more batches may have been sent while validation waited for the registry. The connection was not read meanwhile.
+    unread: BTreeMap<PartitionId, u8>,
+}
 
 impl Refused {
     /// The refusal to answer a batch with. Its request has this `number`, and `told` requests had been answered when it began.
@@ -20,22 +27,33 @@ impl Refused {
         (number, told): (u64, u64),
         refusal: Refusal,
     ) -> Refusal {
-        let is_behind = self.0.get(&partition).is_some_and(|before| told <= *before);
+        if matches!(refusal, Refusal::ValidationUnavailable { .. }) {
+            self.unread.insert(partition, IDEMPOTENT_BATCHES_IN_FLIGHT - 1);
+        }
+        let is_behind = self.last.get(&partition).is_some_and(|before| told <= *before);
         let refusal = match refusal {
-            Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. } if is_behind => {
+            Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. }
+                if is_behind || self.was_unread(partition) =>
+            {
                 Refusal::LeaderNotReady
             }
             refusal => refusal,
         };
         if matches!(classify(&refusal).1, Advice::Again | Advice::Elsewhere) {
-            self.0.insert(partition, number);
+            self.last.insert(partition, number);
         }
         refusal
     }
 
+    fn was_unread(&mut self, partition: PartitionId) -> bool {
+        let Some(left) = self.unread.remove(&partition) else { return false };
+        self.unread.extend((left > 1).then_some((partition, left - 1)));
+        true
+    }
+
     /// Called when all requests are answered and nothing is under way.
     pub(super) fn clear(&mut self) {
-        self.0.clear();
+        self.last.clear();
     }
 }
 

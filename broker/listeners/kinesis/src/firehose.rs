@@ -1,5 +1,6 @@
 //! Firehose's operations for producers. A delivery stream is a topic: it has no shards, and needs no annotation.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -39,8 +40,11 @@ pub(crate) async fn put_batch(call: Call) -> Result<Reply> {
         match id.map_err(|error| error.within(Model::FirehosePut)) {
             Ok(id) => out.text("RecordId", &id),
             Err(Error { kind, message, .. }) => {
-                let code =
-                    if kind == Kind::ServiceUnavailable { kind.name() } else { "InternalFailure".to_owned() };
+                let code = if matches!(kind, Kind::ServiceUnavailable | Kind::InvalidArgument) {
+                    kind.name()
+                } else {
+                    "InternalFailure".to_owned()
+                };
                 out.text("ErrorCode", &code).text("ErrorMessage", &message)
             }
         };
@@ -82,17 +86,27 @@ async fn topic(call: &Call) -> Result<Arc<Topic>> {
     call.streams.topic(name).await
 }
 
-/// Returns the id or the error of each record. Nothing is written unless all records are valid.
+/// Returns the id or the error of each record. Nothing is written unless all records are well formed.
 async fn put(call: Call, items: Items) -> Result<Vec<Result<String>>> {
     let topic = topic(&call).await?;
     let Call { streams, request, .. } = call;
     let (is_large, decoding) = (request.bytes() > INLINE_BYTES_MAX, move || decode(&{ request }, items));
     let (buffer, records) = if is_large { streams.context.offload(decoding).await?? } else { decoding()? };
+    let record = |index: usize| (None, &buffer[records[index].clone()], Vec::new());
+    let violations = streams.context.invalid_records(&topic, records.len(), &record).await?;
+    let rejected: BTreeMap<_, _> = violations
+        .iter()
+        .map(|it| (it.record as usize, Kind::InvalidArgument.error(format!("record {}: {it}", it.record))))
+        .collect();
+    // Clients retry failed records without looking at the error.
+    if let Some(first) = rejected.get(&0).filter(|_| rejected.len() == records.len()) {
+        return Err(first.clone());
+    }
     // One partition keeps the request in order and in few batches. It is chosen at random, so a retry can avoid one that is down.
     let clock = streams.context.clock();
     let partition = crc32fast::hash(&clock.micros().to_le_bytes()) % topic.partition_count().unsigned_abs();
-    let (mut batches, count) = (SplitWrite::new(&topic, clock.now().wall_ms), records.len());
-    for (index, data) in records.into_iter().enumerate() {
+    let (mut batches, count) = (SplitWrite::new(&topic, clock.now().wall_ms), records.len() - rejected.len());
+    for (index, data) in records.into_iter().enumerate().filter(|(index, _)| !rejected.contains_key(index)) {
         let pushed = batches.push(partition.cast_signed(), index, None, &buffer[data], std::iter::empty());
         pushed.map_err(|why| Kind::InvalidArgument.error(format!("record {index}: {why}")))?;
     }
@@ -104,6 +118,7 @@ async fn put(call: Call, items: Items) -> Result<Vec<Result<String>>> {
         Err(error) => ids.resize(count, Err(error)),
         Ok(()) => {}
     }
+    rejected.into_iter().for_each(|(index, error)| ids.insert(index, Err(error)));
     Ok(ids)
 }
 

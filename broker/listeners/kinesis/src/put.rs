@@ -53,7 +53,7 @@ pub(crate) async fn records(call: Call) -> Result<Reply> {
             Ok(receipt) => write_receipt(&mut out, receipt),
             Err(error) => {
                 let code = match error.kind {
-                    Kind::ProvisionedThroughputExceeded => &error.kind.name(),
+                    Kind::ProvisionedThroughputExceeded | Kind::InvalidArgument => &error.kind.name(),
                     _ => "InternalFailure",
                 };
                 out.text("ErrorCode", code).text("ErrorMessage", &error.message);
@@ -69,7 +69,7 @@ fn write_receipt(out: &mut Writer, Receipt { shard, numbering, offset }: Receipt
     out.ascii("ShardId", &shard_id(shard));
 }
 
-/// Nothing is written unless all entries are valid.
+/// Nothing is written unless all entries are well formed.
 async fn put(call: Call, decode: fn(&Document) -> Result<Entries>) -> Result<Vec<Outcome>> {
     let stream = call.streams.open(call.topic().await?.id).await?;
     let Call { streams, request, .. } = call;
@@ -80,6 +80,7 @@ async fn put(call: Call, decode: fn(&Document) -> Result<Entries>) -> Result<Vec
     }
     let mut put =
         Put { outcomes: vec![None; entries.count()], is_pending: vec![true; entries.records.len()], entries };
+    put.check_schemas(&streams, &stream).await?;
     if let Err(error) = put.write(&streams, stream).await {
         // After an error for the whole request, the client would repeat the entries that are stored.
         if put.outcomes.iter().all(Option::is_none) {
@@ -100,6 +101,25 @@ struct Put {
 }
 
 impl Put {
+    /// Fails each entry that has an invalid record. No record of such an aggregate is written.
+    async fn check_schemas(&mut self, streams: &Streams, stream: &Stream) -> Result<()> {
+        let (records, buffer) = (&self.entries.records, &self.entries.buffer);
+        let record = |index: usize| {
+            let (_, record) = &records[index];
+            (Some(&buffer[record.key.clone()]), &buffer[record.data.clone()], Vec::new())
+        };
+        let violations = streams.context.invalid_records(&stream.topic, records.len(), &record).await?;
+        for violation in &violations {
+            let (entry, _) = records[violation.record as usize];
+            let error = Kind::InvalidArgument.error(format!("record {entry}: {violation}"));
+            self.outcomes[entry].get_or_insert(Err(Arc::new(error)));
+        }
+        if !violations.is_empty() {
+            self.is_pending = records.iter().map(|(entry, _)| self.outcomes[*entry].is_none()).collect();
+        }
+        Ok(())
+    }
+
     /// Records that a leader rejects because the topic has grown are routed again, to the new shards.
     async fn write(&mut self, streams: &Streams, mut stream: Stream) -> Result<()> {
         loop {

@@ -1,6 +1,7 @@
 //! Publish: builds record batches from messages, and writes them through the leaders of their partitions.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ pub(crate) async fn publish(
     }
     check_count("messages", request.messages.len(), PUBLISH_MESSAGES_MAX).map_err(failed)?;
     let topic = topics::find(context, &name).await?;
+    check_schemas(context, &topic, &request.messages).await?;
     let mut message_ids = vec![String::new(); request.messages.len()];
     let mut batches = build(context, &topic, request.messages).await?;
     while !batches.is_finished() {
@@ -46,6 +48,23 @@ pub(crate) async fn publish(
         }
     }
     Ok(wire::PublishResponse { message_ids })
+}
+
+async fn check_schemas(
+    context: &RequestContext,
+    topic: &Arc<Topic>,
+    messages: &[wire::PubsubMessage],
+) -> Result<(), Status> {
+    let record = |position: usize| {
+        let message = &messages[position];
+        let key = Some(message.ordering_key.as_bytes()).filter(|key| !key.is_empty());
+        let headers = message.attributes.iter().map(|(key, value)| (key.as_str(), Some(value.as_bytes())));
+        (key, &message.data[..], headers.collect())
+    };
+    let violations = context.invalid_records(topic, messages.len(), &record).await.map_err(failed)?;
+    violations
+        .first()
+        .map_or(Ok(()), |first| Err(invalid(&format!("messages[{}]", first.record), first.to_string())))
 }
 
 /// The batches of each partition, in order. Nothing is written unless all messages are valid.

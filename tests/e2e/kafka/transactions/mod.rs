@@ -8,6 +8,7 @@ mod offsets;
 mod operators;
 mod producer;
 mod readers;
+mod validation;
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{describe_transactions, fetch};

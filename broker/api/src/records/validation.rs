@@ -1,0 +1,160 @@
+//! Schema validation: on which thread a batch is checked, and against which state of the registry (ADR 48).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use caudal_broker_base::ids::TopicId;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::violation::Violation;
+use caudal_broker_registry::validation::{Findings, is_quick, scan};
+use caudal_broker_state::{AUDIT_TOPIC, Topic};
+use caudal_proto::batch::{Builder, Codec};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::budget::permits::Permits;
+use crate::errors::invalid;
+use crate::limits::{
+    BATCH_BYTES_PER_RECORD_ERROR, VALIDATING_AT_ONCE, VALIDATION_RETRY_MS, VALIDATION_SECONDS_MAX,
+    VIOLATIONS_MAX,
+};
+use crate::schemas::Snapshot;
+use crate::{Boxed, RequestContext};
+
+/// A key, a value and headers.
+type RecordParts<'a> = (Option<&'a [u8]>, &'a [u8], Vec<(&'a str, Option<&'a [u8]>)>);
+
+/// What the shards of a broker share.
+pub(crate) struct Validating {
+    threads: Permits<TopicId>,
+    /// After a failed catch-up, batches fail at once until this time. Otherwise a request would wait once per partition.
+    retry_at_ms: AtomicU64,
+}
+
+impl Default for Validating {
+    /// One topic gets at most half of the cores, and half of the threads.
+    fn default() -> Validating {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let per_topic = cores.clamp(2, VALIDATING_AT_ONCE) / 2;
+        Validating { threads: Permits::new(per_topic, VALIDATING_AT_ONCE), retry_at_ms: AtomicU64::new(0) }
+    }
+}
+
+impl RequestContext {
+    /// Finds the invalid records of a request before any of it is written. The partitions' leaders validate them again.
+    ///
+    /// # Errors
+    /// The caller may not write the topic, the registry is unavailable, or too many records are invalid to list them all.
+    pub async fn invalid_records<'a>(
+        &self,
+        topic: &Arc<Topic>,
+        count: usize,
+        record: &(dyn Fn(usize) -> RecordParts<'a> + Sync),
+    ) -> Result<Vec<Violation>, Refusal> {
+        if !topic.config.validation.is_enabled() || count == 0 {
+            return Ok(Vec::new());
+        }
+        self.on_topic(&topic.name)?;
+        let (mut records, mut steps) = (Builder::new(), self.steps());
+        for index in 0..count {
+            steps.item().await;
+            let (key, value, headers) = record(index);
+            records.push(0, key, Some(value), headers.iter().copied())?;
+        }
+        let violations = self.violations(topic, &records.finish(Codec::None, None)?, VIOLATIONS_MAX).await?;
+        if violations.len() == VIOLATIONS_MAX { Err(rejection(topic, violations)) } else { Ok(violations) }
+    }
+
+    /// Errors: [`Refusal::SchemaViolation`], or why the batch could not be validated.
+    pub(super) async fn validate_batch(&self, topic: TopicId, batch: &Bytes) -> Result<(), Refusal> {
+        let topic = self.views.topic_by_id(topic).ok_or(Refusal::LeaderNotReady)?;
+        let limit = (batch.len() / BATCH_BYTES_PER_RECORD_ERROR).min(VIOLATIONS_MAX);
+        let violations = self.violations(&topic, batch, limit).await?;
+        if violations.is_empty() { Ok(()) } else { Err(rejection(&topic, violations)) }
+    }
+
+    /// The local copy of the registry can accept a record, but only a current copy can say that its schema is missing.
+    fn violations<'a>(
+        &'a self,
+        topic: &'a Arc<Topic>,
+        batch: &'a Bytes,
+        limit: usize,
+    ) -> Boxed<'a, Result<Vec<Violation>, Refusal>> {
+        Box::pin(async move {
+            // A setting must not be able to stop the audit log.
+            if *topic.name == *AUDIT_TOPIC {
+                return Ok(Vec::new());
+            }
+            let unavailable = || Refusal::ValidationUnavailable { topic: topic.name.to_string() };
+            let local = match self.schema_snapshot() {
+                Some(schemas) => Some(self.scan_batch(topic, schemas, batch, limit).await?),
+                None => None,
+            };
+            let findings = match local.filter(|findings| !findings.lacks_schema) {
+                Some(findings) => findings,
+                None => {
+                    self.scan_batch(
+                        topic,
+                        self.caught_up_schemas().await.ok_or_else(unavailable)?,
+                        batch,
+                        limit,
+                    )
+                    .await?
+                }
+            };
+            if findings.awaits_import {
+                return Err(unavailable());
+            }
+            if !findings.violations.is_empty() {
+                self.views.traffic(topic.id).validation_failures.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(findings.violations)
+        })
+    }
+
+    async fn caught_up_schemas(&self) -> Option<Snapshot> {
+        let retry_at_ms = &self.validating.retry_at_ms;
+        if self.clock.now().mono_ms < retry_at_ms.load(Ordering::Relaxed) {
+            return None;
+        }
+        let schemas = self.current_schemas().await.ok();
+        if schemas.is_none() {
+            retry_at_ms.store(self.clock.now().mono_ms + VALIDATION_RETRY_MS, Ordering::Relaxed);
+        }
+        schemas
+    }
+
+    /// Avoids the reader pool, where an expensive schema would delay the reads and the decompression of other topics.
+    async fn scan_batch(
+        &self,
+        topic: &Arc<Topic>,
+        schemas: Snapshot,
+        batch: &Bytes,
+        limit: usize,
+    ) -> Result<Findings, Refusal> {
+        if is_quick(topic, batch) {
+            return scan(topic, &schemas, batch, limit, &|| false);
+        }
+        let permit = self.validating.threads.take(topic.id).await;
+        let (topic, batch, (sender, receiver)) = (Arc::clone(topic), batch.clone(), oneshot::channel());
+        tokio::task::spawn_blocking(move || {
+            let findings = scan(&topic, &schemas, &batch, limit, &|| sender.is_closed());
+            drop(permit);
+            drop(sender.send(findings));
+        });
+        let Ok(findings) = timeout(Duration::from_secs(VALIDATION_SECONDS_MAX), receiver).await else {
+            let why = format!(
+                "schema validation took more than {VALIDATION_SECONDS_MAX} s; send smaller batches, or simplify the schema"
+            );
+            return Err(invalid("records", why));
+        };
+        findings.map_err(|_| Refusal::Internal { why: "schema validation did not finish".to_owned() })?
+    }
+}
+
+fn rejection(topic: &Topic, mut violations: Vec<Violation>) -> Refusal {
+    let first = Box::new(violations.remove(0));
+    Refusal::SchemaViolation { topic: topic.name.to_string(), first, further: violations }
+}

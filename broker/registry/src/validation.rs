@@ -1,0 +1,194 @@
+//! Checks the keys and values of one batch against one state of the registry.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use caudal_broker_base::refusal::Refusal;
+use caudal_broker_base::violation::Violation;
+use caudal_broker_state::{SCHEMA_SUBJECT, SubjectStrategy, Topic, ValidationLevel};
+use caudal_proto::batch::{Codec, Header, INFLATE_BYTES_MAX, Indexed, IndexedRecord};
+use caudal_schema::{Frame, Invalid, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+
+use crate::State;
+use crate::limits::{BOUND_VERSIONS_MAX, INLINE_VALIDATION_RECORDS_MAX};
+
+#[derive(Default)]
+pub struct Findings {
+    pub violations: Vec<Violation>,
+    /// Whether a newer state of the registry could accept one of these records.
+    pub lacks_schema: bool,
+    /// Whether one has an unknown id while the registry is being copied from another.
+    pub awaits_import: bool,
+}
+
+/// Whether a scan only looks up a few ids, which costs less than a change of threads.
+pub fn is_quick(topic: &Topic, batch: &[u8]) -> bool {
+    let settings = topic.config.validation;
+    settings.key.max(settings.value) < ValidationLevel::Full
+        && [settings.key_strategy, settings.value_strategy] == [SubjectStrategy::Topic; 2]
+        && Header::parse(batch)
+            .is_ok_and(|it| it.codec() == Ok(Codec::None) && it.count <= INLINE_VALIDATION_RECORDS_MAX)
+}
+
+/// Finds up to `limit` invalid records.
+pub fn scan(
+    topic: &Topic,
+    schemas: &State,
+    batch: &Bytes,
+    limit: usize,
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<Findings, Refusal> {
+    let settings = topic.config.validation;
+    let part = |name, header, level, strategy| {
+        let subject = format!("{}-{name}", topic.name);
+        Part {
+            topic,
+            schemas,
+            name,
+            header,
+            level,
+            strategy,
+            subject,
+            bound: None,
+            registered: None,
+            parsed: None,
+        }
+    };
+    let mut key = part("key", KEY_SCHEMA_HEADER, settings.key, settings.key_strategy);
+    let mut value = part("value", VALUE_SCHEMA_HEADER, settings.value, settings.value_strategy);
+    if let Some(subject) = topic.values.get(SCHEMA_SUBJECT).filter(|subject| !subject.value.is_empty()) {
+        value.subject.clone_from(&subject.value);
+    }
+    value.bound =
+        settings.is_bound.then(|| schemas.live_ids(&value.subject).rev().take(BOUND_VERSIONS_MAX).collect());
+    let (records, mut findings) = (Indexed::new(batch, INFLATE_BYTES_MAX)?, Findings::default());
+    for (index, record) in (0..).zip(records.records(i64::MIN)) {
+        if is_cancelled() {
+            return Err(Refusal::TimedOut);
+        }
+        let checked = key
+            .check(record.key, &record, &mut findings)
+            .and_then(|()| value.check(record.value, &record, &mut findings));
+        if let Err(violation) = checked {
+            findings.violations.push(Violation { record: index, ..violation });
+            if findings.violations.len() >= limit {
+                break;
+            }
+        }
+    }
+    Ok(findings)
+}
+
+/// The rules for keys or for values.
+struct Part<'a> {
+    topic: &'a Topic,
+    schemas: &'a State,
+    name: &'static str,
+    header: &'static str,
+    level: ValidationLevel,
+    strategy: SubjectStrategy,
+    subject: String,
+    /// The schemas to try, newest first, if records do not name theirs.
+    bound: Option<Vec<i32>>,
+    /// The latest lookups: most batches use one schema.
+    registered: Option<(SchemaId, i32)>,
+    parsed: Option<(i32, Arc<Schema>)>,
+}
+
+impl Part<'_> {
+    #[inline]
+    fn check(
+        &mut self,
+        bytes: Option<&[u8]>,
+        record: &IndexedRecord<'_>,
+        findings: &mut Findings,
+    ) -> Result<(), Violation> {
+        let Some(bytes) = bytes.filter(|_| self.level != ValidationLevel::None) else { return Ok(()) };
+        if self.bound.is_some() {
+            return self.check_bound(bytes).inspect_err(|_| findings.lacks_schema = true);
+        }
+        let frame = Frame::find(bytes, record.header(self.header)).ok_or_else(|| self.without_id())?;
+        let id = match self.registered {
+            Some((known, id)) if known == frame.id && self.strategy == SubjectStrategy::Topic => id,
+            _ => self.look_up(frame).inspect_err(|_| {
+                findings.lacks_schema = true;
+                findings.awaits_import |=
+                    self.schemas.is_following() && self.schemas.id_of(frame.id).is_none();
+            })?,
+        };
+        if self.level == ValidationLevel::Full {
+            self.schema(id)?.validate(frame.payload).map_err(|invalid| self.mismatch(id, &invalid))?;
+        }
+        Ok(())
+    }
+
+    /// If no version matches, the error is that of the latest.
+    fn check_bound(&mut self, bytes: &[u8]) -> Result<(), Violation> {
+        let (is_json, mut latest, mut tried) = (self.topic.config.validation.is_json, None, 0);
+        while let Some(&id) = self.bound.as_ref().and_then(|ids| ids.get(tried)) {
+            let checked = self.schema(id).map(|schema| {
+                if is_json { schema.validate_json(bytes) } else { schema.validate(Payload::bare(bytes)) }
+            });
+            match checked.and_then(|checked| checked.map_err(|invalid| self.mismatch(id, &invalid))) {
+                Ok(()) => return Ok(()),
+                Err(violation) => latest = latest.or(Some(violation)),
+            }
+            tried += 1;
+        }
+        Err(latest.unwrap_or_else(|| {
+            self.violation(format!("subject {} has no schema; register one", self.subject))
+        }))
+    }
+
+    fn look_up(&mut self, frame: Frame<'_>) -> Result<i32, Violation> {
+        if self.strategy != SubjectStrategy::Topic {
+            // The message omits the record name, because the producer may not be allowed to read this schema.
+            let unregistered = |part: &Self| {
+                part.violation(format!("{} is not registered under the subject of its record name", frame.id))
+            };
+            let id = self.schemas.id_of(frame.id).ok_or_else(|| unregistered(self))?;
+            let name =
+                self.schema(id).ok().and_then(|schema| schema.record_name(frame.payload)).map(str::to_owned);
+            self.subject = name.ok_or_else(|| unregistered(self))?;
+            if self.strategy == SubjectStrategy::TopicRecord {
+                self.subject = format!("{}-{}", self.topic.name, self.subject);
+            }
+            return self.schemas.id_in_subject(&self.subject, frame.id).ok_or_else(|| unregistered(self));
+        }
+        let id = self.schemas.id_in_subject(&self.subject, frame.id);
+        self.registered = id.map(|id| (frame.id, id));
+        id.ok_or_else(|| {
+            self.violation(format!("{} is not registered under subject {}", frame.id, self.subject))
+        })
+    }
+
+    fn schema(&mut self, id: i32) -> Result<&Schema, Violation> {
+        let schema = match self.parsed.take() {
+            Some((known, schema)) if known == id => schema,
+            _ => self
+                .schemas
+                .parsed(id)
+                .map_err(|error| self.violation(format!("schema {id} cannot be used: {error}")))?,
+        };
+        Ok(&self.parsed.insert((id, schema)).1)
+    }
+
+    fn without_id(&self) -> Violation {
+        let advice = if self.header == VALUE_SCHEMA_HEADER {
+            ", or set schema.encoding=json on the topic for plain JSON"
+        } else {
+            ""
+        };
+        self.violation(format!("it has no schema id; use a schema registry serializer{advice}"))
+    }
+
+    fn mismatch(&self, id: i32, invalid: &Invalid) -> Violation {
+        let problem = format!("{} (schema {id} of subject {})", invalid.problem(), self.subject);
+        Violation { field: invalid.path().to_owned(), ..self.violation(problem) }
+    }
+
+    #[cold]
+    fn violation(&self, problem: String) -> Violation {
+        Violation { record: 0, part: self.name, field: String::new(), problem }
+    }
+}

@@ -1,0 +1,16 @@
+//! Topics with schema validation.
+
+use super::{Client, open, run};
+use crate::validation::{INVALID, REASON, require_json};
+
+#[tokio::test]
+async fn validation_can_be_configured_and_an_invalid_record_is_explained() {
+    let (broker, _directory) = open(&[]);
+    run(&broker, &["topic", "create", "t"]);
+    let client = Client::of(&broker);
+    client.get("/ui/topics/t/settings").assert(200, "schema.validation.value");
+    client.get("/ui/topics/t/alter?key=schema.validation.value").assert(200, "full");
+    require_json(&broker, "t").await;
+    client.post("/ui/topics/t/produce", &[("value", INVALID), ("step", "apply")]).assert(400, REASON);
+    assert_eq!(run(&broker, &["consume", "t", "-e"]), "");
+}

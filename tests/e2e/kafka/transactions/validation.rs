@@ -1,0 +1,26 @@
+//! Transactions on a topic with schema validation.
+
+use caudal_kafka::ErrorCode;
+
+use super::producer::{Producer, Protocol};
+use super::read_committed;
+use crate::api::Stage;
+use crate::kafka::{LISTEN, client::Client};
+use crate::validation::{INVALID, require_json};
+
+#[tokio::test]
+async fn an_invalid_batch_is_rejected_before_and_after_its_partition_joins() {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", 3, &[]).await;
+    require_json(&stage.broker, "t").await;
+    let mut client = Client::connect(&stage.broker).await;
+    for (partition, protocol) in (0..).zip(Protocol::ALL) {
+        let mut producer = Producer::start(&stage, protocol, &format!("p{partition}")).await;
+        for value in ["1", "2"] {
+            assert_eq!(producer.produce(partition, INVALID).await, ErrorCode::INVALID_RECORD);
+            producer.write(partition, value).await;
+        }
+        producer.commit().await;
+        assert_eq!(read_committed(&mut client, partition, 3).await, ["1", "2", "COMMIT"]);
+    }
+}
