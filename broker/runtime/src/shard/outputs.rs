@@ -269,6 +269,12 @@ impl Shard {
                 // The record stays until the replica is deleted.
                 self.recovered.insert(partition, (meta, Err(error)));
             }
+            // Local retention may have left no entry below the durable mark, but later ones may have been acknowledged.
+            Some((meta, Err(error))) if !meta.head.is_empty() => {
+                let why = "the local segments of this tiered replica are missing".to_owned();
+                self.log_event(now, partition, LogEvent::Lost { why, durable: Index(meta.durable_index) });
+                self.recovered.insert(partition, (meta, Err(error)));
+            }
             // Replicas that are older than this broker's records may have existed here.
             None if partition != PartitionId::CONTROL && replica < self.control => {
                 let why = "this broker lost its data, including all of this replica".to_owned();
@@ -277,11 +283,6 @@ impl Shard {
             recorded => {
                 let voters = Voters { voters, ..Voters::default() };
                 let recorded = recorded.map(|(meta, _)| meta);
-                let start = recorded
-                    .as_ref()
-                    .map(PartitionMeta::start)
-                    .filter(|it| it.head.is_some())
-                    .unwrap_or(start);
                 let creating = Creating {
                     replica,
                     start,
