@@ -102,6 +102,8 @@ pub(crate) enum Command {
     Group(group::Args),
     #[command(alias = "queues")]
     Queue(queue::Args),
+    #[command(alias = "schemas")]
+    Schema(crate::schema::Args),
     #[command(alias = "transactions")]
     Transaction(transaction::Args),
     Migrate(migrate::Args),

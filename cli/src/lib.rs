@@ -26,6 +26,7 @@ mod private_file;
 mod produce;
 mod queue;
 mod remote;
+mod schema;
 mod security;
 mod serve;
 mod signals;
@@ -118,6 +119,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Cluster(args) => block_on(interruptible(cluster::run(&context, args))),
         Command::Group(args) => block_on(interruptible(group::run(&context, args))),
         Command::Queue(args) => block_on(interruptible(queue::run(&context, args))),
+        Command::Schema(args) => block_on(interruptible(schema::run(&context, args))),
         Command::Transaction(args) => block_on(interruptible(transaction::run(&context, args))),
         Command::Migrate(args) => block_on(interruptible(migrate::run(&context, args))),
         Command::Security(args) => block_on(interruptible(security::run(&context, args))),

@@ -47,7 +47,8 @@ pub(crate) fn open(
             "the input is a single record; to produce a list inside it, pipe it through `jq .FIELD`";
         summary.warnings.push(warning.to_owned());
     }
-    Ok((summary, Box::new(Documents::new(Text::new(source, encoding), options))))
+    let documents = || Documents::new(Text::new(source.clone(), encoding), options);
+    Ok((summary, Box::new(Documents { copy: Some(Box::new(documents())), ..documents() })))
 }
 
 /// The position between documents.
@@ -63,6 +64,7 @@ enum Place {
 struct Documents {
     text: Text,
     key_field: Option<String>,
+    copy: Option<Box<dyn Reader>>,
     place: Place,
     /// The line on which the current document begins.
     line: u64,
@@ -76,6 +78,10 @@ struct Documents {
 }
 
 impl Reader for Documents {
+    fn take_copy(&mut self) -> Option<Box<dyn Reader>> {
+        self.copy.take()
+    }
+
     fn read(&mut self, group: &mut Vec<Record>) -> Result<bool, Error> {
         if self.text.fill()?.is_empty() {
             if !self.raw.is_empty() {
@@ -109,6 +115,7 @@ impl Documents {
         Documents {
             text,
             key_field: options.key_column.clone(),
+            copy: None,
             place: Place::Beginning,
             line: 1,
             raw: Vec::with_capacity(CHUNK_BYTES),

@@ -51,6 +51,9 @@ pub trait Reader: Send {
     /// # Errors
     /// The input is invalid or cannot be read. The records before the error have been appended.
     fn read(&mut self, group: &mut Vec<Record>) -> Result<bool, Error>;
+
+    /// Takes a second reader of all records, for the caller's own check. There is only one, and none for JSON from a pipe.
+    fn take_copy(&mut self) -> Option<Box<dyn Reader>>;
 }
 
 /// Checks CSV, and counts its rows in `checked` meanwhile.

@@ -68,8 +68,12 @@ pub(crate) fn open(
         summary.columns.push((column.name, kind.name()));
         fields.push(Field { index, prefix, kind });
     }
-    let body = Body::new(text(), layout, &options);
-    Ok((summary, Box::new(Records { body, fields, key, nulls: options.nulls, remaining })))
+    let fields: Arc<[Field]> = fields.into();
+    let records = |copy| -> Box<dyn Reader> {
+        let (body, fields) = (Body::new(text(), layout.clone(), &options), Arc::clone(&fields));
+        Box::new(Records { body, fields, key, nulls: options.nulls.clone(), remaining, copy })
+    };
+    Ok((summary, records(Some(records(None)))))
 }
 
 fn single_spaced(name: &str) -> String {
@@ -179,13 +183,18 @@ struct Field {
 /// The second pass.
 struct Records {
     body: Body,
-    fields: Vec<Field>,
+    fields: Arc<[Field]>,
     key: Option<usize>,
     nulls: Vec<String>,
     remaining: u64,
+    copy: Option<Box<dyn Reader>>,
 }
 
 impl Reader for Records {
+    fn take_copy(&mut self) -> Option<Box<dyn Reader>> {
+        self.copy.take()
+    }
+
     fn read(&mut self, group: &mut Vec<Record>) -> Result<bool, Error> {
         let (mut row, mut json, mut bytes) = (Row::default(), Vec::new(), 0);
         while self.remaining > 0 && bytes < CHUNK_BYTES {
@@ -195,7 +204,7 @@ impl Reader for Records {
             self.body.check_width(&row)?;
             json.clear();
             json.push(b'{');
-            for field in &self.fields {
+            for field in self.fields.iter() {
                 json.extend_from_slice(&field.prefix);
                 if is_null(row.trimmed(field.index), &self.nulls) {
                     json.extend_from_slice(b"null");

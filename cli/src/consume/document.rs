@@ -3,15 +3,26 @@
 use caudal_client::Record;
 use caudal_display::record::Document;
 
-/// Appends the object and a newline.
-pub(super) fn write(record: &Record, out: &mut Vec<u8>) -> serde_json::Result<()> {
+/// Appends the object and a newline. `key` and `value` are JSON, if they have been decoded.
+pub(super) fn write(record: &Record, [key, value]: [Option<&str>; 2], out: &mut Vec<u8>) -> serde_json::Result<()> {
     let document = Document::new(
         (&record.topic, record.partition, record.offset),
         record.timestamp_ms,
-        (record.key.as_deref(), record.value.as_deref()),
+        (record.key.as_deref().filter(|_| key.is_none()), record.value.as_deref().filter(|_| value.is_none())),
         record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
     );
-    serde_json::to_writer(&mut *out, &document)?;
+    if key.or(value).is_none() {
+        serde_json::to_writer(&mut *out, &document)?;
+    } else {
+        // Inserted as text, so that numbers keep their digits. The value is first, because the key may contain such a field.
+        let mut text = serde_json::to_string(&document)?;
+        for (name, json) in [("value", value), ("key", key)] {
+            let Some(json) = json else { continue };
+            let fields = format!(r#","{name}":{json},"{name}_encoding":"json""#);
+            text = text.replacen(&format!(r#","{name}":null"#), &fields, 1);
+        }
+        out.extend_from_slice(text.as_bytes());
+    }
     out.push(b'\n');
     Ok(())
 }
@@ -24,7 +35,7 @@ mod tests {
 
     fn json(record: &Record) -> String {
         let mut out = Vec::new();
-        write(record, &mut out).unwrap();
+        write(record, [None, None], &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 

@@ -68,7 +68,7 @@ pub(super) async fn run(context: &Context, args: &Args, group: &str, output: Out
     }
     outcome?;
     left?;
-    reading.damage.finish()
+    reading.damage.finish().and(reading.output.finish())
 }
 
 /// Where to start in a partition without a committed offset.
@@ -181,7 +181,7 @@ impl Reading {
             };
             match event {
                 Ok(Some(ConsumerEvent::Record(record))) => {
-                    self.output.add(&record)?;
+                    self.output.add(&record).await?;
                     self.batch(context).await?;
                     self.output.flush()?;
                     if self.output.is_complete() {
@@ -205,7 +205,7 @@ impl Reading {
         let Some(batch) = self.consumer.next_batch().await? else { return Ok(()) };
         for record in batch {
             match record {
-                Ok(record) => self.output.add(&record)?,
+                Ok(record) => self.output.add(&record).await?,
                 Err(error) => {
                     self.output.flush()?;
                     return self.pass(context, &error).await;

@@ -1,6 +1,7 @@
 //! `caudal consume`: prints records to stdout, in order within each partition.
 
 mod damage;
+mod decode;
 mod document;
 mod ends;
 mod growth;
@@ -30,6 +31,7 @@ const EXAMPLES: &str = r"Examples:
   caudal consume users -e -f '%k=%v\n' --null '(deleted)'
   caudal consume orders returns -g billing
   caudal consume 'orders-.*' --regex -g billing -e
+  caudal consume orders --decode
   caudal consume --queue jobs
 
 Offsets:
@@ -75,6 +77,9 @@ pub(crate) struct Args {
     /// Output format string, or json
     #[arg(short, long, value_name = "FORMAT", value_parser = RecordForm::from_str, allow_hyphen_values = true)]
     format: Option<RecordForm>,
+    /// Print Avro, Protobuf and JSON Schema records as JSON, using the schema registry
+    #[arg(long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
+    decode: Option<decode::Parts>,
     /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Option<String>,
@@ -102,7 +107,11 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
     if args.count == Some(0) {
         return Ok(());
     }
-    let output = Output::new(form, args.count);
+    let decoder = match args.decode {
+        Some(parts) => Some(decode::Decoder::new(context.connect().await?, parts)),
+        None => None,
+    };
+    let output = Output::new(form, args.count, decoder);
     if let Some(name) = &args.queue {
         return queue::run(context, &args, name, output).await;
     }

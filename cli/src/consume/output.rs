@@ -2,9 +2,11 @@
 
 use caudal_client::Record;
 
+use super::decode::Decoder;
 use super::{RecordForm, document};
 use crate::context::{STDOUT_IS_TERMINAL, print, print_exact};
-use crate::failure::Failure;
+use crate::counted::counted;
+use crate::failure::{Code, Failure};
 use crate::format::View;
 
 /// About how many bytes are written at once.
@@ -16,21 +18,32 @@ pub(super) struct Output {
     /// How many records may still be printed; `None` means any number.
     left: Option<u64>,
     bytes: Vec<u8>,
+    decoder: Option<Decoder>,
+    /// Whether the last record still waits for its schema.
+    is_decoding: bool,
 }
 
 impl Output {
     /// Prints at most `count` records.
-    pub(super) fn new(form: RecordForm, count: Option<u64>) -> Output {
-        Output { form, left: count, bytes: Vec::new() }
+    pub(super) fn new(form: RecordForm, count: Option<u64>, decoder: Option<Decoder>) -> Output {
+        Output { form, left: count, bytes: Vec::new(), decoder, is_decoding: false }
     }
 
     /// Adds a record; it is written with the next flush.
-    pub(super) fn add(&mut self, record: &Record) -> Result<(), Failure> {
+    pub(super) async fn add(&mut self, record: &Record) -> Result<(), Failure> {
+        let mut decoded = [None, None];
+        if let Some(decoder) = &mut self.decoder {
+            self.is_decoding = true;
+            // A group commits the earlier records while this one waits.
+            decoded = decoder.decode(record, &mut || write(&self.form, &mut self.bytes)).await?;
+            self.is_decoding = false;
+        }
+        let [key, value] = decoded.each_ref().map(Option::as_deref);
         if let Some(left) = &mut self.left {
             *left -= 1;
         }
         match &mut self.form {
-            RecordForm::Json => document::write(record, &mut self.bytes)
+            RecordForm::Json => document::write(record, [key, value], &mut self.bytes)
                 .map_err(|error| Failure::refused(format!("cannot encode a record as JSON: {error}"))),
             RecordForm::Letters(printer) => {
                 let view = View {
@@ -39,8 +52,8 @@ impl Output {
                     offset: record.offset,
                     leader_epoch: record.leader_epoch,
                     timestamp: record.timestamp_ms,
-                    key: record.key.as_deref(),
-                    value: record.value.as_deref(),
+                    key: key.map(str::as_bytes).or(record.key.as_deref()),
+                    value: value.map(str::as_bytes).or(record.value.as_deref()),
                     headers: record.headers.iter().map(|h| (h.key.as_ref(), h.value.as_deref())).collect(),
                 };
                 printer.print(&view, *STDOUT_IS_TERMINAL, &mut self.bytes);
@@ -61,16 +74,27 @@ impl Output {
 
     /// Whether everything that was added is written.
     pub(super) fn is_written(&self) -> bool {
-        self.bytes.is_empty()
+        self.bytes.is_empty() && !self.is_decoding
     }
 
     /// Writes everything that was added.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        match self.form {
-            RecordForm::Json => print(&self.bytes)?,
-            RecordForm::Letters(_) => print_exact(&self.bytes)?,
-        }
-        self.bytes.clear();
-        Ok(())
+        write(&self.form, &mut self.bytes)
     }
+
+    /// Fails if a record could not be decoded.
+    pub(super) fn finish(&self) -> Result<(), Failure> {
+        let Some(decoder) = self.decoder.as_ref().filter(|it| it.failures > 0) else { return Ok(()) };
+        let records = counted(decoder.failures, "record");
+        Err(Failure::new(Code::Partly, format!("{records} printed without decoding; see the errors above")))
+    }
+}
+
+fn write(form: &RecordForm, bytes: &mut Vec<u8>) -> Result<(), Failure> {
+    match form {
+        RecordForm::Json => print(bytes)?,
+        RecordForm::Letters(_) => print_exact(bytes)?,
+    }
+    bytes.clear();
+    Ok(())
 }

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 
 /// Prints records until there is nothing more to read.
-pub(super) async fn run(context: &Context, args: &Args, output: Output) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, args: &Args, mut output: Output) -> Result<(), Failure> {
     let client = context.connect().await?;
     let mut consumer =
         client.consumer().isolation(args.isolation.into()).stop_at_unreadable().build().await?;
@@ -25,8 +25,8 @@ pub(super) async fn run(context: &Context, args: &Args, output: Output) -> Resul
     let follows = args.partitions.is_empty() && args.offset.to.is_none() && !args.exit_at_end;
     let added = growth::watch(client.admin(), if follows { assigned } else { BTreeMap::new() });
     let mut damage = Damage::default();
-    read(&mut consumer, output, &mut damage, added).await?;
-    damage.finish()
+    read(&mut consumer, &mut output, &mut damage, added).await?;
+    damage.finish().and(output.finish())
 }
 
 /// Assigns every partition. Returns how many each topic has.
@@ -76,7 +76,7 @@ async fn assign(
 
 async fn read(
     consumer: &mut Consumer,
-    mut output: Output,
+    output: &mut Output,
     damage: &mut Damage,
     mut added: mpsc::Receiver<(String, i32)>,
 ) -> Result<(), Failure> {
@@ -98,7 +98,7 @@ async fn read(
         };
         for record in batch {
             match record {
-                Ok(record) => output.add(&record)?,
+                Ok(record) => output.add(&record).await?,
                 Err(error) => {
                     output.flush()?;
                     damage.skip(consumer, &error).await?;

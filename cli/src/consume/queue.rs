@@ -19,27 +19,27 @@ const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records in one write, and so the most that a blocked stdout keeps from other workers.
 const WRITE_RECORDS: usize = 1000;
 
-pub(super) async fn run(context: &Context, args: &Args, queue: &str, output: Output) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, args: &Args, queue: &str, mut output: Output) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
     let client = unless_signal(&mut signals, context.connect()).await?;
     let builder = client.queue_receiver(queue).name(format!("caudal-cli-{}", std::process::id()));
     let receiver = unless_signal(&mut signals, async { Ok(builder.build().await?) }).await?;
     let outcome = tokio::select! {
-        outcome = print(&receiver, output) => outcome,
+        outcome = print(&receiver, &mut output) => outcome,
         outcome = reach_ends(client.admin(), queue), if args.exit_at_end => outcome,
         failure = reader::gone() => Err(failure),
         () = signals.next() => Err(Failure::interrupted()),
     };
     let closed = unless_signal(&mut signals, async { Ok(receiver.close().await?) }).await;
-    outcome.and(closed.map_err(|failure| failure.about("some printed records were not acknowledged")))
+    outcome.and(closed.map_err(|failure| failure.about("some printed records were not acknowledged"))).and(output.finish())
 }
 
-async fn print(receiver: &QueueReceiver, mut output: Output) -> Result<(), Failure> {
+async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Failure> {
     let mut messages = Vec::new();
     while !output.is_complete() {
         let mut next = Some(receiver.next().await?);
         while let Some(message) = next {
-            output.add(message.record())?;
+            output.add(message.record()).await?;
             messages.push(message);
             let is_full = output.is_full() || output.is_complete() || messages.len() == WRITE_RECORDS;
             next = if is_full { None } else { receiver.try_next()? };

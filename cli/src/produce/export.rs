@@ -10,6 +10,8 @@ use caudal_input::{
 };
 use serde::Serialize;
 
+use super::encode::Encoder;
+use super::input::of_record;
 use crate::bench::Progress;
 use crate::context::{Context, print};
 use crate::counted::counted;
@@ -84,6 +86,10 @@ struct CsvArgs {
 }
 
 impl ExportArgs {
+    pub(super) fn is_csv(&self) -> bool {
+        self.input == Some(Kind::Csv)
+    }
+
     pub(super) fn validate(&self) -> Result<(), Failure> {
         if self.csv.is_some() && self.input != Some(Kind::Csv) {
             return Err(Failure::usage(
@@ -112,7 +118,7 @@ impl ExportArgs {
     }
 
     /// Checks stdin and prints the warnings. Returns `None` without `--input`.
-    pub(super) async fn open(&self, context: &Context) -> Result<Option<Export>, Failure> {
+    pub(super) async fn open(&self, context: &Context, encoder: Option<Arc<Encoder>>) -> Result<Option<Export>, Failure> {
         let open = match self.input {
             Some(Kind::Csv) => caudal_input::open_csv,
             Some(Kind::Json) => caudal_input::open_json,
@@ -123,12 +129,17 @@ impl ExportArgs {
             .try_clone_to_owned()
             .map_err(|error| Failure::io("cannot read stdin", error))?;
         let options = self.options();
-        let (summary, reader) =
+        let (summary, mut reader) =
             check(context, move |checked| Ok(open(stdin.into(), &options, checked)?)).await?;
         for warning in &summary.warnings {
             context.note(&format!("warning: {warning}"));
         }
-        Ok(Some(Export { summary, reader, skipped: self.skip_records.unwrap_or(0), count: 0 }))
+        let skipped = self.skip_records.unwrap_or(0);
+        if let Some(reader) = reader.take_copy().filter(|_| encoder.is_some() && !self.dry_run) {
+            let copy = Export { summary: Summary::default(), reader, skipped, count: 0, encoder: encoder.clone() };
+            check(context, move |checked| copy.into_preview(checked)).await?;
+        }
+        Ok(Some(Export { summary, reader, skipped, count: 0, encoder }))
     }
 }
 
@@ -158,6 +169,8 @@ pub(super) struct Export {
     pub(super) skipped: u64,
     /// The records read so far, including skipped ones.
     count: u64,
+    /// A preview checks every record with it.
+    encoder: Option<Arc<Encoder>>,
 }
 
 #[derive(Serialize)]
@@ -205,8 +218,11 @@ impl Export {
             let (group, outcome) = self.read();
             has_more = outcome?;
             checked.store(self.count, Ordering::Relaxed);
-            for Record { line, key, value } in group.into_iter().take(PREVIEW_RECORDS - preview.len()) {
-                preview.push(PreviewRecord { line, key: key.as_deref().map(text), value: text(&value) });
+            for Record { line, key, value } in group.iter().take(PREVIEW_RECORDS - preview.len()) {
+                preview.push(PreviewRecord { line: *line, key: key.as_deref().map(text), value: text(value) });
+            }
+            if let Some(encoder) = &self.encoder {
+                group.into_iter().try_for_each(|record| encoder.encode(&mut of_record(record)))?;
             }
         }
         let Summary { encoding, delimiter, columns, warnings } = self.summary;

@@ -2,11 +2,13 @@
 
 use std::cell::Cell;
 use std::io::{BufReader, Cursor, Read};
+use std::sync::Arc;
 use std::thread;
 
 use caudal_input::Record;
 use tokio::sync::mpsc;
 
+use super::encode::Encoder;
 use super::export::Export;
 use super::saved;
 use crate::failure::Failure;
@@ -42,12 +44,29 @@ pub(super) fn read_export(mut export: Export) -> Result<Receiver, Failure> {
     spawn(move |groups| {
         loop {
             let (records, has_more) = export.read();
-            let input =
-                |Record { line, key, value }| Input { line, key, value: Some(value), ..Input::default() };
-            if groups.blocking_send(Ok(records.into_iter().map(input).collect())).is_err() || !has_more? {
+            if groups.blocking_send(Ok(records.into_iter().map(of_record).collect())).is_err() || !has_more? {
                 return Ok(());
             }
         }
+    })
+}
+
+pub(super) fn of_record(Record { line, key, value }: Record) -> Input {
+    Input { line, key, value: Some(value), ..Input::default() }
+}
+
+/// Encodes the records of another receiver, up to the first that does not match its schema.
+pub(super) fn encode(mut input: Receiver, encoder: Arc<Encoder>) -> Result<Receiver, Failure> {
+    spawn(move |groups| {
+        while let Some(mut group) = input.blocking_recv().transpose()? {
+            let mut count = 0;
+            let outcome = group.iter_mut().try_for_each(|record| encoder.encode(record).map(|()| count += 1));
+            group.truncate(count);
+            if groups.blocking_send(Ok(group)).is_err() || outcome.is_err() {
+                return outcome;
+            }
+        }
+        Ok(())
     })
 }
 

@@ -3,6 +3,7 @@
 //! A thread reads and parses the input ([`input`]), the SDK sends the records, and the [`ledger`] knows which input lines wait
 //! for which batch.
 
+mod encode;
 mod export;
 mod flight;
 mod input;
@@ -31,6 +32,7 @@ const EXAMPLES: &str = r"Examples:
   caudal produce orders --input csv --dry-run < orders.csv
   caudal produce orders --input csv --key-column 'Order ID' --column Date=date:%d.%m.%Y < orders.csv
   caudal produce contacts --input json --key-column id < contacts.json
+  caudal produce orders --encode < orders.jsonl
 
 Formats (input, and --print):
   %t %T topic and its length    %k %K key    %v %V value    %h{…} %H headers and header count
@@ -73,6 +75,8 @@ pub(crate) struct Args {
     /// Print each acknowledged record in this format
     #[arg(long, value_name = "FORMAT", value_parser = Printer::new, allow_hyphen_values = true)]
     print: Option<Printer>,
+    #[command(flatten)]
+    schemas: encode::EncodeArgs,
     #[command(flatten)]
     export: export::ExportArgs,
 }

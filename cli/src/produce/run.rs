@@ -8,6 +8,7 @@ use caudal_client::{Acks, Producer};
 use serde::Serialize;
 
 use super::Args;
+use super::encode::Encoder;
 use super::flight::Flight;
 use super::input;
 use super::ledger::{FailedRange, Ledger};
@@ -71,8 +72,9 @@ fn validate(context: &Context, args: &Args) -> Result<(), Failure> {
 /// Runs the command. It handles SIGINT itself, so that it can report how far it got.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     validate(context, &args)?;
+    let encoder = Encoder::load(context, &args).await?.map(Arc::new);
     if args.export.dry_run
-        && let Some(export) = args.export.open(context).await?
+        && let Some(export) = args.export.open(context, encoder.clone()).await?
     {
         return export.preview(context).await;
     }
@@ -96,11 +98,15 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         headers: args.headers.into_iter().map(|pair| (pair.key, pair.value.into_bytes())).collect(),
         tombstone: args.tombstone,
     };
-    let said = context.clone();
-    let (skipped, mut groups) = match args.export.open(context).await? {
+    // Encoding removes the byte order marks and line ends that the warnings are about.
+    let said = Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
+    let (skipped, mut groups) = match args.export.open(context, encoder.clone()).await? {
         Some(export) => (Some(export.skipped), input::read_export(export)?),
         None => (None, input::read(io::stdin(), args.format, move |warning| said.note(warning))?),
     };
+    if let Some(encoder) = encoder {
+        groups = input::encode(groups, encoder)?;
+    }
     let (is_export, acknowledged) = (skipped.is_some(), Arc::new(AtomicU64::new(0)));
     let progress = (is_export && args.print.is_none())
         .then(|| Progress::start(context, "producing", acknowledged.clone()));

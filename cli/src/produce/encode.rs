@@ -1,0 +1,116 @@
+//! `--encode`: converts JSON keys and values with their schemas.
+
+use caudal_client::Client;
+use caudal_schema::{Format, Invalid, Payload, Schema};
+use serde_json::Value;
+
+use super::Args;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::format::{Input, InputError};
+use crate::schema::lookup::{self, JSON_BYTES_MAX, Layout, Selector};
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Schemas")]
+pub(super) struct EncodeArgs {
+    /// Encode JSON values with the latest schema of the topic's subject
+    #[arg(long)]
+    encode: bool,
+    /// Encode JSON values with this schema
+    #[arg(long, value_name = "SUBJECT[@VERSION]")]
+    subject: Option<Selector>,
+    /// Encode keys with this schema
+    #[arg(long, value_name = "SUBJECT[@VERSION]")]
+    key_subject: Option<Selector>,
+    /// Encode JSON values as this Protobuf message type [default: the first]
+    #[arg(long, value_name = "NAME")]
+    message: Option<String>,
+}
+
+pub(super) struct Encoder {
+    key: Option<Part>,
+    value: Option<Part>,
+    default_key: Option<String>,
+    has_tombstones: bool,
+}
+
+/// How keys or values are encoded.
+struct Part {
+    schema: Schema,
+    id: i32,
+    name: String,
+    layout: Layout,
+    /// Whether the types in the JSON were guessed from CSV.
+    coerces: bool,
+    message: Option<String>,
+}
+
+impl Encoder {
+    /// `None` if nothing is encoded.
+    pub(super) async fn load(context: &Context, args: &Args) -> Result<Option<Encoder>, Failure> {
+        let EncodeArgs { encode, subject, key_subject, message } = &args.schemas;
+        let has_value = *encode || subject.is_some() || message.is_some();
+        if !has_value && key_subject.is_none() {
+            return Ok(None);
+        }
+        if args.format.has_topic {
+            return Err(Failure::usage("a format with %t cannot be encoded: produce to each topic separately"));
+        }
+        let (client, mut key, mut value) = (context.connect().await?, None, None);
+        if let Some(selector) = key_subject {
+            key = Some(Part::load(&client, selector, Layout::Framed).await?);
+        }
+        if has_value {
+            let found = lookup::of_topic(&client, &args.topic).await;
+            let (own, layout) = found.map_err(|error| Failure::or_create(error, &args.topic))?;
+            let selector = subject.clone().unwrap_or(Selector { subject: own, version: None });
+            let part = Part::load(&client, &selector, layout).await?;
+            if message.is_some() && (part.schema.format(), layout) != (Format::Protobuf, Layout::Framed) {
+                return Err(Failure::usage("--message applies only to Protobuf records with a schema id"));
+            }
+            value = Some(Part { message: message.clone(), coerces: args.export.is_csv(), ..part });
+        }
+        Ok(Some(Encoder { key, value, default_key: args.key.clone(), has_tombstones: args.tombstone }))
+    }
+
+    pub(super) fn encode(&self, input: &mut Input) -> Result<(), InputError> {
+        let line = input.line;
+        let mismatch = |what, part: &Part, why: Invalid| InputError::Mismatch { line, what: format!("the {what} does not match {}: {why}", part.name) };
+        let key = input.key.as_deref().or(self.default_key.as_deref().map(str::as_bytes));
+        if let (Some(part), Some(key)) = (&self.key, key) {
+            let as_string = || part.encode(Value::from(str::from_utf8(key).ok()?).to_string().as_bytes()).ok();
+            let encoded = part.encode(key).or_else(|why| as_string().ok_or(why));
+            input.key = Some(encoded.map_err(|why| mismatch("key", part, why))?);
+        }
+        let value = input.value.as_mut().filter(|value| !(self.has_tombstones && value.is_empty()));
+        if let (Some(part), Some(value)) = (&self.value, value) {
+            *value = part.encode(value).map_err(|why| mismatch("value", part, why))?;
+            if self.has_tombstones && value.is_empty() {
+                let what = "the encoded value is empty, so --tombstone would delete its key".to_owned();
+                return Err(InputError::Mismatch { line, what });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    async fn load(client: &Client, selector: &Selector, layout: Layout) -> Result<Part, Failure> {
+        let found = client.schemas().by_subject(&selector.subject, selector.version, false).await?;
+        let name = format!("{}@{}", selector.subject, found.version.as_ref().map_or(0, |it| it.version));
+        let schema = lookup::parse(&found).map_err(|why| Failure::refused(why).about(&name))?;
+        Ok(Part { schema, id: found.schema.id, name, layout, coerces: false, message: None })
+    }
+
+    fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Invalid> {
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json).trim_ascii();
+        let encode = if self.coerces { Schema::encode_coercing } else { Schema::encode };
+        let encoded = encode(&self.schema, json, self.message.as_deref())?;
+        Ok(match self.layout {
+            Layout::Framed => encoded.framed(self.id),
+            Layout::Bare => encoded.bytes,
+            Layout::Json if self.coerces => self.schema.decode(Payload::bare(&encoded.bytes), JSON_BYTES_MAX)?.into_bytes(),
+            Layout::Json => json.to_vec(),
+        })
+    }
+}

@@ -1,0 +1,119 @@
+//! `caudal schema register` and `check`.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use caudal_client::{Reason, SchemaDefinition, SchemaReference, SchemaRegistry};
+use caudal_schema::limits::SCHEMA_BYTES_MAX;
+use caudal_schema::{Format, SchemaError};
+use serde_json::{Value, json};
+
+use super::lookup::Selector;
+use crate::context::{Context, print};
+use crate::failure::Failure;
+use crate::table::Table;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The subject, usually TOPIC-value or TOPIC-key
+    pub(super) subject: String,
+    /// The file with the schema, or - for stdin
+    file: PathBuf,
+    /// avro, protobuf or json [default: from the file's extension or content]
+    #[arg(long = "type", value_name = "TYPE", value_parser = parse_format)]
+    format: Option<Format>,
+    /// The registered schema for an Avro type, a Protobuf import or a $ref; can be repeated
+    #[arg(long = "reference", value_name = "NAME=SUBJECT[@VERSION]", value_parser = parse_reference)]
+    references: Vec<SchemaReference>,
+}
+
+fn parse_format(text: &str) -> Result<Format, &'static str> {
+    Format::from_name(text).ok_or("use avro, protobuf or json")
+}
+
+fn parse_reference(text: &str) -> Result<SchemaReference, &'static str> {
+    let (name, selector) = text.split_once('=').ok_or("expected a name and a subject, such as money.proto=money")?;
+    let Selector { subject, version } = selector.parse()?;
+    Ok(SchemaReference { name: name.to_owned(), subject, version: version.unwrap_or(-1) })
+}
+
+impl Args {
+    pub(super) async fn definition(&self) -> Result<SchemaDefinition, Failure> {
+        let (path, name) = (self.file.clone(), self.file.display());
+        // On another thread, so that Ctrl-C works while stdin is read.
+        let text = tokio::task::spawn_blocking(move || read(&path)).await.unwrap_or_else(|it| Err(it.into()));
+        let text = text.map_err(|error| Failure::io(&format!("cannot read {name}"), error))?;
+        let format = self.format.map_or_else(|| detect(&self.file, &text), Ok).map_err(|it| it.about(name))?;
+        let (format, references) = (format.name().to_owned(), self.references.clone());
+        Ok(SchemaDefinition { format, text, references, metadata: String::new() })
+    }
+}
+
+fn read(path: &Path) -> io::Result<String> {
+    let input: Box<dyn Read> = if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let (mut bytes, limit_in_utf_16) = (Vec::new(), 2 * SCHEMA_BYTES_MAX + 2);
+    match input.take(limit_in_utf_16 as u64 + 1).read_to_end(&mut bytes)? {
+        0 => Err(io::Error::other("it is empty")),
+        size if size > limit_in_utf_16 => Err(io::Error::other(SchemaError::TooLarge)),
+        _ => caudal_proto::text::decode(&bytes)
+            .map_err(|line| io::Error::other(format!("line {line} is not UTF-8: save the file as UTF-8"))),
+    }
+}
+
+/// Avro schemas are often saved as `.json`, and any JSON object is a valid JSON Schema, so that extension decides nothing.
+fn detect(path: &Path, text: &str) -> Result<Format, Failure> {
+    match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+        Some("avsc") => return Ok(Format::Avro),
+        Some("proto") => return Ok(Format::Protobuf),
+        _ if !text.trim_start().starts_with(['{', '[', '"']) => return Ok(Format::Protobuf),
+        _ => {}
+    }
+    let json: Value = serde_json::from_str(text).map_err(|it| Failure::refused(format!("invalid JSON: {it}")))?;
+    match json["type"].as_str() {
+        Some("record" | "enum" | "fixed") => Ok(Format::Avro),
+        Some("object") => Ok(Format::Json),
+        _ if !json.is_object() => Ok(Format::Avro),
+        _ if json.get("$schema").or(json.get("properties")).is_some() => Ok(Format::Json),
+        _ => Err(Failure::usage("cannot tell whether this is Avro or JSON Schema: pass --type")),
+    }
+}
+
+pub(super) async fn register(context: &Context, registry: &SchemaRegistry, args: Args) -> Result<(), Failure> {
+    let (subject, definition) = (&args.subject, args.definition().await?);
+    let (version, id, created) = match registry.register(subject, &definition).await {
+        Ok(it) => (it.version, it.id, it.created),
+        Err(error) if error.reason() == Some(Reason::IncompatibleSchema) => {
+            return check(context, registry, subject, &definition).await.and(Err(error.into()));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if context.json {
+        return context.print_json(&json!({ "subject": subject, "version": version, "id": id, "created": created }));
+    }
+    let status = if created { "registered" } else { "already registered" };
+    print(format!("{status} as version {version} of {subject}, with id {id}\n").as_bytes())
+}
+
+pub(super) async fn check(context: &Context, registry: &SchemaRegistry, subject: &str, definition: &SchemaDefinition) -> Result<(), Failure> {
+    let checked = registry.check(subject, definition, None).await?;
+    let (level, found) = (&checked.compatibility, &checked.incompatibilities);
+    if registry.subject(subject, false).await?.subjects.is_empty() {
+        context.note(&format!("subject {subject} has no versions yet, so any valid schema is compatible"));
+    }
+    let (mut table, mut problems) = (Table::new(&["field", "problem"]), Vec::new());
+    for it in found {
+        table.row([if it.path.is_empty() { "-" } else { &it.path }.to_owned(), it.problem.clone()]);
+        problems.push(json!({ "version": it.version, "field": it.path, "rule": it.rule, "problem": it.problem }));
+    }
+    match (context.json, found.is_empty()) {
+        (true, compatible) => context.print_json(&json!({ "subject": subject, "compatible": compatible, "problems": problems }))?,
+        (false, true) => print(format!("compatible with {subject} ({level})\n").as_bytes())?,
+        (false, false) => context.print_table(&table)?,
+    }
+    let Some(version) = found.first().map(|it| it.version) else { return Ok(()) };
+    Err(Failure::refused(format!(
+        "the schema is not {level} compatible with version {version} of {subject}: change it, or choose another level with \
+         `caudal schema compatibility`"
+    )))
+}
