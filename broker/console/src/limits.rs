@@ -66,3 +66,19 @@ pub(crate) const EXPLANATION_WAIT: Duration = Duration::from_millis(120);
 
 /// How long the overview waits for the balancer's status: longer than the controller does, but not for a lost quorum.
 pub(crate) const BALANCER_WAIT: Duration = Duration::from_secs(4);
+
+/// The JSON of one decoded key or value, and of all on a page. A few bytes of Avro can expand to any size.
+pub(crate) const DECODED_BYTES_MAX: usize = 1 << 20;
+pub(crate) const DECODED_PAGE_BYTES: usize = 16 << 20;
+
+/// The parsed schemas that a scan holds for keys, and for values.
+pub(crate) const SCHEMAS_PER_SCAN: usize = 32;
+
+/// The newest versions that a value without an id may have, as in the broker's validation.
+pub(crate) const BOUND_VERSIONS: usize = 20;
+
+/// The lookups that may fail for keys, and for values. Each costs a request to the registry's leader.
+pub(crate) const FAILED_LOOKUPS_MAX: usize = 16;
+
+/// How long a scan waits for the registry before it shows bytes instead.
+pub(crate) const SCHEMA_WAIT: Duration = Duration::from_secs(3);

@@ -9,6 +9,7 @@ mod problems;
 pub(crate) mod queue;
 pub(crate) mod queues;
 pub(crate) mod records;
+pub(crate) mod schemas;
 pub(crate) mod security;
 pub(crate) mod settings;
 mod storage;

@@ -2,10 +2,12 @@
 
 use std::fmt::Write;
 use std::ops::Range;
+use std::sync::Arc;
 
 use caudal_proto::batch::Record;
 use regex::bytes::{Regex, RegexBuilder};
 
+use super::decode::{Decoder, Part};
 use crate::json::{self, Token};
 use crate::limits::{REGEX_BYTES_MAX, SEARCH_BYTES_MAX};
 use crate::reply::Failure;
@@ -22,6 +24,7 @@ pub(crate) struct Filter {
     in_key: bool,
     in_value: bool,
     in_headers: bool,
+    decoder: Option<Arc<Decoder>>,
 }
 
 #[derive(Debug, Clone)]
@@ -55,7 +58,18 @@ impl Filter {
             in_key: includes("key"),
             in_value: includes("value"),
             in_headers: includes("headers"),
+            decoder: None,
         }))
+    }
+
+    /// Searches the JSON of the keys and values that have a schema.
+    pub(super) fn decoding(self, decoder: Option<Arc<Decoder>>) -> Filter {
+        Filter { decoder, ..self }
+    }
+
+    fn passes(&self, record: &Record, part: Part) -> bool {
+        let json = self.decoder.as_ref().and_then(|decoder| decoder.searchable(record, part));
+        json.as_deref().map(str::as_bytes).or(part.of(record)).is_some_and(|bytes| self.test.passes(bytes))
     }
 
     pub(crate) fn matches(&self, record: &Record) -> bool {
@@ -65,8 +79,8 @@ impl Filter {
             }
             Test::Field { path, value, .. } => name == path.as_bytes() && content == Some(value.as_bytes()),
         };
-        (self.in_key && record.key.as_ref().is_some_and(|key| self.test.passes(key)))
-            || (self.in_value && record.value.as_ref().is_some_and(|value| self.test.passes(value)))
+        (self.in_key && self.passes(record, Part::Key))
+            || (self.in_value && self.passes(record, Part::Value))
             || (self.in_headers
                 && record.headers.iter().any(|(name, content)| header(&name, content.as_deref())))
     }

@@ -5,12 +5,14 @@
 //! * The result says for each partition which offsets were scanned, and which were not.
 
 mod cursor;
+pub(crate) mod decode;
 pub(crate) mod filter;
 mod lane;
 mod merge;
 mod turns;
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use caudal_broker_api::access::Operation;
@@ -21,6 +23,7 @@ use caudal_proto::v1::list_offsets_item::At;
 use http::StatusCode;
 
 pub(crate) use self::cursor::Cursor;
+use self::decode::{Decoded, Decoder};
 use self::filter::Filter;
 use self::merge::{Budget, Merge, Plan};
 pub(crate) use self::turns::Turns;
@@ -53,6 +56,10 @@ pub(crate) struct Query {
 pub(crate) struct Found {
     /// Each with its partition.
     pub records: Vec<(i32, Record)>,
+    /// The key and the value of each record.
+    pub decoded: Vec<[Decoded; 2]>,
+    /// The keys and values that were searched as bytes, because they could not be decoded.
+    pub unsearched: u64,
     pub partitions: Vec<Coverage>,
     pub topic_id: Bytes,
     pub bytes: usize,
@@ -135,7 +142,13 @@ impl Query {
         let logs = call.context.relay_list_offsets(request, READ_PATIENCE).await?.results;
         let ranges =
             partitions.zip(logs.iter().enumerate()).map(|(number, (at, log))| (number, self.range(at, log)));
-        let (merge, elapsed_ms) = self.read(call, reference, ranges.collect()).await?;
+        let (mut decoder, validation) = (None, topic.config.validation);
+        if call.context.has_schemas() {
+            let subject = topic.describe().into_iter().find(|(key, _)| *key == "schema.subject").map(|(_, it)| it.value);
+            let subject = subject.filter(|_| validation.is_bound && !validation.is_json);
+            decoder = Some(Arc::new(Decoder::new(&call.context, subject).await));
+        }
+        let (merge, decoded, elapsed_ms) = self.read(call, reference, ranges.collect(), decoder.clone()).await?;
         let coverage =
             merge.lanes.iter().zip(logs).enumerate().map(|(at, (lane, log))| self.coverage(at, lane, log));
         Ok(Found {
@@ -143,6 +156,8 @@ impl Query {
             stopped: merge.records.len() < self.limit && merge.lanes.iter().any(lane::Lane::needs_fetch),
             bytes: merge.budget.bytes,
             records: merge.records,
+            decoded,
+            unsearched: decoder.map_or(0, |decoder| decoder.unsearched()),
             topic_id,
             elapsed_ms,
         })
@@ -175,7 +190,8 @@ impl Query {
         call: &Call,
         topic: Option<v1::TopicRef>,
         ranges: Vec<(i32, Range<i64>)>,
-    ) -> Result<(Merge, u64), Failure> {
+        decoder: Option<Arc<Decoder>>,
+    ) -> Result<(Merge, Vec<[Decoded; 2]>, u64), Failure> {
         let has_offsets = ranges.iter().any(|(_, range)| !range.is_empty());
         let mut turn = if has_offsets { Some(call.turns.take(self).await?) } else { None };
         let clock = call.context.clock();
@@ -186,13 +202,15 @@ impl Query {
             bytes_max: SCAN_BYTES,
             timer: Box::new(move || clock.micros() >= deadline_us),
         };
-        let plan = Plan { backwards: self.is_backwards(), filter: self.filter.clone(), limit: self.limit };
+        let filter = self.filter.clone().map(|filter| filter.decoding(decoder.clone()));
+        let plan = Plan { backwards: self.is_backwards(), filter, limit: self.limit };
         let isolation = if self.uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
         let mut merge = Merge::new(ranges, plan, budget);
+        let failed = |error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"));
         loop {
             let mut items = merge.next_fetch();
             if items.is_empty() {
-                return Ok((merge, clock.now().mono_ms - started_ms));
+                break;
             }
             items.iter_mut().for_each(|item| item.topic.clone_from(&topic));
             let request = v1::FetchRequest { items, isolation: isolation.into(), ..Default::default() };
@@ -202,10 +220,16 @@ impl Query {
                 merge.accept(&results);
                 (merge, turn)
             });
-            let failed =
-                |error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"));
             (merge, turn) = testing.await.map_err(failed)?;
         }
+        let elapsed_ms = clock.now().mono_ms - started_ms;
+        let Some(decoder) = decoder.filter(|_| !merge.records.is_empty()) else {
+            let decoded = merge.records.iter().map(|_| [None, None]).collect();
+            return Ok((merge, decoded, elapsed_ms));
+        };
+        let decoding = tokio::task::spawn_blocking(move || (decoder.page(&merge.records), merge, turn));
+        let (decoded, merge, _) = decoding.await.map_err(failed)?;
+        Ok((merge, decoded, elapsed_ms))
     }
 
     fn coverage(&self, at: usize, lane: &lane::Lane, log: v1::ListOffsetsResult) -> Coverage {

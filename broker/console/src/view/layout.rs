@@ -15,16 +15,18 @@ pub(crate) enum Section {
     Topics,
     Groups,
     Queues,
+    Schemas,
     Transactions,
     Security,
 }
 
 /// Each section with its label, its path, its icon, and the key that opens it after `g`.
-const SECTIONS: [(Section, &str, &str, Icon, &str); 6] = [
+const SECTIONS: [(Section, &str, &str, Icon, &str); 7] = [
     (Section::Overview, "Overview", "/", Icon::OVERVIEW, "o"),
     (Section::Topics, "Topics", "/topics", Icon::TOPICS, "t"),
     (Section::Groups, "Groups", "/groups", Icon::GROUPS, "g"),
     (Section::Queues, "Queues", "/queues", Icon::QUEUES, "q"),
+    (Section::Schemas, "Schemas", "/schemas", Icon::SCHEMAS, "c"),
     (Section::Transactions, "Transactions", "/transactions", Icon::TRANSACTIONS, "x"),
     (Section::Security, "Security", "/users", Icon::SECURITY, "s"),
 ];

@@ -49,6 +49,9 @@ pub(crate) fn summary(found: &Found, query: &Query) -> Markup {
                     " (" (show_size(found.bytes as u64)) " in " (show_duration(found.elapsed_ms.max(1).cast_signed())) ")"
                 } "."
                 @if failed > 0 { " " span.notable { (plural(failed, "partition")) " could not be read." } }
+                @if found.unsearched > 0 {
+                    " " span.notable { "Keys and values that could not be decoded were searched as bytes: " (count(found.unsearched)) "." }
+                }
                 @if found.stopped { " " span.notable { "The scan stopped at its limit of size or time." } }
             }
             (table("Scanned offsets", [text("Partition"), numeric("Scanned offsets"), numeric("Not yet scanned")], rows))

@@ -4,8 +4,10 @@ use caudal_display::size::show_size;
 use caudal_proto::batch::Record;
 use maud::{Markup, html};
 
+use super::decoded::{origin, shown};
 use crate::call::Call;
 use crate::limits::{HIGHLIGHT_BYTES, PREVIEW_BYTES};
+use crate::scan::decode::Decoded;
 use crate::scan::{Found, Query};
 use crate::url::Url;
 use crate::view::text::{count, time};
@@ -39,18 +41,18 @@ pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
         )
     };
     html! {
-        @for (partition, record) in &found.records {
+        @for ((partition, record), [key, value]) in found.records.iter().zip(&found.decoded) {
             @let permalink = call.options.record_url(&call.topic, "/record", *partition, record.offset);
             @let permalink = permalink.keeping(&call.parameters, &["uncommitted"]);
             tr {
                 td.time { (time(record.timestamp)) }
                 td.number.partition { (partition) }
                 td.number.offset { a href=(permalink) { (count(record.offset)) } }
-                td.key { (line(record.key.as_deref(), true)) }
+                td.key { (line(shown(key, record.key.as_deref()), true)) }
                 td.value {
                     details {
-                        summary { (line(record.value.as_deref(), false)) }
-                        div.unfolded { (unfolded(record, &permalink)) }
+                        summary { (line(shown(value, record.value.as_deref()), false)) }
+                        div.unfolded { (unfolded(call, record, [key, value], &permalink)) }
                     }
                 }
                 td.number.size { (show_size(record.value.as_ref().map_or(0, |value| value.len() as u64))) }
@@ -59,14 +61,16 @@ pub(super) fn rows(call: &Call, found: &Found, query: &Query) -> Markup {
     }
 }
 
-fn unfolded(record: &Record, permalink: &Url) -> Markup {
+fn unfolded(call: &Call, record: &Record, [key, value]: [&Decoded; 2], permalink: &Url) -> Markup {
     html! {
-        @match &record.value {
+        @match shown(value, record.value.as_deref()) {
             Some(value) => div.code { (Value::new(value, PREVIEW_BYTES).block()) (copy_button("Copy the value")) },
             None => p.hint { "The value is null. In a compacted topic, this deletes the key." },
         }
         div.parts {
-            @if let Some(key) = &record.key { h3 { "Key" } code.name { (Value::new(key, PREVIEW_BYTES).line(None)) } }
+            @if value.is_some() { h3 { "Schema" } div { (origin(call, value)) } }
+            @if let Some(key) = shown(key, record.key.as_deref()) { h3 { "Key" } code.name { (Value::new(key, PREVIEW_BYTES).line(None)) } }
+            @if key.is_some() { div { (origin(call, key)) } }
             @if !record.headers.is_empty() { h3 { "Headers" } (headers(&record.headers, PREVIEW_BYTES)) }
             a.button.small href=(permalink) { "Open record" }
         }

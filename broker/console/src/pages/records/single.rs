@@ -5,10 +5,12 @@ use caudal_proto::batch::Record;
 use http::StatusCode;
 use maud::{Markup, html};
 
+use super::decoded::{origin, shown};
 use crate::call::Call;
 use crate::changes::Command;
 use crate::limits::DETAIL_BYTES;
 use crate::reply::{Failure, Outcome, Reply};
+use crate::scan::decode::Decoded;
 use crate::scan::{Origin, Query};
 use crate::url::Url;
 use crate::view::icons::Icon;
@@ -19,6 +21,10 @@ use crate::view::widgets::{card, command, copy_button, figures};
 
 /// The record that the parameters `partition` and `offset` name, with its partition.
 pub(crate) async fn find(call: &Call) -> Result<(i32, Record), Failure> {
+    Ok(find_decoded(call).await?.0)
+}
+
+async fn find_decoded(call: &Call) -> Result<((i32, Record), [Decoded; 2]), Failure> {
     let partition = i32::from(call.parameters.required::<u16>("partition", "partition")?);
     let offset = call.parameters.required("offset", "offset")?;
     let query = Query {
@@ -30,7 +36,7 @@ pub(crate) async fn find(call: &Call) -> Result<(i32, Record), Failure> {
     if let Some(error) = found.partitions.pop().and_then(|one| one.error) {
         return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, error));
     }
-    found.records.pop().filter(|(_, record)| record.offset == offset).ok_or_else(|| {
+    found.records.pop().filter(|(_, record)| record.offset == offset).zip(found.decoded.pop()).ok_or_else(|| {
         let why =
             "it was deleted, belongs to a transaction that is not committed, or has not been written yet";
         Failure::new(
@@ -41,7 +47,7 @@ pub(crate) async fn find(call: &Call) -> Result<(i32, Record), Failure> {
 }
 
 pub(crate) async fn page(call: &Call) -> Outcome {
-    let (partition, record) = find(call).await?;
+    let ((partition, record), [key, value]) = find_decoded(call).await?;
     let (topic, offset) = (&call.topic, record.offset);
     let url = |page| {
         call.options.record_url(topic, page, partition, offset).keeping(&call.parameters, &["uncommitted"])
@@ -51,10 +57,13 @@ pub(crate) async fn page(call: &Call) -> Outcome {
     if call.parameters.get("uncommitted").is_some() {
         consume = consume.option("--isolation", "uncommitted");
     }
+    if key.is_some() || value.is_some() {
+        consume = consume.flag("--decode");
+    }
     let body = html! {
         (figures(&[("Partition", &partition), ("Offset", &offset), ("Time (UTC)", &time(record.timestamp))]))
-        (part(call, ("Key", "key"), record.key.as_deref(), &url))
-        (part(call, ("Value", "value"), record.value.as_deref(), &url))
+        (part(call, ("Key", "key"), record.key.as_deref(), &key, &url))
+        (part(call, ("Value", "value"), record.value.as_deref(), &value, &url))
         @if !record.headers.is_empty() {
             (card("Headers", html! {}, html! { div.padded { (headers(&record.headers, DETAIL_BYTES)) } }))
         }
@@ -76,13 +85,16 @@ fn part(
     call: &Call,
     (title, name): (&str, &str),
     bytes: Option<&[u8]>,
+    decoded: &Decoded,
     url: &dyn Fn(&'static str) -> Url,
 ) -> Markup {
     let Some(bytes) = bytes else { return card(title, html! {}, html! { div.padded { (null()) } }) };
-    let value = Value::new(bytes, DETAIL_BYTES);
+    let stored = Value::new(bytes, DETAIL_BYTES);
+    let value = Value::new(shown(decoded, None).unwrap_or(bytes), DETAIL_BYTES);
     let (is_text, in_hex) = (value.text().is_some(), call.parameters.text("hex") == name);
     let aside = html! {
-        span.hint { (value.description()) }
+        (origin(call, decoded))
+        span.hint { (stored.description()) }
         @if in_hex { a.button.small href=(url("/record")) aria-label={ "Show the " (name) " as text" } { "Text" } }
         @else if is_text {
             a.button.small href=(url("/record").with("hex", name)) aria-label={ "Show the " (name) " in hex" } { "Hex" }
@@ -91,7 +103,7 @@ fn part(
             (Icon::DOWNLOAD) "Download"
         }
     };
-    let block = if in_hex { value.in_hex().block() } else { value.block() };
+    let block = if in_hex { stored.in_hex().block() } else { value.block() };
     card(title, aside, html! { div.code { (block) (copy_button(&format!("Copy the {name}"))) } })
 }
 

@@ -1,0 +1,165 @@
+//! Converts keys and values to JSON, with the schemas that the user may read.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use caudal_broker_api::RequestContext;
+use caudal_proto::batch::Record;
+use caudal_proto::v1;
+use caudal_proto::v1::get_schema_request::Schema as Lookup;
+use caudal_schema::{Format, Frame, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
+
+use crate::limits::{BOUND_VERSIONS, DECODED_BYTES_MAX, DECODED_PAGE_BYTES, FAILED_LOOKUPS_MAX, SCAN_MS, SCHEMA_WAIT, SCHEMAS_PER_SCAN};
+use crate::reply::Failure;
+
+const UNAVAILABLE: &str = "the schema registry is unavailable";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    pub(super) fn of(self, record: &Record) -> Option<&[u8]> {
+        if self == Part::Key { record.key.as_deref() } else { record.value.as_deref() }
+    }
+}
+
+pub(crate) struct Json {
+    pub id: i32,
+    pub format: Format,
+    pub text: String,
+}
+
+/// The JSON, or why there is none. `None` if the data refers to no schema.
+pub(crate) type Decoded = Option<Result<Json, String>>;
+
+#[derive(Default)]
+struct Lookups {
+    results: BTreeMap<SchemaId, Result<(i32, Arc<Schema>), String>>,
+    failures: usize,
+}
+
+/// Serves one scan. Its methods block, so they must run on a thread of the blocking pool.
+pub(super) struct Decoder {
+    context: RequestContext,
+    runtime: Handle,
+    /// The schemas to try if the topic's values contain no id, or why they are unknown.
+    bound: Result<Vec<i32>, String>,
+    /// By part, because binary keys that look like ids must not use up the lookups for values.
+    lookups: Mutex<[Lookups; 2]>,
+    /// The keys and values that a search could not decode.
+    unsearched: AtomicU64,
+}
+
+impl Decoder {
+    /// `subject` is that of binary values without an id.
+    pub(super) async fn new(context: &RequestContext, subject: Option<String>) -> Decoder {
+        let bound = match subject {
+            Some(subject) => newest_ids(context, subject).await,
+            None => Ok(Vec::new()),
+        };
+        let (context, runtime) = (context.clone(), Handle::current());
+        Decoder { context, runtime, bound, lookups: Mutex::default(), unsearched: AtomicU64::new(0) }
+    }
+
+    /// The text to search instead of the stored bytes.
+    pub(super) fn searchable(&self, record: &Record, part: Part) -> Option<String> {
+        let decoded = self.decode(record, part, true)?;
+        self.unsearched.fetch_add(decoded.is_err().into(), Ordering::Relaxed);
+        decoded.ok().map(|json| json.text)
+    }
+
+    pub(super) fn unsearched(&self) -> u64 {
+        self.unsearched.load(Ordering::Relaxed)
+    }
+
+    /// The key and the value of each record, within a budget of bytes and time.
+    pub(super) fn page(&self, records: &[(i32, Record)]) -> Vec<[Decoded; 2]> {
+        let (clock, mut bytes) = (self.context.clock(), 0);
+        let deadline_us = clock.micros() + 1000 * SCAN_MS;
+        let decoded = records.iter().map(|(_, record)| {
+            let has_budget = bytes < DECODED_PAGE_BYTES && clock.micros() < deadline_us;
+            let parts = [Part::Key, Part::Value].map(|part| self.decode(record, part, has_budget));
+            bytes += parts.iter().flatten().flatten().map(|json| json.text.len()).sum::<usize>();
+            parts
+        });
+        decoded.collect()
+    }
+
+    fn decode(&self, record: &Record, part: Part, has_budget: bool) -> Decoded {
+        let bytes = part.of(record)?;
+        let name = if part == Part::Key { KEY_SCHEMA_HEADER } else { VALUE_SCHEMA_HEADER };
+        let header = record.headers.iter().filter(|(it, _)| *it == name.as_bytes()).last().and_then(|it| it.1);
+        // A small 64-bit number looks like id 0.
+        let framed = Frame::find(bytes, header.as_deref()).filter(|it| it.id > SchemaId::Number(0));
+        let (bound, mut error) = match &self.bound {
+            _ if part == Part::Key => (&[][..], None),
+            Ok(ids) => (&ids[..], None),
+            Err(why) => (&[][..], Some(why.clone())),
+        };
+        let bare = bound.iter().map(|id| Frame { id: SchemaId::Number(*id), payload: Payload::bare(bytes) });
+        for frame in bare.chain(framed) {
+            if !has_budget {
+                return Some(Err("the page has reached its limit of size or time; open the record".to_owned()));
+            }
+            match self.convert(frame, part) {
+                Ok(json) => return Some(Ok(json)),
+                Err(why) => error = error.or(Some(why)),
+            }
+        }
+        error.map(Err)
+    }
+
+    fn convert(&self, frame: Frame<'_>, part: Part) -> Result<Json, String> {
+        let (id, schema) = self.schema(frame.id, part)?;
+        let text = schema.decode(frame.payload, DECODED_BYTES_MAX).map_err(|why| format!("schema {id}: {why}"))?;
+        Ok(Json { id, format: schema.format(), text })
+    }
+
+    fn schema(&self, id: SchemaId, part: Part) -> Result<(i32, Arc<Schema>), String> {
+        let lookups = &mut self.lookups.lock().unwrap_or_else(PoisonError::into_inner)[part as usize];
+        if let Some(result) = lookups.results.get(&id) {
+            return result.clone();
+        }
+        if lookups.failures >= FAILED_LOOKUPS_MAX {
+            return Err(format!("{id} was not looked up, because other lookups have failed; open the record"));
+        }
+        let lookup = match id {
+            SchemaId::Number(id) => Lookup::Id(id),
+            SchemaId::Guid(guid) => Lookup::Guid(guid.to_vec().into()),
+        };
+        let request = v1::GetSchemaRequest { schema: Some(lookup), ..Default::default() };
+        let response = self.runtime.block_on(async { timeout(SCHEMA_WAIT, self.context.parsed_schema(request)).await });
+        let (result, failures) = match response {
+            Ok(Ok(found)) => (Ok(found), 0),
+            Ok(Err(failed)) => (Err(Failure::from(failed).message), 1),
+            Err(_) => (Err(UNAVAILABLE.to_owned()), FAILED_LOOKUPS_MAX),
+        };
+        lookups.failures += failures;
+        if lookups.results.len() == SCHEMAS_PER_SCAN {
+            lookups.results.pop_first();
+        }
+        lookups.results.insert(id, result.clone());
+        result
+    }
+}
+
+async fn newest_ids(context: &RequestContext, name: String) -> Result<Vec<i32>, String> {
+    let listed = timeout(SCHEMA_WAIT, context.list_subjects(v1::ListSubjectsRequest { name, deleted: true })).await;
+    let mut listed = listed.map_err(|_| UNAVAILABLE)?.map_err(|failed| Failure::from(failed).message)?;
+    let mut versions = listed.subjects.pop().ok_or("the topic's subject does not exist")?.versions;
+    versions.sort_by_key(|it| (it.deleted, -it.version));
+    Ok(versions.iter().take(BOUND_VERSIONS).map(|it| it.id).collect())
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Decoder").finish_non_exhaustive()
+    }
+}
