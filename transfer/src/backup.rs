@@ -26,6 +26,7 @@ mod reader;
 mod replay;
 mod restore;
 mod rewind;
+mod schemas;
 mod verify;
 mod writer;
 

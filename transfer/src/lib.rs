@@ -5,6 +5,7 @@ pub mod backup;
 pub mod import;
 pub mod migrate;
 mod queues;
+mod schemas;
 mod tasks;
 mod tiering;
 mod transactions;

@@ -21,7 +21,7 @@ const EXAMPLES: &str = "Examples:
   caudal backup create /backups/prod
   caudal backup create /backups/orders --topic 'orders*' --no-users";
 
-/// Back up records, topic settings, group offsets, queues, users and ACLs; a later run copies only what is new
+/// Back up records, topic settings, group offsets, queues, schemas, users and ACLs; a later run copies only what is new
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Omit group offsets and queues
     #[arg(long)]
     no_groups: bool,
+    /// Omit the schema registry
+    #[arg(long)]
+    no_schemas: bool,
     /// Omit users and ACLs
     #[arg(long)]
     no_users: bool,
@@ -66,6 +69,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         |pattern| Failure::refused(format!("no topic matches {pattern:?}: see `caudal topic list`"));
     let options = CreateOptions {
         topics: args.selection.apply(names).map_err(unmatched)?,
+        schemas: !args.no_schemas,
         users: !args.no_users,
         credentials: !args.no_credentials,
         records: !args.no_records,
@@ -84,6 +88,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return context.print_json(&Document { run: &run, copied_records, warnings: &warnings });
     }
     context.print_table(&table(&[run]))?;
+    if manifest.schemas() > 0 {
+        context.note(&format!("the run has {}", counted(manifest.schemas() as u64, "schema")));
+    }
     context.note(&format!("copied {} to {}", counted(copied_records, "record"), args.directory.display()));
     Ok(())
 }

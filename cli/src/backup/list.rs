@@ -38,6 +38,7 @@ pub(super) struct Run {
     groups: usize,
     queues: usize,
     users: Option<usize>,
+    schemas: usize,
     bytes: u64,
     incomplete: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -54,6 +55,7 @@ impl Run {
             groups: manifest.groups(),
             queues: manifest.queues(),
             users: manifest.users(),
+            schemas: manifest.schemas(),
             bytes: manifest.bytes(),
             incomplete: manifest.is_incomplete(),
             no_records: manifest.no_records,

@@ -93,6 +93,7 @@ impl From<Error> for Failure {
             | Error::Fetch { cause, .. }
             | Error::Groups { cause }
             | Error::Queue { cause, .. }
+            | Error::Schemas { cause }
             | Error::Users { cause }
             | Error::Credentials { cause } => code_of(cause),
             Error::Read { cause, .. } | Error::Write { cause, .. } | Error::Prune { cause, .. }

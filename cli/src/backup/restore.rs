@@ -57,6 +57,9 @@ pub(crate) struct Args {
     /// Do not restore users and ACLs; implied by --topic
     #[arg(long)]
     no_users: bool,
+    /// Do not restore schemas and validation settings
+    #[arg(long)]
+    no_schemas: bool,
     /// Leave topics that already exist as they are, instead of failing
     #[arg(long)]
     skip_existing: bool,
@@ -96,6 +99,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             (false, false) => Queues::OfTopics,
         },
         users: !args.no_users && args.selection.topics.is_empty(),
+        schemas: !args.no_schemas,
         skip_existing: args.skip_existing,
         skip_offsets: args.skip_offsets,
     };
@@ -122,6 +126,10 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         return context.print_json(&Document { dry_run, run, summary, restored_records });
     }
     context.print_table(&table(summary))?;
+    if summary.schemas > 0 {
+        let verb = if dry_run { "would restore" } else { "restored" };
+        context.note(&format!("{verb} {}", counted(summary.schemas.into(), "schema")));
+    }
     let [topics, queues, users, acls] = [
         (summary.topics.len(), "topic"),
         (summary.queues.len(), "queue"),

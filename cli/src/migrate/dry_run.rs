@@ -17,6 +17,7 @@ struct Document<'a> {
     groups: Vec<GroupDocument<'a>>,
     users: &'a [String],
     queues: &'a [String],
+    schemas: usize,
 }
 
 #[derive(Serialize)]
@@ -52,6 +53,7 @@ pub(super) fn show(context: &Context, plan: DryRun) -> Result<(), Failure> {
         groups: groups.collect(),
         users: &plan.users,
         queues: &plan.queues,
+        schemas: plan.schemas,
     };
     if context.json {
         context.print_json(&document)?;
@@ -106,5 +108,9 @@ fn text(document: &Document<'_>) -> String {
         let names = if names.is_empty() { "none are copied".to_owned() } else { escaped(&names.join(", ")) };
         notes += &format!("{kind}: {names}.\n");
     }
+    notes += &match document.schemas {
+        0 => "Schemas: none are copied; see --from-registry.\n".to_owned(),
+        count => format!("Schemas: {count}, with their ids.\n"),
+    };
     text + &notes + "Transactional ids are not copied.\n"
 }

@@ -36,7 +36,7 @@ pub(super) struct Args {
     quiet_period: Option<Duration>,
     /// Fail over without the source: records that were not copied are lost
     #[arg(long, conflicts_with_all = ["from", "source_config", "wait", "quiet_period"])]
-    #[arg(conflicts_with_all = ["users", "queues", "source_profile", "source_brokers"])]
+    #[arg(conflicts_with_all = ["users", "queues", "schemas", "from_registry", "source_profile", "source_brokers"])]
     force: bool,
     /// With --force, do not ask for confirmation
     #[arg(long)]
@@ -88,6 +88,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             Vec::new(),
         )
     };
+    if let Some(topic) = &cutover.registry_waits_for {
+        tell(&format!("warning: the registry rejects new schemas until topic {topic} and all others are finished"));
+    }
     if !cutover.queues.is_empty() {
         for warning in
             crate::queue::owners::warnings(&context.connect().await?.admin(), &cutover.queues).await

@@ -28,11 +28,12 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// The values of the label `kind`. The other kinds of problems are lag.
-const FAILURES: [(&str, ProblemKind); 5] = [
+const FAILURES: [(&str, ProblemKind); 6] = [
     ("topic", ProblemKind::Stopped),
     ("group", ProblemKind::Group),
     ("queue", ProblemKind::Queue),
     ("user", ProblemKind::User),
+    ("schema", ProblemKind::Schema),
     ("request", ProblemKind::Request),
 ];
 

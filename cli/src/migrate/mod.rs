@@ -26,6 +26,7 @@ use crate::{clock, glob};
 const EXAMPLES: &str = "Examples:
   caudal migrate --from kafka-1:9092 --dry-run
   caudal migrate --from kafka-1:9093 --source-config client.properties --topic 'orders*'
+  caudal migrate --from kafka-1:9092 --from-registry http://registry:8081
   caudal migrate --from main-1:9092 --source-profile main --users --queues --metrics 127.0.0.1:9172
   caudal migrate finish --from kafka-1:9092";
 
@@ -69,6 +70,9 @@ struct Source {
     /// Bootstrap brokers of the source: Kafka 2.1 or later, or a Kafka-compatible broker
     #[arg(long, value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     from: Vec<String>,
+    /// Also copy this schema registry with its ids, and the topics' validation settings
+    #[arg(long, value_name = "URL")]
+    from_registry: Option<String>,
     /// Kafka properties file with the source's TLS and SASL settings
     #[arg(long, value_name = "FILE")]
     source_config: Option<PathBuf>,
@@ -90,10 +94,13 @@ struct Source {
     /// From a Caudal source, also copy queues and their positions
     #[arg(long)]
     queues: bool,
-    /// For --users, --queues and Kinesis streams, the profile with the source's gRPC brokers and credentials
+    /// From a Caudal source, also copy schemas and validation settings
+    #[arg(long, conflicts_with = "from_registry")]
+    schemas: bool,
+    /// For --users, --queues, --schemas and Kinesis streams, the profile with the source's gRPC brokers and credentials
     #[arg(long, value_name = "NAME")]
     source_profile: Option<String>,
-    /// For --users, --queues and Kinesis streams, the source's gRPC brokers [default: those of --source-profile]
+    /// For --users, --queues, --schemas and Kinesis streams, the source's gRPC brokers [default: those of --source-profile]
     #[arg(long, value_name = "HOST[:PORT][,…]")]
     source_brokers: Option<String>,
 }
@@ -109,13 +116,13 @@ impl Source {
 
     /// Connects to the source's gRPC port. The environment and the cluster key belong to the target, and are not used.
     async fn caudal(&self, context: &Context) -> Result<Option<CaudalSource>, Failure> {
-        if !self.users && !self.queues && self.source_profile.is_none() && self.source_brokers.is_none() {
+        if !self.users && !self.queues && !self.schemas && self.source_profile.is_none() && self.source_brokers.is_none() {
             return Ok(None);
         }
         let profile = self.source_profile.as_deref().map(Profile::named).transpose()?.unwrap_or_default();
         let Some(brokers) = self.source_brokers.as_deref().or(profile.brokers()) else {
             return Err(Failure::usage(
-                "--users and --queues need the gRPC address of a Caudal source: pass --source-profile or --source-brokers",
+                "--schemas, --users and --queues need the gRPC address of a Caudal source: pass --source-profile or --source-brokers",
             ));
         };
         let mut config = context.config.clone();
@@ -123,7 +130,7 @@ impl Source {
             ClientConfig::new(brokers).brokers.iter().map(|address| with_port(address)).collect();
         let client =
             Client::from_profile(profile).config(config).connect().await.map_err(Error::CaudalSource)?;
-        Ok(Some(CaudalSource { client, users: self.users, queues: self.queues }))
+        Ok(Some(CaudalSource { client, users: self.users, queues: self.queues, schemas: self.schemas }))
     }
 
     async fn connect(
@@ -137,6 +144,7 @@ impl Source {
             selection: self.selection(),
             caudal: self.caudal(context).await?,
             source: self.from,
+            registry: self.from_registry,
             properties: self.source_config,
             replicas,
             allow_stale_keys: self.allow_stale_keys,

@@ -34,3 +34,9 @@ pub(crate) const RETRY_PAUSES: [Duration; 4] = [
 
 /// The largest properties or PEM file. A bundle of all public CAs has about 250 KB.
 pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// One request to a schema registry, including the connection.
+pub(crate) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Its response: a list of all subjects, or a schema of 1 MiB in which every byte is escaped.
+pub(crate) const REGISTRY_RESPONSE_BYTES_MAX: usize = 16 << 20;

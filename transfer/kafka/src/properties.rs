@@ -21,6 +21,7 @@ pub enum PropertiesError {
 }
 
 /// The entries of a file. It has no `Debug`, because it contains passwords.
+#[derive(Default)]
 pub(crate) struct Properties {
     path: PathBuf,
     entries: BTreeMap<String, String>,
@@ -45,6 +46,18 @@ impl Properties {
         let entries =
             parse(&text).map_err(syntax(r"\u needs four hexadecimal digits: write a backslash as \\"))?;
         Ok(Properties { path: path.into(), entries })
+    }
+
+    /// The settings for a schema registry, without their prefix. Unless it has TLS settings, it shares Kafka's certificates.
+    pub(crate) fn of_registry(mut self) -> Properties {
+        let own = self.entries.iter().filter_map(|(key, value)| {
+            Some((key.strip_prefix("schema.registry.")?.to_owned(), value.clone()))
+        });
+        let own: Vec<_> = own.collect();
+        let has_tls = own.iter().any(|(key, _)| key.starts_with("ssl."));
+        self.entries.retain(|key, _| !key.starts_with(if has_tls { "ssl." } else { "ssl.endpoint." }));
+        self.entries.extend(own);
+        self
     }
 
     /// The value of a key, even if it is empty.

@@ -16,7 +16,7 @@ use super::manifest::{Manifest, Topic};
 use super::partition::Job;
 use super::positions::{self, Blocked, Positions};
 use super::restore::SOURCE_PREFIX;
-use super::{Error, access, no_records, queues};
+use super::{Error, access, no_records, queues, schemas};
 use crate::tasks::{blocking, concurrently};
 use crate::transactions::OpenTransactions;
 
@@ -28,6 +28,8 @@ pub(super) const MIGRATION_STATE: &str = "caudal.migrate.";
 pub struct CreateOptions {
     /// The names of the topics.
     pub topics: Vec<String>,
+    /// Whether the schema registry is copied.
+    pub schemas: bool,
     /// Whether users and ACLs are copied.
     pub users: bool,
     /// Whether password hashes, public keys and push URLs are copied.
@@ -87,6 +89,7 @@ pub async fn create(
         topics: Vec::new(),
         queues: BTreeMap::new(),
         access,
+        schemas: None,
         all_topics: false,
         positions: if options.groups { Positions::Current } else { Positions::Omitted },
         warnings: Vec::new(),
@@ -123,6 +126,9 @@ pub async fn create(
     manifest.topics.sort_by(|a, b| a.name.cmp(&b.name));
     if !options.credentials {
         manifest.queues.values_mut().for_each(queues::Queue::omit_push_url);
+    }
+    if options.schemas {
+        warnings.extend(schemas::save(client, &backup, previous.as_ref(), &mut manifest).await?);
     }
     backup.commit(&manifest, passwords.as_deref())?;
     warnings.extend(manifest.warnings.iter().map(|warning| warning.text.clone()));

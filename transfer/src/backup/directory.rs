@@ -11,6 +11,7 @@ use super::manifest::{Manifest, seal, unseal};
 
 pub(super) const MANIFESTS: &str = "manifests";
 pub(super) const CREDENTIALS: &str = "credentials";
+pub(super) const SCHEMAS: &str = "schemas";
 pub(super) const DATA: &str = "data";
 
 /// A directory that holds a backup. Complete files never change, so readers need no lock. All its methods block.
@@ -99,7 +100,7 @@ impl Backup {
             file.write(seal(&passwords).into()).map_err(unwritable(file.path()))?;
         }
         let file = self.of_run(MANIFESTS, manifest.run);
-        file.write_new(seal(manifest).into()).map_err(unwritable(file.path()))?;
+        file.write_new(manifest.sealed().into()).map_err(unwritable(file.path()))?;
         // A prune that took over before the manifest arrived may have deleted files of this run.
         self.root.check_lock().map_err(unwritable(file.path()))
     }
@@ -118,12 +119,12 @@ impl Backup {
         &self.root
     }
 
-    fn of_run(&self, directory: &str, run: u64) -> Location {
+    pub(super) fn of_run(&self, directory: &str, run: u64) -> Location {
         self.root.join(&format!("{directory}/{run:06}.json"))
     }
 }
 
-/// The run to which a manifest or a file of credentials belongs.
+/// The run to which a manifest, or a file of credentials or schemas, belongs.
 pub(super) fn run_of(name: &str) -> Option<u64> {
     name.strip_suffix(".json")?.parse().ok()
 }

@@ -26,6 +26,8 @@ pub enum Error {
     DeadLetterTopic { queue: String, topic: String },
     #[error("cannot copy users and ACLs: {cause}; pass --no-users to omit them")]
     Users { cause: caudal_client::Error },
+    #[error("cannot copy schemas: {cause}; pass --no-schemas to omit them")]
+    Schemas { cause: caudal_client::Error },
     #[error("cannot export password hashes: {cause}; pass --no-credentials to omit them")]
     Credentials { cause: caudal_client::Error },
     #[error("cannot read {}: {cause}", path.display())]
@@ -40,7 +42,7 @@ pub enum Error {
     NotPruned { cause: Box<Error> },
     #[error("{} is damaged: {damage}", path.display())]
     Damaged { path: PathBuf, damage: Damage },
-    #[error("{} has format version {format}, and this release reads version {FORMAT}: upgrade caudal", path.display())]
+    #[error("{} has format version {format}, and this release reads up to version {FORMAT}: upgrade caudal", path.display())]
     Format { path: PathBuf, format: u32 },
     #[error("runs with and without --no-records cannot share {}: choose another directory", path.display())]
     MixedRuns { path: PathBuf },

@@ -12,9 +12,10 @@ use super::access::Access;
 use super::error::{Damage, Error};
 use super::positions::Positions;
 use super::queues::Queue;
+use super::schemas::Saved;
 
-/// The version of the format. It rises with every change that an older release would misread.
-pub(super) const FORMAT: u32 = 1;
+/// The highest version of the format. It rises with every change that an older release would misread.
+pub(super) const FORMAT: u32 = 2;
 
 /// Everything about one run except the records and the password hashes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +38,8 @@ pub struct Manifest {
     pub(super) queues: BTreeMap<String, Queue>,
     /// `None` if users were omitted, or the cluster is not secured.
     pub(super) access: Option<Access>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) schemas: Option<Saved>,
     /// Whether the run is known to have every topic that the cluster listed.
     #[serde(default)]
     pub(super) all_topics: bool,
@@ -142,6 +145,16 @@ impl Manifest {
         self.access.as_ref().map(|access| access.users.len())
     }
 
+    /// The number of schemas.
+    pub fn schemas(&self) -> usize {
+        self.schemas.map_or(0, |saved| saved.count)
+    }
+
+    /// The contents of its file. A release that reads only version 1 would restore the records without their schemas.
+    pub(super) fn sealed(&self) -> Vec<u8> {
+        seal_as(if self.schemas.is_some() { 2 } else { 1 }, self)
+    }
+
     /// Whether it is known to lack records or positions of its topics.
     pub fn is_incomplete(&self) -> bool {
         !self.warnings.is_empty()
@@ -181,9 +194,13 @@ struct Seal {
 
 /// The contents of a JSON file.
 pub(super) fn seal(document: &impl Serialize) -> Vec<u8> {
+    seal_as(1, document)
+}
+
+fn seal_as(format: u32, document: &impl Serialize) -> Vec<u8> {
     let mut body = serde_json::to_vec(document).expect("invariant: the documents of a backup are JSON");
     body.push(b'\n');
-    let seal = Seal { format: FORMAT, crc32c: Some(checksum::crc32c(&body)) };
+    let seal = Seal { format, crc32c: Some(checksum::crc32c(&body)) };
     let first = serde_json::to_vec(&seal).expect("invariant: numbers are JSON");
     [&first[..], b"\n", &body].concat()
 }
@@ -193,7 +210,7 @@ pub(super) fn unseal<T: DeserializeOwned>(path: &Path, bytes: &[u8]) -> Result<T
     let mut lines = bytes.splitn(2, |byte| *byte == b'\n');
     let (first, body) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
     let seal: Seal = serde_json::from_slice(first).map_err(|error| Damage::Json(error).of(path))?;
-    if seal.format != FORMAT {
+    if !(1..=FORMAT).contains(&seal.format) {
         return Err(Error::Format { path: path.to_owned(), format: seal.format });
     }
     if seal.crc32c != Some(checksum::crc32c(body)) {

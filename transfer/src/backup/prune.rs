@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use caudal_store::{Entry, Location, PLACEHOLDER, UNFINISHED};
 
-use super::directory::{Backup, CREDENTIALS, DATA, MANIFESTS, run_of};
+use super::directory::{Backup, CREDENTIALS, DATA, MANIFESTS, SCHEMAS, run_of};
 use super::error::{Error, unreadable};
 use super::files::{Base, DataFile, Files};
 use super::listing::Listing;
@@ -96,6 +96,10 @@ impl Plan<'_> {
         plan.discard(MANIFESTS, manifests.iter().filter(is_removed));
         plan.manifests = std::mem::take(&mut plan.garbage);
         plan.discard(CREDENTIALS, plan.list(CREDENTIALS)?.iter().filter(is_removed));
+        // No later run refers to an earlier file than the first kept one does.
+        let first_schemas = backup.manifest(Some(first_kept))?.schemas.map_or(first_kept, |saved| saved.run);
+        let is_unused = |entry: &&Entry| run_of(&entry.name).is_some_and(|run| run < first_schemas);
+        plan.discard(SCHEMAS, plan.list(SCHEMAS)?.iter().filter(is_unused));
 
         let copies = by_copy(plan.list(DATA)?);
         for (id, entry) in &needed {
@@ -186,10 +190,13 @@ fn needed(
     runs: &[u64],
     unneeded: &mut BTreeSet<String>,
 ) -> Result<BTreeMap<CopyId, Partition>, Error> {
-    let mut needed = BTreeMap::new();
+    let (mut needed, mut checked_schemas) = (BTreeMap::new(), None);
     for run in runs {
         let manifest = backup.manifest(Some(*run))?;
         backup.passwords(&manifest)?;
+        if std::mem::replace(&mut checked_schemas, manifest.schemas) != manifest.schemas {
+            super::schemas::read(backup, &manifest)?;
+        }
         for topic in &manifest.topics {
             unneeded.remove(&topic.name);
             for (partition, entry) in topic.partitions.iter().enumerate() {

@@ -18,7 +18,9 @@ use super::no_records::{self, Recovered};
 use super::queues::{self, PlannedQueue};
 use super::replay::Replay;
 use super::rewind::{self, TopicState};
+use super::schemas::PlannedSchemas;
 use crate::import::{self, Target, TargetSpec, TargetState};
+use crate::schemas::omit_settings;
 use crate::tasks::concurrently;
 use crate::tiering;
 
@@ -54,6 +56,8 @@ pub struct RestoreOptions {
     pub queues: Queues,
     /// Whether to create the users and ACLs that the cluster lacks.
     pub users: bool,
+    /// Whether to restore schemas, and the topic settings that need them.
+    pub schemas: bool,
     /// Whether a topic that exists is left alone instead of being an error.
     pub skip_existing: bool,
     /// The offsets to leave unused at the end of each partition.
@@ -71,6 +75,8 @@ pub struct Summary {
     pub users: usize,
     /// The ACLs that it adds.
     pub acls: usize,
+    /// The schemas that it adds.
+    pub schemas: u32,
     /// What the operator should know, one line each.
     pub warnings: Vec<String>,
 }
@@ -113,6 +119,7 @@ pub struct Restore<'a> {
     groups: Vec<PlannedGroup>,
     queues: Vec<PlannedQueue>,
     missing: Missing,
+    schemas: PlannedSchemas,
     revived: Vec<String>,
     summary: Summary,
 }
@@ -158,6 +165,7 @@ impl<'a> Restore<'a> {
             || topics.len() < options.topics.len();
         let revived = if is_own { missing.warnings() } else { Vec::new() };
         warnings.extend_from_slice(&revived);
+        let schemas = PlannedSchemas::new(client, backup, history, options, &mut warnings).await?;
         let summary = Summary {
             topics: specs
                 .iter()
@@ -167,9 +175,10 @@ impl<'a> Restore<'a> {
             queues: queues.iter().map(|queue| queue.name.clone()).collect(),
             users: missing.users.len(),
             acls: missing.acls.len(),
+            schemas: schemas.missing,
             warnings,
         };
-        Ok(Restore { client, backup, options, specs, topics, groups, queues, missing, revived, summary })
+        Ok(Restore { client, backup, options, specs, topics, groups, queues, missing, schemas, revived, summary })
     }
 
     /// The warnings that name a user or an ACL which may have been removed from this cluster on purpose.
@@ -188,6 +197,7 @@ impl<'a> Restore<'a> {
     /// A file is damaged, a consumer has started, or the cluster rejects a request. The same restore continues where this
     /// one stopped.
     pub async fn run(&self, records: &Arc<AtomicU64>) -> Result<(), Error> {
+        self.schemas.import(self.client, false).await?;
         let memory = Arc::new(Semaphore::new(RESTORE_BYTES as usize));
         let mut tasks = Vec::new();
         for spec in &self.specs {
@@ -292,6 +302,9 @@ async fn plan_topic(
             theirs,
             ours: spec.source,
         });
+    }
+    if !options.schemas {
+        warnings.extend(omit_settings(&mut spec.config).iter().map(|it| format!("topic {name:?}: {it}")));
     }
     let omitted = tiering::select(&mut spec.config, options.tiered_storage);
     warnings.extend(omitted.map(|warning| format!("topic {name:?}: {warning}")));

@@ -147,7 +147,7 @@ fn every_change_of_a_json_file_is_found() {
     let (path, intact) = (Path::new("file"), seal(&["text"]));
     assert_eq!(unseal::<Vec<String>>(path, &intact).unwrap(), ["text"]);
     assert!(damaged(&intact).all(|bytes| unseal::<Vec<String>>(path, &bytes).is_err()));
-    assert!(matches!(unseal::<()>(path, br#"{"format":2}"#), Err(Error::Format { format: 2, .. })));
+    assert!(matches!(unseal::<()>(path, br#"{"format":3}"#), Err(Error::Format { format: 3, .. })));
 }
 
 /// The documents of format 1 must stay readable.

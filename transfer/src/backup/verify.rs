@@ -48,6 +48,7 @@ impl Verified {
 pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>) -> Result<Verified, Error> {
     let runs = run.map_or_else(|| backup.runs(), |run| Ok(vec![run]))?;
     let (mut verified, mut seen) = (Verified::default(), BTreeSet::new());
+    let mut checked_schemas = None;
     // A run refers to all files of a copy that earlier runs do, so only the latest reference is checked.
     for run in runs.into_iter().rev() {
         verified.runs += 1;
@@ -60,6 +61,11 @@ pub async fn verify(backup: &Backup, run: Option<u64>, records: &Arc<AtomicU64>)
             }
         };
         if let Err(error) = backup.passwords(&manifest) {
+            verified.report(backup.root(), error)?;
+        }
+        if std::mem::replace(&mut checked_schemas, manifest.schemas) != manifest.schemas
+            && let Err(error) = super::schemas::read(backup, &manifest)
+        {
             verified.report(backup.root(), error)?;
         }
         let mut tasks = Vec::new();

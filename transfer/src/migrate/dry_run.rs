@@ -25,6 +25,8 @@ pub struct DryRun {
     pub users: Vec<String>,
     /// The queues, if they are copied.
     pub queues: Vec<String>,
+    /// The number of schemas, if they are copied.
+    pub schemas: usize,
     /// Why other queues cannot be copied.
     pub queue_errors: Vec<Error>,
 }
@@ -100,7 +102,8 @@ impl Migration {
         let groups = groups.filter(|group| group.offsets > 0 || group.error.is_some()).collect();
         let (queues, queue_errors) = queues::preview(self, |topic| unlimited(topic, 0).is_some()).await?;
         let users = UserCopy::preview(self, &self.importing(&targets)).await?;
-        Ok(DryRun { topics: topics.into_values().collect(), groups, users, queues, queue_errors })
+        let schemas = self.check_schemas().await?;
+        Ok(DryRun { schemas, topics: topics.into_values().collect(), groups, users, queues, queue_errors })
     }
 
     /// Checks that the target accepts the topic, and that the source's oldest batches can be read.

@@ -81,6 +81,16 @@ pub enum Error {
         "the topics are writable, but copied queues may not be active yet: {cause}; run `caudal migrate finish --force` for the same topics"
     )]
     Activation { cause: Box<Error> },
+    #[error(transparent)]
+    Registry(#[from] kafka::RegistryError),
+    #[error("cannot copy schemas to the target: {0}")]
+    Schemas(caudal_client::Error),
+    #[error("the target's schema registry is a copy, and may lack the latest schemas: pass --from-registry or --schemas")]
+    RegistryOmitted,
+    #[error(
+        "the topics are writable, but the registry may still reject new schemas: {cause}; run `caudal migrate finish --force` for the same topics"
+    )]
+    RegistryRelease { cause: Box<Error> },
     #[error("cannot copy {subject}: {cause}")]
     Access { subject: String, cause: caudal_client::Error },
     #[error(
@@ -125,7 +135,8 @@ impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
             Error::Source(error) => error.is_retriable(),
-            Error::Target(error) | Error::CaudalSource(error) | Error::Access { cause: error, .. } => {
+            Error::Registry(error) => matches!(error, kafka::RegistryError::Unavailable { .. }),
+            Error::Target(error) | Error::CaudalSource(error) | Error::Schemas(error) | Error::Access { cause: error, .. } => {
                 matches!(
                     error.kind(),
                     ErrorKind::Busy

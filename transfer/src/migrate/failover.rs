@@ -7,7 +7,7 @@ use caudal_client::Client;
 use super::limits::{FAILOVER_SKIP, REQUESTS};
 use super::plan::{migration_source, target_topics};
 use super::saved::{self, SavedStatus};
-use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues};
+use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues, schemas};
 use crate::import::{self, Target};
 use crate::tasks::concurrently;
 
@@ -33,8 +33,8 @@ impl Failover {
         });
         let topics: Vec<_> = topics.collect();
         let queues = queues::inactive(&client, &selection).await;
-        // An interrupted failover may have left only queues.
-        if topics.is_empty() && queues.as_ref().is_ok_and(Vec::is_empty) {
+        // An interrupted failover may have left only queues, or a registry that still follows.
+        if topics.is_empty() && queues.as_ref().is_ok_and(Vec::is_empty) && !schemas::state(&client).await?.following {
             return Err(Error::NoCopies);
         }
         let mut saved = saved::load(&client).await?;
@@ -103,6 +103,7 @@ impl Failover {
         import::finish(&self.client, &names).await?;
         let queues = queues::activate(&self.client, &self.selection).await?;
         saved::remove(&self.client, &names).await;
-        Ok(Cutover { topics: finished, groups: Vec::new(), queues })
+        let registry_waits_for = schemas::release(&self.client).await?;
+        Ok(Cutover { topics: finished, groups: Vec::new(), queues, registry_waits_for })
     }
 }

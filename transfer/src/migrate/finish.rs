@@ -10,6 +10,7 @@ use super::copies::{Copies, Ends};
 use super::groups::{Difference, commit_all, differences, in_use};
 use super::plan::{Status, TargetTopics, TopicPlan, migration_source, target_topics};
 use super::queues::{self, QueueCopy};
+use super::schemas::{self, SchemaCopy};
 use super::snapshot::Snapshot;
 use super::users::{self, UserCopy};
 use super::{Error, Event, Migration, Problem, kinesis, saved};
@@ -24,6 +25,8 @@ pub struct Cutover {
     pub groups: Vec<String>,
     /// The copied queues that are now active.
     pub queues: Vec<String>,
+    /// A topic that must be finished before the registry accepts new schemas.
+    pub registry_waits_for: Option<String>,
 }
 
 /// A topic that has left import mode.
@@ -71,6 +74,7 @@ impl Migration {
         );
         errors.extend(self.copy_queues(&before, &ends).await);
         errors.extend(kinesis::copy(self, plans.iter().collect()).await.err());
+        errors.extend(SchemaCopy::default().copy(self).await.err());
         errors.extend(UserCopy::default().update(self, &importing).await);
         self.fail_with(errors)?;
         self.compare(&plans, &before, &names).await?;
@@ -86,6 +90,7 @@ impl Migration {
         let errors = self.copy_queues(&before, &ends).await;
         let queues = queues::activate(&self.target, is_finished).await?;
         saved::remove(&self.target, &names).await;
+        let registry_waits_for = schemas::release(&self.target).await?;
         self.fail_with(errors)?;
         let topics = plans.iter().map(|plan| FinishedTopic {
             complete_ms,
@@ -95,7 +100,7 @@ impl Migration {
                 .map(|partition| before.offsets[&partition].high_watermark)
                 .collect(),
         });
-        Ok(Cutover { topics: topics.collect(), groups: before.groups.keys().cloned().collect(), queues })
+        Ok(Cutover { topics: topics.collect(), groups: before.groups.keys().cloned().collect(), queues, registry_waits_for })
     }
 
     /// Fails with the last error, and reports the others.
@@ -132,12 +137,16 @@ impl Migration {
         }
     }
 
-    /// Checks that this cutover also updates the queues and users that have been copied before.
+    /// Checks that this cutover also updates the schemas, queues and users that have been copied before.
     async fn check_options(
         &self,
         importing: &BTreeSet<String>,
         is_finished: impl Fn(&str) -> bool,
     ) -> Result<(), Error> {
+        if !self.copies_schemas() && schemas::state(&self.target).await?.following {
+            return Err(Error::RegistryOmitted);
+        }
+        self.check_schemas().await?;
         if !self.copies_queues()
             && let Some(copy) = queues::inactive(&self.target, is_finished).await?.pop()
         {

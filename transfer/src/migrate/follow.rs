@@ -19,6 +19,7 @@ impl Migration {
     /// # Errors
     /// A cluster is unavailable at the start, or later rejects a request permanently. Outages after the start are retried.
     pub async fn follow(self: &Arc<Self>, is_monitored: bool) -> Result<Summary, Error> {
+        self.check_schemas().await?;
         let mut standby = Standby::new(Arc::clone(self));
         if self.update_topics(&mut standby).await?.is_empty() {
             return Err(Error::NoTopics);
@@ -78,6 +79,7 @@ impl Migration {
         }
         let plans = self.plan(&targets).await?;
         standby.update_topics(&plans, None).await?;
+        standby.schemas.update(self, &standby.importing).await;
         Ok(plans)
     }
 

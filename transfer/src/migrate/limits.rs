@@ -81,3 +81,9 @@ pub(super) const RECENT_PAUSE_MS: i64 = 60_000;
 
 /// The offsets that a failover skips, because the source may have assigned them to records that were not copied.
 pub const FAILOVER_SKIP: i64 = 1_000_000;
+
+/// The responses of one reading of a registry. Caudal stores 64 MiB, but a schema is read once for each of its subjects.
+pub(super) const REGISTRY_BYTES_MAX: usize = 256 << 20;
+
+/// The pause after copying schemas is this many times as long as the copy took, to limit the load on a large source.
+pub(super) const REGISTRY_PAUSE_FACTOR: i64 = 4;

@@ -26,6 +26,7 @@ mod progress;
 mod queues;
 mod quiet;
 mod saved;
+mod schemas;
 mod settings;
 mod snapshot;
 mod standby;
@@ -59,6 +60,8 @@ pub struct Options {
     pub source: Vec<String>,
     /// A Kafka properties file with the source's security settings.
     pub properties: Option<PathBuf>,
+    /// The URL of a schema registry to copy.
+    pub registry: Option<String>,
     /// What else to copy, if the source is a Caudal cluster.
     pub caudal: Option<CaudalSource>,
     /// The topics.
@@ -83,6 +86,8 @@ pub struct CaudalSource {
     pub users: bool,
     /// Copy queues.
     pub queues: bool,
+    /// Copy schemas.
+    pub schemas: bool,
 }
 
 /// What a migration reports while it runs.
@@ -112,6 +117,7 @@ pub struct Migration {
     options: Options,
     source: kafka::Client,
     source_id: String,
+    registry: Option<kafka::Registry>,
     target: Client,
     fetcher: Fetcher,
     /// Limit how many partitions look up their offsets at once, and how many read their copy.
@@ -133,12 +139,14 @@ impl Migration {
     /// The properties file is invalid, or the source is unreachable or rejects the login or a permission.
     pub async fn connect(target: Client, options: Options) -> Result<Arc<Migration>, Error> {
         let security = options.properties.as_deref().map(Security::from_file).transpose()?;
+        let registry = options.registry.as_ref().map(|url| kafka::Registry::new(url, options.properties.as_deref())).transpose()?;
         let source = kafka::Client::connect(&options.source, security.unwrap_or_default()).await?;
         let migration = Migration {
             options,
             fetcher: Fetcher::start(source.clone()),
             source_id: source.cluster().await?.id,
             source,
+            registry,
             target,
             lookups: Semaphore::new(limits::REQUESTS),
             comparisons: Semaphore::new(limits::COMPARISONS),

@@ -15,6 +15,7 @@ impl Migration {
     /// # Errors
     /// A cluster is unavailable, or no topic is selected. The errors of single topics, groups, queues and users are in the summary.
     pub async fn copy_once(self: &Arc<Self>, wait: Duration) -> Result<Summary, Error> {
+        self.check_schemas().await?;
         let mut standby = Standby::new(Arc::clone(self));
         let plans = self.plan(&standby.read_targets().await?).await?;
         if plans.is_empty() {
@@ -35,6 +36,7 @@ impl Migration {
         standby.update_topics(&plans, Some(&ends)).await?;
         standby.update_users().await;
         standby.copies.wait(self).await;
+        standby.schemas.update(self, &standby.importing).await;
         let has_positions = positions.is_some();
         match checkpoint {
             Ok(checkpoint) => standby.consumers.offer(self, &standby.copies, checkpoint).await,

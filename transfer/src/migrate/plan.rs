@@ -11,6 +11,7 @@ use super::origin::Origin;
 use super::settings::{COPIED_IF_SET, Settings, replication_factor};
 use super::{Error, Migration, Selection};
 use crate::import::{Target, TargetSpec};
+use crate::schemas;
 
 /// Every secured Caudal cluster has its own audit log, which Kafka clients see as an ordinary topic.
 const AUDIT_TOPIC: &str = "__audit";
@@ -115,8 +116,11 @@ impl Migration {
             plan.settings
                 .changes
                 .extend(crate::tiering::select(&mut plan.settings.values, self.options.tiered_storage));
+            if !self.copies_schemas() {
+                plan.settings.changes.extend(schemas::omit_settings(&mut plan.settings.values));
+            }
             if let Some(copy) = copy {
-                plan.compare(copy);
+                plan.compare(copy, self.copies_schemas());
             }
             plan
         });
@@ -165,7 +169,7 @@ impl TopicPlan {
     }
 
     /// Takes the target's topic of the same name into account.
-    fn compare(&mut self, copy: &TopicDescription) {
+    fn compare(&mut self, copy: &TopicDescription, with_schemas: bool) {
         let blocked =
             |problem: &str| Status::Blocked(format!("{problem}: delete it in Caudal, or pass --exclude"));
         let Some(value) = import_source(copy) else {
@@ -181,20 +185,20 @@ impl TopicPlan {
             }
             Some(origin) if self.status == Status::Missing => {
                 (self.origin, self.status) = (origin, Status::Importing);
-                self.alteration = self.alteration_of(copy);
+                self.alteration = self.alteration_of(copy, with_schemas);
             }
             Some(_) => {}
         }
     }
 
-    fn alteration_of(&self, copy: &TopicDescription) -> Option<TopicAlteration> {
+    fn alteration_of(&self, copy: &TopicDescription, with_schemas: bool) -> Option<TopicAlteration> {
         let mut alteration = TopicAlteration::new(&self.name);
         alteration.set = self.settings.values.clone();
         for entry in &copy.configs {
             match self.settings.values.get(&entry.key) {
                 Some(value) if *value == entry.value => drop(alteration.set.remove(&entry.key)),
                 None if entry.source == ConfigSource::Topic
-                    && COPIED_IF_SET.contains(&entry.key.as_str()) =>
+                    && (COPIED_IF_SET.contains(&entry.key.as_str()) || (with_schemas && schemas::is_setting(&entry.key))) =>
                 {
                     alteration.unset.push(entry.key.clone());
                 }

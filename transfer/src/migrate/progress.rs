@@ -76,6 +76,8 @@ pub enum ProblemKind {
     Queue,
     /// A user or an ACL cannot be copied.
     User,
+    /// Schemas cannot be copied.
+    Schema,
     /// A request to one of the clusters fails, and is being retried.
     #[serde(other)]
     Request,

@@ -57,6 +57,8 @@ impl Settings {
                 || (is_set && COPIED_IF_SET.contains(&name))
             {
                 settings.values.insert(name.to_owned(), equivalent(name, value));
+            } else if is_set && crate::schemas::is_setting(name) {
+                settings.values.insert(name.to_owned(), value.to_owned());
             } else if is_set && name != TIMESTAMP_DIFFERENCE {
                 settings.changes.push(format!("{name}={value} is omitted: it does not apply to Caudal"));
             }

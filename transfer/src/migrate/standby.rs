@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::consumers::Consumers;
 use super::copies::{Copies, SourceOffsets, TopicCopy};
 use super::plan::{Status, TargetTopics, TopicPlan, import_source, target_topics};
+use super::schemas::SchemaCopy;
 use super::users::UserCopy;
 use super::{Error, Event, Migration, Problem, ProblemKind, Progress, Summary, kinesis};
 
@@ -13,6 +14,7 @@ pub(super) struct Standby {
     migration: Arc<Migration>,
     pub(super) copies: Copies,
     pub(super) consumers: Consumers,
+    pub(super) schemas: SchemaCopy,
     users: UserCopy,
     user_errors: Vec<Error>,
     kinesis_error: Option<Error>,
@@ -32,6 +34,7 @@ impl Standby {
             migration,
             copies: Copies::default(),
             consumers: Consumers::default(),
+            schemas: SchemaCopy::default(),
             users: UserCopy::default(),
             user_errors: Vec::new(),
             kinesis_error: None,
@@ -126,6 +129,7 @@ impl Standby {
         ] {
             problems.extend(errors.iter().map(|error| Problem::new(kind, error)));
         }
+        problems.extend(self.schemas.error.iter().map(|error| Problem::new(ProblemKind::Schema, error)));
         problems.extend(self.kinesis_error.iter().map(|error| Problem::new(ProblemKind::Request, error)));
         problems.extend(self.consumers.risks().cloned());
         problems.sort();
@@ -145,7 +149,7 @@ impl Standby {
                 group_errors
                     .into_iter()
                     .chain(queue_errors)
-                    .chain(self.user_errors)
+                    .chain(self.user_errors).chain(self.schemas.error)
                     .chain(self.kinesis_error),
             );
         }
