@@ -51,6 +51,7 @@ mod rebuild;
 mod recover;
 mod remote;
 mod rot;
+mod schema_tools;
 mod secured;
 mod serve;
 mod share;

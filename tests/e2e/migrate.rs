@@ -6,6 +6,7 @@ mod following;
 mod incomplete;
 mod positions;
 mod queues;
+mod schemas;
 mod users;
 
 use std::fs::{self, File};
@@ -31,9 +32,13 @@ struct Sites {
 
 impl Sites {
     fn start() -> Sites {
+        Sites::start_with(&[])
+    }
+
+    fn start_with(source_settings: &[&str]) -> Sites {
         let (directory, kafka) = (tempfile::tempdir().unwrap(), Port::reserve().unwrap());
         let listen = format!("kafka.listen={}", kafka.address());
-        let source = Broker::start(&directory.path().join("source"), &[&listen]).unwrap();
+        let source = Broker::start(&directory.path().join("source"), &[source_settings, &[listen.as_str()]].concat()).unwrap();
         let target = Broker::start(&directory.path().join("target"), &[]).unwrap();
         Sites { source, target, kafka, directory }
     }
@@ -131,10 +136,10 @@ impl Drop for Process {
 }
 
 #[derive(Debug)]
-struct Outcome {
+pub(crate) struct Outcome {
     code: Option<i32>,
-    stdout: String,
-    stderr: String,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
 }
 
 impl From<Output> for Outcome {
@@ -146,31 +151,31 @@ impl From<Output> for Outcome {
 
 impl Outcome {
     #[track_caller]
-    fn success(self) -> String {
+    pub(crate) fn success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.stdout
     }
 
     #[track_caller]
-    fn assert_fails(&self, code: i32, text: &str) {
+    pub(crate) fn assert_fails(&self, code: i32, text: &str) {
         assert!(
             self.code == Some(code) && self.stderr.contains(text),
             "expected {code} and {text:?}: {self:?}"
         );
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).unwrap_or_default()
     }
 }
 
-fn attempt(broker: &Broker, line: &str, input: &str) -> Outcome {
+pub(crate) fn attempt(broker: &Broker, line: &str, input: &str) -> Outcome {
     let words: Vec<_> = line.split_whitespace().chain(["--timeout", "100s"]).collect();
     caudal(broker.address(), &words, input.as_bytes()).unwrap().into()
 }
 
 #[track_caller]
-fn run(broker: &Broker, line: &str) -> String {
+pub(crate) fn run(broker: &Broker, line: &str) -> String {
     attempt(broker, line, "").success()
 }
 

@@ -124,6 +124,7 @@ async fn changes_right_after_the_time_of_a_run_are_not_restored_to_that_time() {
     };
     let topics = vec!["t".to_owned()];
     let options = CreateOptions {
+        schemas: true,
         topics,
         users: false,
         credentials: false,

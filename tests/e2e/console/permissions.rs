@@ -20,6 +20,7 @@ async fn with_secrets() -> Secured {
     secured.run(&["produce", topic, "-k", "secret-record", "-H", "h=secret-record"], "secret-record\n");
     secured.run(&["group", "seek", id, "--to", "start", "--topic", topic, "--execute"], "");
     secured.run(&["queue", "create", &format!("{id}-queue"), "--topic", topic], "");
+    secured.run(&["schema", "register", &format!("{id}-value"), "-"], r#"{"type":"fixed","name":"secret","size":1}"#);
     secured.create_user("secret-admin", &["--admin"]);
     secured.run(&["access", "allow", "secret-admin", "read", "secret-acl"], "");
     let client = caudal_client::Client::builder(&secured.cluster.addresses()).request_timeout(PATIENCE);
@@ -34,9 +35,13 @@ async fn with_secrets() -> Secured {
     secured
 }
 
-/// The name of the route's group, queue or transaction. A queue cannot have the name of a group.
+/// The name of the route's group, queue, subject or transaction. A queue cannot have the name of a group.
 fn name_for(route: &Route, id: &str) -> String {
-    if route.path.starts_with("/queue") { format!("{id}-queue") } else { id.to_owned() }
+    match route.path {
+        "/schema" => format!("{id}-value"),
+        path if path.starts_with("/queue") => format!("{id}-queue"),
+        _ => id.to_owned(),
+    }
 }
 
 /// Sends a request that is valid for the route. `more` are further fields of a form.
@@ -88,6 +93,7 @@ async fn a_user_without_permissions_learns_nothing_and_changes_nothing() {
     let secured = with_secrets().await;
     secured.create_user("eve", &[]);
     let sessions = [0, 1, 2].map(|broker| secured.session(broker, "eve"));
+    assert!(!sessions[0].get("/ui/schema?schema=1").body.contains("secret"));
     each_route(&secured, |route, form| {
         request(&secured.anonymous(0), route, ABSENT, &[]).assert(401, "type=\"password\"");
         for eve in &sessions {

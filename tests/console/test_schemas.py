@@ -1,0 +1,44 @@
+"""Decoded records, and the pages of the schema registry."""
+
+import json
+
+from playwright.sync_api import expect
+
+from tests.console.test_records import MARKUP, values
+
+
+def test_records_are_decoded_and_link_to_their_schema(tab, site, topic):
+    subject, fields = f"{topic}-value", [{"name": "id", "type": "long"}, {"name": "note", "type": "string", "doc": MARKUP}]
+    for more in [], [{"name": "count", "type": "int", "default": 0}]:
+        schema = {"type": "record", "name": "Order", "fields": fields + more}
+        site.must("schema", "register", subject, "-", stdin=json.dumps(schema).encode())
+    records = [json.dumps({"id": number, "note": MARKUP}, separators=(",", ":")) for number in (41, 42)]
+    site.produce(topic, ["007fffffff02"], "-f", r"%v{hex}\n")
+    site.produce(topic, records, "--subject", f"{subject}@1")
+    tab.open(f"topics/{topic}")
+    tab.reload_until('"id":42')
+    expect(values(tab)).to_have_text([*reversed(records), "hex 00 7f ff ff ff 02"])
+    tab.shows("Not decoded")
+    tab.open(f"topics/{topic}?match=field&q=id%3D42")
+    expect(values(tab)).to_have_text(records[1:])
+    tab.shows("searched as bytes: 1")
+    tab.follow("2")
+    assert tab.download("Download the value").startswith(bytes([0, 0, 0, 0, 1, 84]))
+    tab.follow("Avro schema 1")
+    tab.shows(MARKUP, subject)
+    tab.follow("Schemas")
+    tab.follow(subject)
+    tab.shows('"count"', "BACKWARD")
+    expect(tab.rows("Versions")).to_have_count(2)
+
+
+def test_values_without_an_id_are_decoded(tab, site, topic):
+    subject = "<b>a/b?c</b>"
+    site.must("schema", "register", subject, "-", stdin=b'syntax = "proto3"; message Reading { int32 degrees = 1; }')
+    site.must("topic", "alter", topic, "--set", f"schema.subject={subject}")
+    site.produce(topic, ["0815"], "-f", r"%v{hex}\n")
+    tab.open(f"topics/{topic}?q=degrees")
+    tab.reload_until('{"degrees":21}')
+    tab.open("schemas?q=a/b")
+    tab.follow(subject)
+    tab.shows(subject, "int32 degrees = 1;")

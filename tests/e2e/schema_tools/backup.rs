@@ -1,0 +1,68 @@
+//! Schemas in `caudal backup`.
+
+use std::fs;
+
+use super::*;
+
+#[tokio::test]
+async fn a_restore_keeps_ids_and_validation_and_a_conflict_changes_nothing() {
+    let ((original, directory), (restored, _restored), (other, _other)) = (start(), start(), start());
+    let backup = directory.path().join("backup").display().to_string();
+    populate(&original);
+    run(&original, &format!("backup create {backup}"));
+    assert_eq!(attempt(&restored, &format!("backup restore {backup} --dry-run --json"), "").json()["schemas"], 4);
+    assert_eq!(contents(&restored).await, SchemaExport::default());
+    run(&restored, &format!("backup restore {backup} --topic orders"));
+    assert_eq!(contents(&restored).await, contents(&original).await);
+    assert!(register(&restored, "new", r#""float""#) > 100_000);
+    run(&restored, &format!("backup restore {backup} --topic orders --as copy"));
+    for topic in ["orders", "copy"] {
+        assert_eq!(run(&restored, &format!("consume {topic} -e --decode")), FIRST);
+        attempt(&restored, &format!("produce {topic}"), FIRST).assert_fails(1, "schema");
+        attempt(&restored, &format!("produce {topic} --encode"), FIRST).success();
+    }
+
+    register(&other, "a", r#""float""#);
+    register(&other, "b", r#""double""#);
+    let before = contents(&other).await;
+    attempt(&other, &format!("backup restore {backup}"), "").assert_fails(1, "--no-schemas");
+    assert!(!run(&other, "topic list").contains("orders"));
+    attempt(&other, &format!("backup restore {backup} --no-schemas"), "").assert_fails(0, "schema.validation.value=full is omitted");
+    assert_eq!(contents(&other).await, before);
+}
+
+#[test]
+fn runs_share_their_schemas_until_they_change_and_an_earlier_time_has_the_deleted_ones() {
+    let (broker, directory) = start();
+    let root = directory.path().join("backup");
+    let backup = |command: &str| attempt(&broker, &format!("backup {command} {} --json", root.display()), "");
+    let files = || fs::read_dir(root.join("schemas")).unwrap().count();
+    run(&broker, "topic create t");
+    backup("create").success();
+    register(&broker, "t-value", ORDER);
+    attempt(&broker, "produce t --encode", FIRST).success();
+    backup("create").success();
+    let time = backup("create").json()["time_ms"].clone();
+    for run in [1, 2] {
+        let manifest = fs::read_to_string(root.join(format!("manifests/00000{run}.json"))).unwrap();
+        assert!(manifest.starts_with(&format!("{{\"format\":{run},")), "{manifest}");
+    }
+    assert_eq!(files(), 1);
+    for line in ["topic delete t --yes", "schema delete t-value --yes", "schema delete t-value --yes --permanent"] {
+        run(&broker, line);
+    }
+    register(&broker, "other", r#""int""#);
+    backup("create").success();
+    backup("prune --keep-runs 2").success();
+    backup(&format!("restore --until {time}")).success();
+    assert_eq!(run(&broker, "consume t -e --decode"), FIRST);
+    backup("prune --keep-runs 1").success();
+    assert_eq!(files(), 1);
+
+    backup("verify").success();
+    fs::write(root.join("schemas/000004.json"), "{").unwrap();
+    backup("verify").assert_fails(1, "damaged");
+    backup("restore").assert_fails(1, "schemas/000004.json is damaged");
+    backup("create").success();
+    backup("verify --run 5").success();
+}

@@ -1,0 +1,47 @@
+//! `caudal schema`.
+
+use super::*;
+
+#[test]
+fn an_incompatible_change_is_explained_by_field_and_not_registered() {
+    let (broker, _directory) = start();
+    let id = register(&broker, "s", ORDER);
+    assert!(attempt(&broker, "schema register s -", ORDER).success().starts_with("already"));
+    let required = order_with("count").replace(r#","default":7"#, "");
+    for command in ["check", "register"] {
+        let outcome = attempt(&broker, &format!("schema {command} s - --json"), &required);
+        outcome.assert_fails(1, "not BACKWARD compatible with version 1 of s");
+        assert_eq!(outcome.json()["problems"][0]["field"], "count");
+    }
+    assert_eq!(run(&broker, "schema compatibility s --set forward-transitive"), "FORWARD_TRANSITIVE\n");
+    assert_eq!(run(&broker, "schema compatibility"), "BACKWARD\n");
+    attempt(&broker, "schema check s -", &required).success();
+    let versions = |flags| attempt(&broker, &format!("schema list --json {flags}"), "").json()["subjects"][0]["versions"].clone();
+    assert_eq!(versions(""), json!([1]));
+    register(&broker, "s", &required);
+
+    attempt(&broker, "schema delete s@1", "").assert_fails(2, "--yes");
+    run(&broker, "schema delete s@1 --yes");
+    assert_eq!([versions(""), versions("--deleted")], [json!([2]), json!([1, 2])]);
+    assert_eq!(run(&broker, "schema show s@1"), run(&broker, &format!("schema show --id {id}")));
+    run(&broker, "schema delete s@1 --yes --permanent");
+    attempt(&broker, &format!("schema show --id {id}"), "").assert_fails(1, "schema");
+}
+
+#[test]
+fn schema_files_are_read_as_editors_save_them() {
+    let (broker, directory) = start();
+    let from_file = |name: &str, bytes: &[u8]| {
+        let path = directory.path().join(name);
+        std::fs::write(&path, bytes).unwrap();
+        attempt(&broker, &format!("schema register s {} --json", path.display()), "")
+    };
+    let (id, windows) = (register(&broker, "s", ORDER), format!("\u{feff}{}", ORDER.replace(',', ",\r\n")));
+    let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(from_file("order.json", windows.as_bytes()).json()["id"], id);
+    assert_eq!(from_file("ORDER.AVSC", &utf_16).json()["id"], id);
+    from_file("a.json", br#"{"type":"string"}"#).assert_fails(2, "--type");
+    from_file("a.json", b"{\n,").assert_fails(1, "line 2");
+    from_file("a.proto", b"").assert_fails(1, "empty");
+    from_file("a.avsc", &vec![b' '; 3 << 20]).assert_fails(1, "larger than");
+}
