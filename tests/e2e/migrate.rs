@@ -38,7 +38,9 @@ impl Sites {
     fn start_with(source_settings: &[&str]) -> Sites {
         let (directory, kafka) = (tempfile::tempdir().unwrap(), Port::reserve().unwrap());
         let listen = format!("kafka.listen={}", kafka.address());
-        let source = Broker::start(&directory.path().join("source"), &[source_settings, &[listen.as_str()]].concat()).unwrap();
+        let source =
+            Broker::start(&directory.path().join("source"), &[source_settings, &[listen.as_str()]].concat())
+                .unwrap();
         let target = Broker::start(&directory.path().join("target"), &[]).unwrap();
         Sites { source, target, kafka, directory }
     }

@@ -1,6 +1,7 @@
 """Apicurio Registry stores schemas in a topic, survives the loss of its leader, and rebuilds its database from the topic.
 
 Its journal has `cleanup.policy=delete` and never repeats a key, so this is the only scenario in which nothing is cleaned.
+At the end, `caudal migrate` copies the schemas into a built-in registry.
 """
 
 import json
@@ -8,10 +9,12 @@ import re
 import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from threading import Event
 
-from testbed import Broken
+from testbed import Broken, in_folder
+from tests.engines.brokers import Brokers
 from tests.engines.checks import check, wait_until
 from tests.engines.programs import output
 from tests.engines.rest import Api
@@ -75,6 +78,19 @@ def verify(api, registered):
     check("no id was issued twice", len({number for number, _ in stored.values()}), len(stored))
 
 
+def migrate(brokers: Brokers, directory: Path, api: Api, registered: dict[tuple[str, int], tuple[int, object]]) -> None:
+    api.call("DELETE", f"{SUBJECTS}/events0/versions/1")
+    directory.mkdir()
+    with closing(in_folder(brokers.binary, directory, 1)) as target:
+        target.start()
+        url = api.url + SUBJECTS.removesuffix("/subjects")
+        target.must("migrate", "--once", "--topic", JOURNAL, "--from", brokers.bootstrap, "--from-registry", url)
+        shown = {(subject, version): target.json("schema", "show", f"{subject}@{version}") for subject, version in registered}
+    copied = {key: (entry["id"], json.loads(entry["schema"])) for key, entry in shown.items()}
+    check("a migration keeps the ids and versions", copied, registered)
+    check("and the soft deletion", [key for key, entry in shown.items() if entry["deleted"]], [("events0", 1)])
+
+
 def run(brokers, programs):
     [archive] = (programs.jars / "registry").glob("*.tar.gz")
     (programs.directory / "registry").mkdir()
@@ -96,4 +112,5 @@ def run(brokers, programs):
     registry = start(brokers, programs, api)
     register(api, registered)
     verify(api, registered)
+    migrate(brokers, programs.directory / "target", api, registered)
     registry.stop()

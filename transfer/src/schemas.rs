@@ -17,13 +17,18 @@ pub(crate) fn or_empty<T: Default>(result: Result<T, Error>) -> Result<T, Error>
 pub(crate) fn is_setting(name: &str) -> bool {
     let confluent = name.strip_prefix("confluent.key.").or(name.strip_prefix("confluent.value."));
     matches!(confluent, Some("schema.validation" | "subject.name.strategy"))
-        || matches!(name, "schema.validation.key" | "schema.validation.value" | "schema.subject" | "schema.encoding")
+        || matches!(
+            name,
+            "schema.validation.key" | "schema.validation.value" | "schema.subject" | "schema.encoding"
+        )
 }
 
 /// Removes those settings, with which a topic without its schemas would reject every record. Returns a sentence for each.
 pub(crate) fn omit_settings(settings: &mut BTreeMap<String, String>) -> Vec<String> {
     let omitted = settings.extract_if(.., |name, _| is_setting(name));
-    omitted.map(|(name, value)| format!("{name}={value} is omitted, because schemas are not copied")).collect()
+    omitted
+        .map(|(name, value)| format!("{name}={value} is omitted, because schemas are not copied"))
+        .collect()
 }
 
 /// A reference in a backup, and in Confluent's REST API.

@@ -45,7 +45,11 @@ impl Decoder {
     }
 
     /// The JSON of the key and the value. It fails only if the registry is unavailable, so that the record is read again later.
-    pub(super) async fn decode(&mut self, record: &Record, flush: Flush<'_>) -> Result<[Option<String>; 2], Failure> {
+    pub(super) async fn decode(
+        &mut self,
+        record: &Record,
+        flush: Flush<'_>,
+    ) -> Result<[Option<String>; 2], Failure> {
         let (mut key, mut value) = (None, None);
         if let Some(bytes) = record.key.as_deref().filter(|_| self.parts != Parts::Value) {
             key = self.framed(record, bytes, KEY_SCHEMA_HEADER, flush).await?;
@@ -56,7 +60,11 @@ impl Decoder {
         self.failures += u64::from(key.iter().chain(&value).any(Result::is_err));
         let Record { topic, partition, offset, .. } = record;
         Ok([("key", key), ("value", value)].map(|(part, outcome)| {
-            outcome?.map_err(|why| tell(&format!("error: {topic}:{partition}@{offset}: cannot decode the {part}: {why}"))).ok()
+            outcome?
+                .map_err(|why| {
+                    tell(&format!("error: {topic}:{partition}@{offset}: cannot decode the {part}: {why}"))
+                })
+                .ok()
         }))
     }
 
@@ -76,7 +84,8 @@ impl Decoder {
                 }
             }
         }
-        let error = error.or_else(|| str::from_utf8(bytes).is_err().then(|| "it has no schema id".to_owned()));
+        let error =
+            error.or_else(|| str::from_utf8(bytes).is_err().then(|| "it has no schema id".to_owned()));
         Ok(self.framed(record, bytes, VALUE_SCHEMA_HEADER, flush).await?.or(error.map(Err)))
     }
 
@@ -88,7 +97,13 @@ impl Decoder {
         Ok(Some(versions.iter().take(VERSIONS_MAX).map(|it| it.id).collect()))
     }
 
-    async fn framed(&mut self, record: &Record, bytes: &[u8], header: &str, flush: Flush<'_>) -> Result<Outcome, Failure> {
+    async fn framed(
+        &mut self,
+        record: &Record,
+        bytes: &[u8],
+        header: &str,
+        flush: Flush<'_>,
+    ) -> Result<Outcome, Failure> {
         let header = record.headers.iter().rfind(|it| it.key == header.as_bytes());
         match Frame::find(bytes, header.and_then(|it| it.value.as_deref())) {
             // A small 64-bit number looks like id 0.
@@ -97,7 +112,12 @@ impl Decoder {
         }
     }
 
-    async fn with(&mut self, id: SchemaId, payload: Payload<'_>, flush: Flush<'_>) -> Result<Result<String, String>, Failure> {
+    async fn with(
+        &mut self,
+        id: SchemaId,
+        payload: Payload<'_>,
+        flush: Flush<'_>,
+    ) -> Result<Result<String, String>, Failure> {
         if !self.schemas.contains_key(&id) {
             flush()?;
             let found = match id {
@@ -106,7 +126,9 @@ impl Decoder {
             };
             let parsed = match found {
                 Ok(found) => lookup::parse(&found).map(Arc::new),
-                Err(it) if matches!(it.kind(), ErrorKind::NotFound | ErrorKind::Denied) => Err(it.to_string()),
+                Err(it) if matches!(it.kind(), ErrorKind::NotFound | ErrorKind::Denied) => {
+                    Err(it.to_string())
+                }
                 Err(error) => return Err(Failure::from(error).about(format!("cannot look up {id}"))),
             };
             if self.schemas.len() == SCHEMAS_MAX {

@@ -4,11 +4,18 @@ use caudal_client::Record;
 use caudal_display::record::Document;
 
 /// Appends the object and a newline. `key` and `value` are JSON, if they have been decoded.
-pub(super) fn write(record: &Record, [key, value]: [Option<&str>; 2], out: &mut Vec<u8>) -> serde_json::Result<()> {
+pub(super) fn write(
+    record: &Record,
+    [key, value]: [Option<&str>; 2],
+    out: &mut Vec<u8>,
+) -> serde_json::Result<()> {
     let document = Document::new(
         (&record.topic, record.partition, record.offset),
         record.timestamp_ms,
-        (record.key.as_deref().filter(|_| key.is_none()), record.value.as_deref().filter(|_| value.is_none())),
+        (
+            record.key.as_deref().filter(|_| key.is_none()),
+            record.value.as_deref().filter(|_| value.is_none()),
+        ),
         record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
     );
     if key.or(value).is_none() {

@@ -19,7 +19,12 @@ const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records in one write, and so the most that a blocked stdout keeps from other workers.
 const WRITE_RECORDS: usize = 1000;
 
-pub(super) async fn run(context: &Context, args: &Args, queue: &str, mut output: Output) -> Result<(), Failure> {
+pub(super) async fn run(
+    context: &Context,
+    args: &Args,
+    queue: &str,
+    mut output: Output,
+) -> Result<(), Failure> {
     let mut signals = EndSignals::listen()?;
     let client = unless_signal(&mut signals, context.connect()).await?;
     let builder = client.queue_receiver(queue).name(format!("caudal-cli-{}", std::process::id()));
@@ -31,7 +36,9 @@ pub(super) async fn run(context: &Context, args: &Args, queue: &str, mut output:
         () = signals.next() => Err(Failure::interrupted()),
     };
     let closed = unless_signal(&mut signals, async { Ok(receiver.close().await?) }).await;
-    outcome.and(closed.map_err(|failure| failure.about("some printed records were not acknowledged"))).and(output.finish())
+    outcome
+        .and(closed.map_err(|failure| failure.about("some printed records were not acknowledged")))
+        .and(output.finish())
 }
 
 async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Failure> {

@@ -89,7 +89,9 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         )
     };
     if let Some(topic) = &cutover.registry_waits_for {
-        tell(&format!("warning: the registry rejects new schemas until topic {topic} and all others are finished"));
+        tell(&format!(
+            "warning: the registry rejects new schemas until topic {topic} and all others are finished"
+        ));
     }
     if !cutover.queues.is_empty() {
         for warning in

@@ -116,7 +116,12 @@ impl Source {
 
     /// Connects to the source's gRPC port. The environment and the cluster key belong to the target, and are not used.
     async fn caudal(&self, context: &Context) -> Result<Option<CaudalSource>, Failure> {
-        if !self.users && !self.queues && !self.schemas && self.source_profile.is_none() && self.source_brokers.is_none() {
+        if !self.users
+            && !self.queues
+            && !self.schemas
+            && self.source_profile.is_none()
+            && self.source_brokers.is_none()
+        {
             return Ok(None);
         }
         let profile = self.source_profile.as_deref().map(Profile::named).transpose()?.unwrap_or_default();

@@ -80,9 +80,10 @@ fn problems(progress: &Progress) -> String {
             ProblemKind::Stopped => stopped.extend(problem.topic.as_deref()),
             ProblemKind::Behind => {}
             ProblemKind::Group | ProblemKind::Queue | ProblemKind::User => failures += 1,
-            ProblemKind::Positions | ProblemKind::Transaction | ProblemKind::Schema | ProblemKind::Request => {
-                text += &format!("; {}", problem.message)
-            }
+            ProblemKind::Positions
+            | ProblemKind::Transaction
+            | ProblemKind::Schema
+            | ProblemKind::Request => text += &format!("; {}", problem.message),
         }
     }
     if failures > 0 {

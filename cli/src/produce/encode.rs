@@ -54,7 +54,9 @@ impl Encoder {
             return Ok(None);
         }
         if args.format.has_topic {
-            return Err(Failure::usage("a format with %t cannot be encoded: produce to each topic separately"));
+            return Err(Failure::usage(
+                "a format with %t cannot be encoded: produce to each topic separately",
+            ));
         }
         let (client, mut key, mut value) = (context.connect().await?, None, None);
         if let Some(selector) = key_subject {
@@ -75,10 +77,14 @@ impl Encoder {
 
     pub(super) fn encode(&self, input: &mut Input) -> Result<(), InputError> {
         let line = input.line;
-        let mismatch = |what, part: &Part, why: Invalid| InputError::Mismatch { line, what: format!("the {what} does not match {}: {why}", part.name) };
+        let mismatch = |what, part: &Part, why: Invalid| InputError::Mismatch {
+            line,
+            what: format!("the {what} does not match {}: {why}", part.name),
+        };
         let key = input.key.as_deref().or(self.default_key.as_deref().map(str::as_bytes));
         if let (Some(part), Some(key)) = (&self.key, key) {
-            let as_string = || part.encode(Value::from(str::from_utf8(key).ok()?).to_string().as_bytes()).ok();
+            let as_string =
+                || part.encode(Value::from(str::from_utf8(key).ok()?).to_string().as_bytes()).ok();
             let encoded = part.encode(key).or_else(|why| as_string().ok_or(why));
             input.key = Some(encoded.map_err(|why| mismatch("key", part, why))?);
         }
@@ -109,7 +115,9 @@ impl Part {
         Ok(match self.layout {
             Layout::Framed => encoded.framed(self.id),
             Layout::Bare => encoded.bytes,
-            Layout::Json if self.coerces => self.schema.decode(Payload::bare(&encoded.bytes), JSON_BYTES_MAX)?.into_bytes(),
+            Layout::Json if self.coerces => {
+                self.schema.decode(Payload::bare(&encoded.bytes), JSON_BYTES_MAX)?.into_bytes()
+            }
             Layout::Json => json.to_vec(),
         })
     }

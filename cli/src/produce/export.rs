@@ -118,7 +118,11 @@ impl ExportArgs {
     }
 
     /// Checks stdin and prints the warnings. Returns `None` without `--input`.
-    pub(super) async fn open(&self, context: &Context, encoder: Option<Arc<Encoder>>) -> Result<Option<Export>, Failure> {
+    pub(super) async fn open(
+        &self,
+        context: &Context,
+        encoder: Option<Arc<Encoder>>,
+    ) -> Result<Option<Export>, Failure> {
         let open = match self.input {
             Some(Kind::Csv) => caudal_input::open_csv,
             Some(Kind::Json) => caudal_input::open_json,
@@ -136,7 +140,8 @@ impl ExportArgs {
         }
         let skipped = self.skip_records.unwrap_or(0);
         if let Some(reader) = reader.take_copy().filter(|_| encoder.is_some() && !self.dry_run) {
-            let copy = Export { summary: Summary::default(), reader, skipped, count: 0, encoder: encoder.clone() };
+            let copy =
+                Export { summary: Summary::default(), reader, skipped, count: 0, encoder: encoder.clone() };
             check(context, move |checked| copy.into_preview(checked)).await?;
         }
         Ok(Some(Export { summary, reader, skipped, count: 0, encoder }))
@@ -219,7 +224,11 @@ impl Export {
             has_more = outcome?;
             checked.store(self.count, Ordering::Relaxed);
             for Record { line, key, value } in group.iter().take(PREVIEW_RECORDS - preview.len()) {
-                preview.push(PreviewRecord { line: *line, key: key.as_deref().map(text), value: text(value) });
+                preview.push(PreviewRecord {
+                    line: *line,
+                    key: key.as_deref().map(text),
+                    value: text(value),
+                });
             }
             if let Some(encoder) = &self.encoder {
                 group.into_iter().try_for_each(|record| encoder.encode(&mut of_record(record)))?;

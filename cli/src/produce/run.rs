@@ -99,7 +99,8 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         tombstone: args.tombstone,
     };
     // Encoding removes the byte order marks and line ends that the warnings are about.
-    let said = Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
+    let said =
+        Context { quiet: context.quiet || (encoder.is_some() && !args.format.has_key), ..context.clone() };
     let (skipped, mut groups) = match args.export.open(context, encoder.clone()).await? {
         Some(export) => (Some(export.skipped), input::read_export(export)?),
         None => (None, input::read(io::stdin(), args.format, move |warning| said.note(warning))?),

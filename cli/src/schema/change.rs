@@ -41,7 +41,11 @@ fn parse_level(text: &str) -> Result<Compatibility, String> {
     Compatibility::from_name(&text.replace('-', "_")).ok_or(format!("use one of {names}"))
 }
 
-pub(super) async fn level(context: &Context, registry: &SchemaRegistry, args: LevelArgs) -> Result<(), Failure> {
+pub(super) async fn level(
+    context: &Context,
+    registry: &SchemaRegistry,
+    args: LevelArgs,
+) -> Result<(), Failure> {
     let name = args.subject.as_deref();
     if args.set.is_some() || args.unset {
         registry.set_compatibility(name, args.set.map(Compatibility::name)).await?;
@@ -58,7 +62,11 @@ pub(super) async fn level(context: &Context, registry: &SchemaRegistry, args: Le
     print(format!("{level}\n").as_bytes())
 }
 
-pub(super) async fn delete(context: &Context, registry: &SchemaRegistry, args: DeleteArgs) -> Result<(), Failure> {
+pub(super) async fn delete(
+    context: &Context,
+    registry: &SchemaRegistry,
+    args: DeleteArgs,
+) -> Result<(), Failure> {
     let DeleteArgs { selector: Selector { subject, version }, permanent, yes } = args;
     registry.by_subject(&subject, version, true).await?;
     let what = version.map_or("all versions".to_owned(), |version| format!("version {version}"));
@@ -66,7 +74,8 @@ pub(super) async fn delete(context: &Context, registry: &SchemaRegistry, args: D
     confirm(&format!("{how}delete {what} of subject {subject}"), yes)?;
     let versions = registry.delete(&subject, version, permanent).await?;
     if context.json {
-        return context.print_json(&json!({ "subject": subject, "versions": versions, "permanent": permanent }));
+        return context
+            .print_json(&json!({ "subject": subject, "versions": versions, "permanent": permanent }));
     }
     print(format!("{how}deleted {} of {subject}\n", counted(versions.len() as u64, "version")).as_bytes())
 }

@@ -19,9 +19,12 @@ impl FromStr for Selector {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Selector, &'static str> {
-        let versioned = text.rsplit_once('@').and_then(|(subject, it)| Some((subject, Some(it.parse().ok()?))));
+        let versioned =
+            text.rsplit_once('@').and_then(|(subject, it)| Some((subject, Some(it.parse().ok()?))));
         match versioned.unwrap_or((text, None)) {
-            ("", _) | (_, Some(..1)) => Err("expected a subject and an optional version from 1, such as orders-value@2"),
+            ("", _) | (_, Some(..1)) => {
+                Err("expected a subject and an optional version from 1, such as orders-value@2")
+            }
             (subject, version) => Ok(Selector { subject: subject.to_owned(), version }),
         }
     }
@@ -30,8 +33,10 @@ impl FromStr for Selector {
 /// An import may have kept a schema that this release cannot parse.
 pub(crate) fn parse(resolved: &ResolvedSchema) -> Result<Schema, String> {
     let definition = &resolved.schema.definition;
-    let format = Format::from_name(&definition.format).ok_or_else(|| format!("unknown schema type {}", definition.format))?;
-    let references: Vec<_> = resolved.dependencies.iter().map(|(name, text)| Reference { name, text }).collect();
+    let format = Format::from_name(&definition.format)
+        .ok_or_else(|| format!("unknown schema type {}", definition.format))?;
+    let references: Vec<_> =
+        resolved.dependencies.iter().map(|(name, text)| Reference { name, text }).collect();
     Schema::parse(format, &definition.text, &references).map_err(|error| error.to_string())
 }
 

@@ -35,14 +35,27 @@ pub(super) fn level<'a>(list: &'a SubjectList, subject: Option<&'a SchemaSubject
     own.or(list.settings.compatibility.as_deref()).unwrap_or(Compatibility::default().name())
 }
 
-pub(super) async fn list(context: &Context, registry: &SchemaRegistry, args: ListArgs) -> Result<(), Failure> {
+pub(super) async fn list(
+    context: &Context,
+    registry: &SchemaRegistry,
+    args: ListArgs,
+) -> Result<(), Failure> {
     let (list, mut subjects) = (registry.subjects(args.deleted).await?, Vec::new());
     let mut table = Table::new(&["subject", "version", "id", "type", "compatibility"]).right(&[1, 2]);
-    for subject in list.subjects.iter().filter(|it| matches(args.pattern.as_deref().unwrap_or("*"), &it.name)) {
-        let Some(latest) = subject.versions.iter().max_by_key(|it| (!it.deleted, it.version)) else { continue };
+    for subject in list.subjects.iter().filter(|it| matches(args.pattern.as_deref().unwrap_or("*"), &it.name))
+    {
+        let Some(latest) = subject.versions.iter().max_by_key(|it| (!it.deleted, it.version)) else {
+            continue;
+        };
         let level = level(&list, Some(subject));
         let name = format!("{}{}", subject.name, if latest.deleted { " (deleted)" } else { "" });
-        table.row([name, latest.version.to_string(), latest.id.to_string(), latest.format.clone(), level.to_owned()]);
+        table.row([
+            name,
+            latest.version.to_string(),
+            latest.id.to_string(),
+            latest.format.clone(),
+            level.to_owned(),
+        ]);
         let versions: Vec<_> = subject.versions.iter().map(|it| it.version).collect();
         subjects.push(json!({
             "subject": subject.name, "version": latest.version, "id": latest.id, "type": latest.format,
@@ -52,10 +65,18 @@ pub(super) async fn list(context: &Context, registry: &SchemaRegistry, args: Lis
     if list.following {
         context.note("the registry is a copy, and rejects new schemas until `caudal migrate finish`");
     }
-    if context.json { context.print_json(&json!({ "subjects": subjects })) } else { context.print_table(&table) }
+    if context.json {
+        context.print_json(&json!({ "subjects": subjects }))
+    } else {
+        context.print_table(&table)
+    }
 }
 
-pub(super) async fn show(context: &Context, registry: &SchemaRegistry, args: ShowArgs) -> Result<(), Failure> {
+pub(super) async fn show(
+    context: &Context,
+    registry: &SchemaRegistry,
+    args: ShowArgs,
+) -> Result<(), Failure> {
     let found = match &args.selector {
         Some(it) => registry.by_subject(&it.subject, it.version, it.version.is_some()).await?,
         None => registry.by_id(args.id.unwrap_or_default()).await?,
@@ -64,7 +85,9 @@ pub(super) async fn show(context: &Context, registry: &SchemaRegistry, args: Sho
     let (version, deleted) = found.version.map(|it| (it.version, it.deleted)).unzip();
     if context.json {
         let references = definition.references.iter();
-        let references: Vec<_> = references.map(|it| json!({ "name": it.name, "subject": it.subject, "version": it.version })).collect();
+        let references: Vec<_> = references
+            .map(|it| json!({ "name": it.name, "subject": it.subject, "version": it.version }))
+            .collect();
         return context.print_json(&json!({
             "subject": args.selector.map(|it| it.subject), "version": version, "deleted": deleted, "id": id,
             "type": definition.format, "references": references, "schema": definition.text,

@@ -33,7 +33,8 @@ fn parse_format(text: &str) -> Result<Format, &'static str> {
 }
 
 fn parse_reference(text: &str) -> Result<SchemaReference, &'static str> {
-    let (name, selector) = text.split_once('=').ok_or("expected a name and a subject, such as money.proto=money")?;
+    let (name, selector) =
+        text.split_once('=').ok_or("expected a name and a subject, such as money.proto=money")?;
     let Selector { subject, version } = selector.parse()?;
     Ok(SchemaReference { name: name.to_owned(), subject, version: version.unwrap_or(-1) })
 }
@@ -44,14 +45,16 @@ impl Args {
         // On another thread, so that Ctrl-C works while stdin is read.
         let text = tokio::task::spawn_blocking(move || read(&path)).await.unwrap_or_else(|it| Err(it.into()));
         let text = text.map_err(|error| Failure::io(&format!("cannot read {name}"), error))?;
-        let format = self.format.map_or_else(|| detect(&self.file, &text), Ok).map_err(|it| it.about(name))?;
+        let format =
+            self.format.map_or_else(|| detect(&self.file, &text), Ok).map_err(|it| it.about(name))?;
         let (format, references) = (format.name().to_owned(), self.references.clone());
         Ok(SchemaDefinition { format, text, references, metadata: String::new() })
     }
 }
 
 fn read(path: &Path) -> io::Result<String> {
-    let input: Box<dyn Read> = if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let input: Box<dyn Read> =
+        if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let (mut bytes, limit_in_utf_16) = (Vec::new(), 2 * SCHEMA_BYTES_MAX + 2);
     match input.take(limit_in_utf_16 as u64 + 1).read_to_end(&mut bytes)? {
         0 => Err(io::Error::other("it is empty")),
@@ -69,7 +72,8 @@ fn detect(path: &Path, text: &str) -> Result<Format, Failure> {
         _ if !text.trim_start().starts_with(['{', '[', '"']) => return Ok(Format::Protobuf),
         _ => {}
     }
-    let json: Value = serde_json::from_str(text).map_err(|it| Failure::refused(format!("invalid JSON: {it}")))?;
+    let json: Value =
+        serde_json::from_str(text).map_err(|it| Failure::refused(format!("invalid JSON: {it}")))?;
     match json["type"].as_str() {
         Some("record" | "enum" | "fixed") => Ok(Format::Avro),
         Some("object") => Ok(Format::Json),
@@ -79,7 +83,11 @@ fn detect(path: &Path, text: &str) -> Result<Format, Failure> {
     }
 }
 
-pub(super) async fn register(context: &Context, registry: &SchemaRegistry, args: Args) -> Result<(), Failure> {
+pub(super) async fn register(
+    context: &Context,
+    registry: &SchemaRegistry,
+    args: Args,
+) -> Result<(), Failure> {
     let (subject, definition) = (&args.subject, args.definition().await?);
     let (version, id, created) = match registry.register(subject, &definition).await {
         Ok(it) => (it.version, it.id, it.created),
@@ -89,13 +97,19 @@ pub(super) async fn register(context: &Context, registry: &SchemaRegistry, args:
         Err(error) => return Err(error.into()),
     };
     if context.json {
-        return context.print_json(&json!({ "subject": subject, "version": version, "id": id, "created": created }));
+        return context
+            .print_json(&json!({ "subject": subject, "version": version, "id": id, "created": created }));
     }
     let status = if created { "registered" } else { "already registered" };
     print(format!("{status} as version {version} of {subject}, with id {id}\n").as_bytes())
 }
 
-pub(super) async fn check(context: &Context, registry: &SchemaRegistry, subject: &str, definition: &SchemaDefinition) -> Result<(), Failure> {
+pub(super) async fn check(
+    context: &Context,
+    registry: &SchemaRegistry,
+    subject: &str,
+    definition: &SchemaDefinition,
+) -> Result<(), Failure> {
     let checked = registry.check(subject, definition, None).await?;
     let (level, found) = (&checked.compatibility, &checked.incompatibilities);
     if registry.subject(subject, false).await?.subjects.is_empty() {
@@ -104,10 +118,12 @@ pub(super) async fn check(context: &Context, registry: &SchemaRegistry, subject:
     let (mut table, mut problems) = (Table::new(&["field", "problem"]), Vec::new());
     for it in found {
         table.row([if it.path.is_empty() { "-" } else { &it.path }.to_owned(), it.problem.clone()]);
-        problems.push(json!({ "version": it.version, "field": it.path, "rule": it.rule, "problem": it.problem }));
+        problems
+            .push(json!({ "version": it.version, "field": it.path, "rule": it.rule, "problem": it.problem }));
     }
     match (context.json, found.is_empty()) {
-        (true, compatible) => context.print_json(&json!({ "subject": subject, "compatible": compatible, "problems": problems }))?,
+        (true, compatible) => context
+            .print_json(&json!({ "subject": subject, "compatible": compatible, "problems": problems }))?,
         (false, true) => print(format!("compatible with {subject} ({level})\n").as_bytes())?,
         (false, false) => context.print_table(&table)?,
     }

@@ -20,7 +20,10 @@ async fn with_secrets() -> Secured {
     secured.run(&["produce", topic, "-k", "secret-record", "-H", "h=secret-record"], "secret-record\n");
     secured.run(&["group", "seek", id, "--to", "start", "--topic", topic, "--execute"], "");
     secured.run(&["queue", "create", &format!("{id}-queue"), "--topic", topic], "");
-    secured.run(&["schema", "register", &format!("{id}-value"), "-"], r#"{"type":"fixed","name":"secret","size":1}"#);
+    secured.run(
+        &["schema", "register", &format!("{id}-value"), "-"],
+        r#"{"type":"fixed","name":"secret","size":1}"#,
+    );
     secured.create_user("secret-admin", &["--admin"]);
     secured.run(&["access", "allow", "secret-admin", "read", "secret-acl"], "");
     let client = caudal_client::Client::builder(&secured.cluster.addresses()).request_timeout(PATIENCE);

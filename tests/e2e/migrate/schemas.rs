@@ -65,17 +65,24 @@ fn a_standby_keeps_deleted_schemas_and_reuses_no_id_after_a_failover() {
 #[test]
 fn a_secured_registry_is_read_with_credentials_that_no_error_repeats() {
     let sites = Sites::start();
-    let (key, path) = (KeyFile::create(sites.directory.path()).unwrap(), |name| sites.directory.path().join(name));
+    let (key, path) =
+        (KeyFile::create(sites.directory.path()).unwrap(), |name| sites.directory.path().join(name));
     let secured = Broker::start(&path("secured"), &[LISTEN, &key.setting()]).unwrap();
-    let operator = |line, input| attempt(&secured, &format!("{line} --cluster-key {}", key.path.display()), input).success();
+    let operator = |line, input| {
+        attempt(&secured, &format!("{line} --cluster-key {}", key.path.display()), input).success()
+    };
     operator("user create reader --admin --password-stdin", "the-secret-password");
     operator("schema register t-value -", ORDER);
     fs::write(path("ca.pem"), operator("security authority --pem", "")).unwrap();
     run(&sites.source, "topic create t");
     let migrate = |url: &str, password: &str, more: &str| {
-        let properties = format!("security.protocol=PLAINTEXT\nbasic.auth.user.info=reader:{password}\n{more}");
+        let properties =
+            format!("security.protocol=PLAINTEXT\nbasic.auth.user.info=reader:{password}\n{more}");
         fs::write(path("properties"), properties).unwrap();
-        let outcome = sites.migrate(&format!("-v --once --from-registry {url} --source-config {}", path("properties").display()));
+        let outcome = sites.migrate(&format!(
+            "-v --once --from-registry {url} --source-config {}",
+            path("properties").display()
+        ));
         assert!(!format!("{outcome:?}").contains("secret"), "{outcome:?}");
         outcome
     };

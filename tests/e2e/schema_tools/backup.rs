@@ -10,7 +10,10 @@ async fn a_restore_keeps_ids_and_validation_and_a_conflict_changes_nothing() {
     let backup = directory.path().join("backup").display().to_string();
     populate(&original);
     run(&original, &format!("backup create {backup}"));
-    assert_eq!(attempt(&restored, &format!("backup restore {backup} --dry-run --json"), "").json()["schemas"], 4);
+    assert_eq!(
+        attempt(&restored, &format!("backup restore {backup} --dry-run --json"), "").json()["schemas"],
+        4
+    );
     assert_eq!(contents(&restored).await, SchemaExport::default());
     run(&restored, &format!("backup restore {backup} --topic orders"));
     assert_eq!(contents(&restored).await, contents(&original).await);
@@ -27,7 +30,8 @@ async fn a_restore_keeps_ids_and_validation_and_a_conflict_changes_nothing() {
     let before = contents(&other).await;
     attempt(&other, &format!("backup restore {backup}"), "").assert_fails(1, "--no-schemas");
     assert!(!run(&other, "topic list").contains("orders"));
-    attempt(&other, &format!("backup restore {backup} --no-schemas"), "").assert_fails(0, "schema.validation.value=full is omitted");
+    attempt(&other, &format!("backup restore {backup} --no-schemas"), "")
+        .assert_fails(0, "schema.validation.value=full is omitted");
     assert_eq!(contents(&other).await, before);
 }
 
@@ -48,7 +52,9 @@ fn runs_share_their_schemas_until_they_change_and_an_earlier_time_has_the_delete
         assert!(manifest.starts_with(&format!("{{\"format\":{run},")), "{manifest}");
     }
     assert_eq!(files(), 1);
-    for line in ["topic delete t --yes", "schema delete t-value --yes", "schema delete t-value --yes --permanent"] {
+    for line in
+        ["topic delete t --yes", "schema delete t-value --yes", "schema delete t-value --yes --permanent"]
+    {
         run(&broker, line);
     }
     register(&broker, "other", r#""int""#);

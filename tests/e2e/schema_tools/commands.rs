@@ -16,7 +16,9 @@ fn an_incompatible_change_is_explained_by_field_and_not_registered() {
     assert_eq!(run(&broker, "schema compatibility s --set forward-transitive"), "FORWARD_TRANSITIVE\n");
     assert_eq!(run(&broker, "schema compatibility"), "BACKWARD\n");
     attempt(&broker, "schema check s -", &required).success();
-    let versions = |flags| attempt(&broker, &format!("schema list --json {flags}"), "").json()["subjects"][0]["versions"].clone();
+    let versions = |flags| {
+        attempt(&broker, &format!("schema list --json {flags}"), "").json()["subjects"][0]["versions"].clone()
+    };
     assert_eq!(versions(""), json!([1]));
     register(&broker, "s", &required);
 

@@ -12,8 +12,7 @@ use tempfile::TempDir;
 
 use crate::migrate::{attempt, run};
 
-pub(crate) const ORDER: &str =
-    r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"zip","type":"string"}]}"#;
+pub(crate) const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"zip","type":"string"}]}"#;
 
 /// A record of [`ORDER`], whose id no `f64` can hold.
 pub(crate) const FIRST: &str = "{\"id\":9007199254740993,\"zip\":\"é\"}\n";
@@ -47,7 +46,11 @@ pub(crate) fn populate(broker: &Broker) {
     run(broker, "schema delete orders-value@1 --yes");
     run(broker, "schema compatibility orders-value --set full");
     register(broker, "a/é?%", r#"syntax = "proto3"; message Money { int32 cents = 1; }"#);
-    register(broker, "bill --reference m.proto=a/é?%", r#"syntax = "proto3"; import "m.proto"; message Bill { Money sum = 1; }"#);
+    register(
+        broker,
+        "bill --reference m.proto=a/é?%",
+        r#"syntax = "proto3"; import "m.proto"; message Bill { Money sum = 1; }"#,
+    );
 }
 
 /// The schemas and the subjects.

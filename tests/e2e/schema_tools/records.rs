@@ -15,7 +15,8 @@ fn keys_and_values_of_every_format_are_encoded_and_decoded() {
     register(&broker, "t-key", r#""string""#);
     register(&broker, "proto", r#"syntax = "proto3"; message A {} message B { string name = 1; }"#);
     register(&broker, "json", r#"{"type":"object"}"#);
-    attempt(&broker, "produce t --encode --key-subject t-key -k 12", "\u{feff}{\"id\":1,\"zip\":\"a\"}\r\n").success();
+    attempt(&broker, "produce t --encode --key-subject t-key -k 12", "\u{feff}{\"id\":1,\"zip\":\"a\"}\r\n")
+        .success();
     assert_eq!(run(&broker, "consume t -e -f %k{hex}/%v{hex}"), "0000000002043132/0000000001020261");
     attempt(&broker, "produce t --subject proto --message B", "{\"name\":\"b\"}\n").success();
     attempt(&broker, "produce t --subject json --tombstone -k k", "{\"a\":1,\"key\":null}\n\n").success();
@@ -37,7 +38,8 @@ fn a_mismatch_names_its_line_and_field_and_csv_is_checked_before_it_is_produced(
         attempt(&broker, &format!("produce t --encode --input csv {flags}"), "id,zip\n1,10115\nx,20095\n")
             .assert_fails(1, &format!("line 3: {error}"));
     }
-    attempt(&broker, "produce t --encode", &format!("{FIRST}{{\"id\":true,\"zip\":\"\"}}\n{FIRST}")).assert_fails(4, &format!("line 2: {error}"));
+    attempt(&broker, "produce t --encode", &format!("{FIRST}{{\"id\":true,\"zip\":\"\"}}\n{FIRST}"))
+        .assert_fails(4, &format!("line 2: {error}"));
     attempt(&broker, "produce t --encode --input csv", "id,zip\n1,10115\n").success();
     assert_eq!(run(&broker, "consume t -e --decode"), format!("{FIRST}{{\"id\":1,\"zip\":\"10115\"}}\n"));
 }
@@ -48,8 +50,12 @@ fn a_bound_topic_gets_values_without_an_id() {
     register(&broker, "order", ORDER);
     register(&broker, "order", &order_with("count"));
     for (encoding, stored) in [("binary", "\u{2}\u{2}5\n"), ("json", "{\"id\":1,\"zip\":\"5\"}\n")] {
-        run(&broker, &format!("topic create {encoding} -c schema.subject=order -c schema.encoding={encoding}"));
-        attempt(&broker, &format!("produce {encoding} --subject order@1 --input csv"), "id,zip\n1,5\n").success();
+        run(
+            &broker,
+            &format!("topic create {encoding} -c schema.subject=order -c schema.encoding={encoding}"),
+        );
+        attempt(&broker, &format!("produce {encoding} --subject order@1 --input csv"), "id,zip\n1,5\n")
+            .success();
         assert_eq!(run(&broker, &format!("consume {encoding} -e")), stored);
         assert_eq!(run(&broker, &format!("consume {encoding} -e --decode")), "{\"id\":1,\"zip\":\"5\"}\n");
     }
@@ -60,7 +66,8 @@ async fn a_record_that_cannot_be_decoded_is_named_and_never_skipped() {
     let (broker, _directory) = start();
     run(&broker, "topic create t");
     register(&broker, "t-value", r#""long""#);
-    attempt(&broker, r"produce t -f %v{hex}\n", "000000000102\n000000006302\n0000000001\nff\n000000000104\n").success();
+    attempt(&broker, r"produce t -f %v{hex}\n", "000000000102\n000000006302\n0000000001\nff\n000000000104\n")
+        .success();
     // A registry that follows another one cannot tell whether id 99 exists.
     let client = Client::builder(broker.address()).request_timeout(PATIENCE).connect().await.unwrap();
     let (registry, nothing) = (client.schemas(), SchemaExport::default());
@@ -74,7 +81,8 @@ async fn a_record_that_cannot_be_decoded_is_named_and_never_skipped() {
     }));
     registry.import(&nothing).following(false).run().await.unwrap();
     let outcome = attempt(&broker, line, "");
-    for text in ["t:0@1: cannot decode the value", "t:0@2: ", "t:0@3: ", "3 records printed without decoding"] {
+    for text in ["t:0@1: cannot decode the value", "t:0@2: ", "t:0@3: ", "3 records printed without decoding"]
+    {
         outcome.assert_fails(4, text);
     }
     assert!((printed + &outcome.stdout).ends_with("01234"));

@@ -178,7 +178,19 @@ impl<'a> Restore<'a> {
             schemas: schemas.missing,
             warnings,
         };
-        Ok(Restore { client, backup, options, specs, topics, groups, queues, missing, schemas, revived, summary })
+        Ok(Restore {
+            client,
+            backup,
+            options,
+            specs,
+            topics,
+            groups,
+            queues,
+            missing,
+            schemas,
+            revived,
+            summary,
+        })
     }
 
     /// The warnings that name a user or an ACL which may have been removed from this cluster on purpose.

@@ -30,10 +30,18 @@ pub(super) fn read(backup: &Backup, manifest: &Manifest) -> Result<Document, Err
 }
 
 /// Adds the registry to a run, and returns a warning. It must follow the records, so that it has every id that they use.
-pub(super) async fn save(client: &Client, backup: &Backup, previous: Option<&Manifest>, manifest: &mut Manifest) -> Result<Option<String>, Error> {
+pub(super) async fn save(
+    client: &Client,
+    backup: &Backup,
+    previous: Option<&Manifest>,
+    manifest: &mut Manifest,
+) -> Result<Option<String>, Error> {
     let export = or_empty(client.schemas().export().await).map_err(|cause| Error::Schemas { cause })?;
     let hidden = (export.hidden > 0).then(|| {
-        format!("the run omits {} that this user may not read", counted(export.hidden.into(), "schema subject"))
+        format!(
+            "the run omits {} that this user may not read",
+            counted(export.hidden.into(), "schema subject")
+        )
     });
     let references = export.schemas.iter().flat_map(|it| &it.definition.references);
     let referenced: BTreeSet<String> = references.map(|it| it.subject.clone()).collect();
@@ -63,7 +71,13 @@ pub(super) struct PlannedSchemas {
 
 impl PlannedSchemas {
     /// Fails if an id or a version means something else in the cluster.
-    pub(super) async fn new(client: &Client, backup: &Backup, history: &History, options: &RestoreOptions, warnings: &mut Vec<String>) -> Result<PlannedSchemas, Error> {
+    pub(super) async fn new(
+        client: &Client,
+        backup: &Backup,
+        history: &History,
+        options: &RestoreOptions,
+        warnings: &mut Vec<String>,
+    ) -> Result<PlannedSchemas, Error> {
         if !options.schemas {
             return Ok(PlannedSchemas::default());
         }
@@ -73,9 +87,11 @@ impl PlannedSchemas {
         }
         if document.schemas.is_empty() {
             let restored = history.base.topics.iter().filter(|it| options.topics.contains_key(&it.name));
-            warnings.extend(restored.filter(|it| it.settings.keys().any(|name| is_setting(name))).map(|it| {
-                format!("topic {:?} has schema settings, but the run has no schemas", it.name)
-            }));
+            warnings.extend(
+                restored
+                    .filter(|it| it.settings.keys().any(|name| is_setting(name)))
+                    .map(|it| format!("topic {:?} has schema settings, but the run has no schemas", it.name)),
+            );
             return Ok(PlannedSchemas::default());
         }
         for (original, name) in options.topics.iter().filter(|(original, name)| original != name) {
@@ -90,7 +106,8 @@ impl PlannedSchemas {
         if self.export.schemas.is_empty() {
             return Ok(0);
         }
-        let imported = client.schemas().import(&self.export).skip_ids(self.skips_ids).dry_run(dry_run).run().await;
+        let imported =
+            client.schemas().import(&self.export).skip_ids(self.skips_ids).dry_run(dry_run).run().await;
         Ok(imported.map_err(|cause| Error::Schemas { cause })?.schemas)
     }
 }
@@ -100,7 +117,9 @@ fn add_deleted(latest: &mut Document, earlier: Document, run: u64, warnings: &mu
     for (name, subject) in earlier.subjects {
         let versions = &mut latest.subjects.entry(name.clone()).or_insert_with(|| subject.clone()).versions;
         for (number, version) in subject.versions {
-            if versions.entry(number).or_insert(version).id != version.id && !latest.schemas.contains_key(&version.id) {
+            if versions.entry(number).or_insert(version).id != version.id
+                && !latest.schemas.contains_key(&version.id)
+            {
                 warnings.push(format!(
                     "schema {} is not restored, because version {number} of subject {name:?} was replaced: pass --run {run}",
                     version.id

@@ -85,7 +85,9 @@ pub enum Error {
     Registry(#[from] kafka::RegistryError),
     #[error("cannot copy schemas to the target: {0}")]
     Schemas(caudal_client::Error),
-    #[error("the target's schema registry is a copy, and may lack the latest schemas: pass --from-registry or --schemas")]
+    #[error(
+        "the target's schema registry is a copy, and may lack the latest schemas: pass --from-registry or --schemas"
+    )]
     RegistryOmitted,
     #[error(
         "the topics are writable, but the registry may still reject new schemas: {cause}; run `caudal migrate finish --force` for the same topics"
@@ -136,7 +138,10 @@ impl Error {
         match self {
             Error::Source(error) => error.is_retriable(),
             Error::Registry(error) => matches!(error, kafka::RegistryError::Unavailable { .. }),
-            Error::Target(error) | Error::CaudalSource(error) | Error::Schemas(error) | Error::Access { cause: error, .. } => {
+            Error::Target(error)
+            | Error::CaudalSource(error)
+            | Error::Schemas(error)
+            | Error::Access { cause: error, .. } => {
                 matches!(
                     error.kind(),
                     ErrorKind::Busy

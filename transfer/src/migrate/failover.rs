@@ -7,7 +7,9 @@ use caudal_client::Client;
 use super::limits::{FAILOVER_SKIP, REQUESTS};
 use super::plan::{migration_source, target_topics};
 use super::saved::{self, SavedStatus};
-use super::{Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues, schemas};
+use super::{
+    Cutover, Error, FinishedTopic, Problem, ProblemKind, Selection, groups, inherited, queues, schemas,
+};
 use crate::import::{self, Target};
 use crate::tasks::concurrently;
 
@@ -34,7 +36,11 @@ impl Failover {
         let topics: Vec<_> = topics.collect();
         let queues = queues::inactive(&client, &selection).await;
         // An interrupted failover may have left only queues, or a registry that still follows.
-        if topics.is_empty() && queues.as_ref().is_ok_and(Vec::is_empty) && (all.values().any(|topic| migration_source(topic).is_some()) || !schemas::state(&client).await?.following) {
+        if topics.is_empty()
+            && queues.as_ref().is_ok_and(Vec::is_empty)
+            && (all.values().any(|topic| migration_source(topic).is_some())
+                || !schemas::state(&client).await?.following)
+        {
             return Err(Error::NoCopies);
         }
         let mut saved = saved::load(&client).await?;

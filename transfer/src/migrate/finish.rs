@@ -100,7 +100,12 @@ impl Migration {
                 .map(|partition| before.offsets[&partition].high_watermark)
                 .collect(),
         });
-        Ok(Cutover { topics: topics.collect(), groups: before.groups.keys().cloned().collect(), queues, registry_waits_for })
+        Ok(Cutover {
+            topics: topics.collect(),
+            groups: before.groups.keys().cloned().collect(),
+            queues,
+            registry_waits_for,
+        })
     }
 
     /// Fails with the last error, and reports the others.

@@ -139,7 +139,11 @@ impl Migration {
     /// The properties file is invalid, or the source is unreachable or rejects the login or a permission.
     pub async fn connect(target: Client, options: Options) -> Result<Arc<Migration>, Error> {
         let security = options.properties.as_deref().map(Security::from_file).transpose()?;
-        let registry = options.registry.as_ref().map(|url| kafka::Registry::new(url, options.properties.as_deref())).transpose()?;
+        let registry = options
+            .registry
+            .as_ref()
+            .map(|url| kafka::Registry::new(url, options.properties.as_deref()))
+            .transpose()?;
         let source = kafka::Client::connect(&options.source, security.unwrap_or_default()).await?;
         let migration = Migration {
             options,

@@ -198,7 +198,8 @@ impl TopicPlan {
             match self.settings.values.get(&entry.key) {
                 Some(value) if *value == entry.value => drop(alteration.set.remove(&entry.key)),
                 None if entry.source == ConfigSource::Topic
-                    && (COPIED_IF_SET.contains(&entry.key.as_str()) || (with_schemas && schemas::is_setting(&entry.key))) =>
+                    && (COPIED_IF_SET.contains(&entry.key.as_str())
+                        || (with_schemas && schemas::is_setting(&entry.key))) =>
                 {
                     alteration.unset.push(entry.key.clone());
                 }

@@ -62,9 +62,12 @@ impl SchemaCopy {
     /// The source, plus the versions that only the target has. Copied records may need those, so they are at most soft-deleted.
     fn merge(&self, migration: &Migration, source: &SchemaExport, target: SchemaExport) -> SchemaExport {
         let copied = self.copied.iter().flat_map(|it| &it.subjects);
-        let copied: BTreeSet<_> = copied.flat_map(|it| it.versions.iter().map(move |one| (it.name.as_str(), one.version))).collect();
+        let copied: BTreeSet<_> = copied
+            .flat_map(|it| it.versions.iter().map(move |one| (it.name.as_str(), one.version)))
+            .collect();
         let mut merged = source.clone();
-        let mut subjects: BTreeMap<_, _> = merged.subjects.drain(..).map(|it| (it.name.clone(), it)).collect();
+        let mut subjects: BTreeMap<_, _> =
+            merged.subjects.drain(..).map(|it| (it.name.clone(), it)).collect();
         for SchemaSubject { name, versions, settings } in target.subjects {
             let own = SchemaSubject { name: name.clone(), versions: Vec::new(), settings };
             let subject = subjects.entry(name.clone()).or_insert(own);
@@ -98,7 +101,9 @@ impl Migration {
         if let Some(registry) = &self.registry {
             return Ok(Some(rest::export(self, registry).await?));
         }
-        let Some(source) = self.source_admin(|source| source.schemas).await?.and(self.options.caudal.as_ref()) else {
+        let Some(source) =
+            self.source_admin(|source| source.schemas).await?.and(self.options.caudal.as_ref())
+        else {
             return Ok(None);
         };
         let export = or_empty(source.client.schemas().export().await).map_err(Error::CaudalSource)?;
@@ -120,7 +125,14 @@ impl Migration {
             return Ok(0);
         };
         let (registry, is_copy) = (self.target.schemas(), state(&self.target).await?.following);
-        registry.import(&source).overwrite(is_copy).following(true).dry_run(true).run().await.map_err(Error::Schemas)?;
+        registry
+            .import(&source)
+            .overwrite(is_copy)
+            .following(true)
+            .dry_run(true)
+            .run()
+            .await
+            .map_err(Error::Schemas)?;
         Ok(source.schemas.len())
     }
 }

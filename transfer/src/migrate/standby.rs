@@ -149,7 +149,8 @@ impl Standby {
                 group_errors
                     .into_iter()
                     .chain(queue_errors)
-                    .chain(self.user_errors).chain(self.schemas.error)
+                    .chain(self.user_errors)
+                    .chain(self.schemas.error)
                     .chain(self.kinesis_error),
             );
         }

@@ -35,7 +35,13 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let list = call.context.list_subjects(v1::ListSubjectsRequest::default()).await?;
     let matching = list.subjects.iter().filter(|it| it.name.to_lowercase().contains(&lower_case));
     let subjects: Vec<_> = matching.filter_map(|it| Some((it, it.versions.last()?))).collect();
-    let columns = [text("Subject"), text("Type"), text("Compatibility").wide(), numeric("Latest version"), numeric("Id").wide()];
+    let columns = [
+        text("Subject"),
+        text("Type"),
+        text("Compatibility").wide(),
+        numeric("Latest version"),
+        numeric("Id").wide(),
+    ];
     let rows = paging.of(&subjects).map(|(subject, latest)| {
         [
             name_link(&subject.name, subject_url(call, &subject.name)),
@@ -81,14 +87,24 @@ pub(crate) async fn single(call: &Call) -> Outcome {
     let found = call.context.get_schema(request).await?;
     let v1::RegisteredSchema { id, definition, .. } = found.schema.unwrap_or_default();
     let definition = definition.unwrap_or_default();
-    let list = call.context.list_subjects(v1::ListSubjectsRequest { name: name.to_owned(), deleted: true }).await?;
-    let versions = list.subjects.iter().flat_map(|it| it.versions.iter().rev().map(move |version| (&it.name, version)));
+    let list =
+        call.context.list_subjects(v1::ListSubjectsRequest { name: name.to_owned(), deleted: true }).await?;
+    let versions =
+        list.subjects.iter().flat_map(|it| it.versions.iter().rev().map(move |version| (&it.name, version)));
     let versions: Vec<_> = versions.filter(|(_, version)| !name.is_empty() || version.id == id).collect();
     let rows = paging.of(&versions).map(|(subject, it)| {
-        let link = name_link(&format!("Version {}", it.version), subject_url(call, subject).with("version", it.version));
-        [html! { (link) @if it.deleted { " " span.tag { "deleted" } } }, html! { span.name { (visible(subject)) } }, html! { (it.id) }]
+        let link = name_link(
+            &format!("Version {}", it.version),
+            subject_url(call, subject).with("version", it.version),
+        );
+        [
+            html! { (link) @if it.deleted { " " span.tag { "deleted" } } },
+            html! { span.name { (visible(subject)) } },
+            html! { (it.id) },
+        ]
     });
-    let (format, schema) = (format_label(&definition.format), Value::new(definition.text.as_bytes(), DETAIL_BYTES));
+    let (format, schema) =
+        (format_label(&definition.format), Value::new(definition.text.as_bytes(), DETAIL_BYTES));
     let here = call.options.url("/schema").keeping(&call.parameters, &["id", "version", "schema"]);
     let body = html! {
         @if let Some((it, subject)) = found.version.as_ref().zip(list.subjects.first()) {
@@ -111,5 +127,9 @@ fn references(call: &Call, references: &[v1::SchemaReference]) -> Markup {
         let link = name_link(&it.subject, subject_url(call, &it.subject).with("version", it.version));
         [html! { span.name { (visible(&it.name)) } }, link, html! { (it.version) }]
     });
-    card("References", html! {}, table("References", [text("Name"), text("Subject"), numeric("Version")], rows))
+    card(
+        "References",
+        html! {},
+        table("References", [text("Name"), text("Subject"), numeric("Version")], rows),
+    )
 }

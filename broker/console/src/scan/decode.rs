@@ -13,7 +13,10 @@ use caudal_schema::{Format, Frame, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId,
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use crate::limits::{BOUND_VERSIONS, DECODED_BYTES_MAX, DECODED_PAGE_BYTES, FAILED_LOOKUPS_MAX, SCAN_MS, SCHEMA_WAIT, SCHEMAS_PER_SCAN};
+use crate::limits::{
+    BOUND_VERSIONS, DECODED_BYTES_MAX, DECODED_PAGE_BYTES, FAILED_LOOKUPS_MAX, SCAN_MS, SCHEMA_WAIT,
+    SCHEMAS_PER_SCAN,
+};
 use crate::reply::Failure;
 
 const UNAVAILABLE: &str = "the schema registry is unavailable";
@@ -95,7 +98,8 @@ impl Decoder {
     fn decode(&self, record: &Record, part: Part, has_budget: bool) -> Decoded {
         let bytes = part.of(record)?;
         let name = if part == Part::Key { KEY_SCHEMA_HEADER } else { VALUE_SCHEMA_HEADER };
-        let header = record.headers.iter().filter(|(it, _)| *it == name.as_bytes()).last().and_then(|it| it.1);
+        let header =
+            record.headers.iter().filter(|(it, _)| *it == name.as_bytes()).last().and_then(|it| it.1);
         // A small 64-bit number looks like id 0.
         let framed = Frame::find(bytes, header.as_deref()).filter(|it| it.id > SchemaId::Number(0));
         let (bound, mut error) = match &self.bound {
@@ -106,7 +110,9 @@ impl Decoder {
         let bare = bound.iter().map(|id| Frame { id: SchemaId::Number(*id), payload: Payload::bare(bytes) });
         for frame in bare.chain(framed) {
             if !has_budget {
-                return Some(Err("the page has reached its limit of size or time; open the record".to_owned()));
+                return Some(Err(
+                    "the page has reached its limit of size or time; open the record".to_owned()
+                ));
             }
             match self.convert(frame, part) {
                 Ok(json) => return Some(Ok(json)),
@@ -118,7 +124,8 @@ impl Decoder {
 
     fn convert(&self, frame: Frame<'_>, part: Part) -> Result<Json, String> {
         let (id, schema) = self.schema(frame.id, part)?;
-        let text = schema.decode(frame.payload, DECODED_BYTES_MAX).map_err(|why| format!("schema {id}: {why}"))?;
+        let text =
+            schema.decode(frame.payload, DECODED_BYTES_MAX).map_err(|why| format!("schema {id}: {why}"))?;
         Ok(Json { id, format: schema.format(), text })
     }
 
@@ -128,14 +135,17 @@ impl Decoder {
             return result.clone();
         }
         if lookups.failures >= FAILED_LOOKUPS_MAX {
-            return Err(format!("{id} was not looked up, because other lookups have failed; open the record"));
+            return Err(format!(
+                "{id} was not looked up, because other lookups have failed; open the record"
+            ));
         }
         let lookup = match id {
             SchemaId::Number(id) => Lookup::Id(id),
             SchemaId::Guid(guid) => Lookup::Guid(guid.to_vec().into()),
         };
         let request = v1::GetSchemaRequest { schema: Some(lookup), ..Default::default() };
-        let response = self.runtime.block_on(async { timeout(SCHEMA_WAIT, self.context.parsed_schema(request)).await });
+        let response =
+            self.runtime.block_on(async { timeout(SCHEMA_WAIT, self.context.parsed_schema(request)).await });
         let (result, failures) = match response {
             Ok(Ok(found)) => (Ok(found), 0),
             Ok(Err(failed)) => (Err(Failure::from(failed).message), 1),
@@ -151,7 +161,8 @@ impl Decoder {
 }
 
 async fn newest_ids(context: &RequestContext, name: String) -> Result<Vec<i32>, String> {
-    let listed = timeout(SCHEMA_WAIT, context.list_subjects(v1::ListSubjectsRequest { name, deleted: true })).await;
+    let listed =
+        timeout(SCHEMA_WAIT, context.list_subjects(v1::ListSubjectsRequest { name, deleted: true })).await;
     let mut listed = listed.map_err(|_| UNAVAILABLE)?.map_err(|failed| Failure::from(failed).message)?;
     let mut versions = listed.subjects.pop().ok_or("the topic's subject does not exist")?.versions;
     versions.sort_by_key(|it| (it.deleted, -it.version));

@@ -144,11 +144,16 @@ impl Query {
             partitions.zip(logs.iter().enumerate()).map(|(number, (at, log))| (number, self.range(at, log)));
         let (mut decoder, validation) = (None, topic.config.validation);
         if call.context.has_schemas() {
-            let subject = topic.describe().into_iter().find(|(key, _)| *key == "schema.subject").map(|(_, it)| it.value);
+            let subject = topic
+                .describe()
+                .into_iter()
+                .find(|(key, _)| *key == "schema.subject")
+                .map(|(_, it)| it.value);
             let subject = subject.filter(|_| validation.is_bound && !validation.is_json);
             decoder = Some(Arc::new(Decoder::new(&call.context, subject).await));
         }
-        let (merge, decoded, elapsed_ms) = self.read(call, reference, ranges.collect(), decoder.clone()).await?;
+        let (merge, decoded, elapsed_ms) =
+            self.read(call, reference, ranges.collect(), decoder.clone()).await?;
         let coverage =
             merge.lanes.iter().zip(logs).enumerate().map(|(at, (lane, log))| self.coverage(at, lane, log));
         Ok(Found {
@@ -206,7 +211,8 @@ impl Query {
         let plan = Plan { backwards: self.is_backwards(), filter, limit: self.limit };
         let isolation = if self.uncommitted { v1::Isolation::Uncommitted } else { v1::Isolation::Committed };
         let mut merge = Merge::new(ranges, plan, budget);
-        let failed = |error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"));
+        let failed =
+            |error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the scan failed: {error}"));
         loop {
             let mut items = merge.next_fetch();
             if items.is_empty() {

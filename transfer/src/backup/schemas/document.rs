@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion};
+use caudal_client::{
+    RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::schemas::Reference;
@@ -46,31 +48,55 @@ struct Settings {
 
 impl Document {
     pub(super) fn new(export: SchemaExport) -> Document {
-        let settings = |SchemaSettings { compatibility, mode, normalize }| Settings { compatibility, mode, normalize };
+        let settings =
+            |SchemaSettings { compatibility, mode, normalize }| Settings { compatibility, mode, normalize };
         let schemas = export.schemas.into_iter().map(|RegisteredSchema { id, guid, definition }| {
             let SchemaDefinition { format, text, references, metadata } = definition;
             let references = references.into_iter().map(Into::into).collect();
             (id, Schema { guid, format, text, references, metadata })
         });
         let subjects = export.subjects.into_iter().map(|subject| {
-            let versions = subject.versions.iter().map(|it| (it.version, Version { id: it.id, deleted: it.deleted }));
+            let versions =
+                subject.versions.iter().map(|it| (it.version, Version { id: it.id, deleted: it.deleted }));
             (subject.name, Subject { versions: versions.collect(), settings: settings(subject.settings) })
         });
-        Document { schemas: schemas.collect(), subjects: subjects.collect(), settings: settings(export.settings), highest_id: export.highest_id }
+        Document {
+            schemas: schemas.collect(),
+            subjects: subjects.collect(),
+            settings: settings(export.settings),
+            highest_id: export.highest_id,
+        }
     }
 
     pub(super) fn into_export(self) -> SchemaExport {
-        let settings = |Settings { compatibility, mode, normalize }| SchemaSettings { compatibility, mode, normalize };
-        let schemas = self.schemas.into_iter().map(|(id, Schema { guid, format, text, references, metadata })| {
-            let references = references.into_iter().map(Into::into).collect();
-            RegisteredSchema { id, guid, definition: SchemaDefinition { format, text, references, metadata } }
-        });
-        let version = |(version, Version { id, deleted })| SchemaVersion { version, id, deleted, format: String::new() };
+        let settings =
+            |Settings { compatibility, mode, normalize }| SchemaSettings { compatibility, mode, normalize };
+        let schemas =
+            self.schemas.into_iter().map(|(id, Schema { guid, format, text, references, metadata })| {
+                let references = references.into_iter().map(Into::into).collect();
+                RegisteredSchema {
+                    id,
+                    guid,
+                    definition: SchemaDefinition { format, text, references, metadata },
+                }
+            });
+        let version = |(version, Version { id, deleted })| SchemaVersion {
+            version,
+            id,
+            deleted,
+            format: String::new(),
+        };
         let subjects = self.subjects.into_iter().map(|(name, subject)| SchemaSubject {
             name,
             versions: subject.versions.into_iter().map(version).collect(),
             settings: settings(subject.settings),
         });
-        SchemaExport { schemas: schemas.collect(), subjects: subjects.collect(), settings: settings(self.settings), highest_id: self.highest_id, ..SchemaExport::default() }
+        SchemaExport {
+            schemas: schemas.collect(),
+            subjects: subjects.collect(),
+            settings: settings(self.settings),
+            highest_id: self.highest_id,
+            ..SchemaExport::default()
+        }
     }
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use caudal_client::{RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion};
+use caudal_client::{
+    RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
+};
 use caudal_transfer_kafka::{Registry, RegistryError, Uuid};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -45,10 +47,14 @@ struct Reader {
 }
 
 /// Modes are left out, because operators make a registry read-only in order to migrate it.
-pub(super) async fn export(migration: &Migration, registry: &Registry) -> Result<SchemaExport, RegistryError> {
+pub(super) async fn export(
+    migration: &Migration,
+    registry: &Registry,
+) -> Result<SchemaExport, RegistryError> {
     let reader = Reader { registry: registry.clone(), bytes: Arc::default() };
     let listed = reader.get("/subjects?deleted=true").await?;
-    let mut names: BTreeSet<String> = listed.ok_or_else(|| registry.unexpected("/subjects", "404 Not Found"))?;
+    let mut names: BTreeSet<String> =
+        listed.ok_or_else(|| registry.unexpected("/subjects", "404 Not Found"))?;
     for name in names.extract_if(.., |name| name.starts_with(":.")) {
         migration.warn_once(format!("subject {name:?} is not copied: contexts are not supported"));
     }
@@ -57,7 +63,10 @@ pub(super) async fn export(migration: &Migration, registry: &Registry) -> Result
     let tasks: Vec<_> = names.into_iter().map(|name| reader.clone().subject(name)).collect();
     for (subject, versions) in concurrently(REQUESTS, tasks).await? {
         if versions.iter().any(|version| version.rule_set.is_some()) {
-            migration.warn_once(format!("subject {:?} is copied without its rule sets, so clients will not apply them", subject.name));
+            migration.warn_once(format!(
+                "subject {:?} is copied without its rule sets, so clients will not apply them",
+                subject.name
+            ));
         }
         for version in versions {
             schemas.entry(version.id).or_insert_with(|| version.into_schema());
@@ -71,9 +80,13 @@ impl Reader {
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RegistryError> {
         let Some(body) = self.registry.get(path).await? else { return Ok(None) };
         if self.bytes.fetch_add(body.len(), Ordering::Relaxed) > REGISTRY_BYTES_MAX {
-            return Err(self.registry.unexpected("", &format!("more than {} MiB in total", REGISTRY_BYTES_MAX >> 20)));
+            return Err(self
+                .registry
+                .unexpected("", &format!("more than {} MiB in total", REGISTRY_BYTES_MAX >> 20)));
         }
-        serde_json::from_slice(&body).map(Some).map_err(|_| self.registry.unexpected(path, "not the expected JSON"))
+        serde_json::from_slice(&body)
+            .map(Some)
+            .map_err(|_| self.registry.unexpected(path, "not the expected JSON"))
     }
 
     async fn settings(&self, path: &str) -> Result<SchemaSettings, RegistryError> {
@@ -90,7 +103,12 @@ impl Reader {
         let (mut versions, mut schemas) = (Vec::new(), Vec::new());
         for version in &all | &live {
             let schema: Version = self.listed(&format!("{path}/{version}?deleted=true")).await?;
-            versions.push(SchemaVersion { version, id: schema.id, deleted: !live.contains(&version), format: String::new() });
+            versions.push(SchemaVersion {
+                version,
+                id: schema.id,
+                deleted: !live.contains(&version),
+                format: String::new(),
+            });
             schemas.push(schema);
         }
         let settings = self.settings(&format!("/config/{encoded}")).await?;

@@ -36,14 +36,16 @@ async fn find_decoded(call: &Call) -> Result<((i32, Record), [Decoded; 2]), Fail
     if let Some(error) = found.partitions.pop().and_then(|one| one.error) {
         return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, error));
     }
-    found.records.pop().filter(|(_, record)| record.offset == offset).zip(found.decoded.pop()).ok_or_else(|| {
-        let why =
-            "it was deleted, belongs to a transaction that is not committed, or has not been written yet";
-        Failure::new(
-            StatusCode::NOT_FOUND,
-            format!("there is no record at offset {offset} of {}:{partition}: {why}", call.topic),
-        )
-    })
+    found.records.pop().filter(|(_, record)| record.offset == offset).zip(found.decoded.pop()).ok_or_else(
+        || {
+            let why =
+                "it was deleted, belongs to a transaction that is not committed, or has not been written yet";
+            Failure::new(
+                StatusCode::NOT_FOUND,
+                format!("there is no record at offset {offset} of {}:{partition}: {why}", call.topic),
+            )
+        },
+    )
 }
 
 pub(crate) async fn page(call: &Call) -> Outcome {
