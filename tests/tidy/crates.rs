@@ -63,6 +63,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         }
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
+        "broker/listeners/kinesis" | "broker/listeners/schemas" if other == "caudal-broker-transport" => true,
         "broker/listeners/http" if other == "caudal-broker-console" => true,
         _ if directory == "broker/console" || directory.starts_with("broker/listeners/") => {
             is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())

@@ -2,6 +2,7 @@
 
 use caudal_broker_api::access::SignatureError;
 use caudal_broker_api::errors::{Failed, Refusal, partition_error};
+use caudal_broker_transport::BodyError;
 use caudal_proto::v1::{PartitionError, Reason};
 
 use crate::wire::{Encoding, Writer};
@@ -135,6 +136,16 @@ impl From<PartitionError> for Error {
             _ => Kind::InternalFailure,
         };
         Error { kind, message: error.message, reason }
+    }
+}
+
+impl From<BodyError> for Error {
+    fn from(error: BodyError) -> Error {
+        match error {
+            BodyError::TooLarge { .. } => Kind::Validation.error(error.to_string()),
+            BodyError::Incomplete(_) => Kind::Serialization.error(error.to_string()),
+            BodyError::Rejected(refusal) => refusal.into(),
+        }
     }
 }
 

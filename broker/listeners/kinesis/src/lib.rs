@@ -74,8 +74,8 @@ impl Listener for KinesisListener {
     }
 
     fn serve(&self, _: usize, context: RequestContext, connections: Accepted) -> Serving {
-        let server = http::Server::new(context, self.hosts.clone(), Arc::clone(&self.updates));
-        Box::pin(http::serve(Arc::new(server), connections))
+        let server = http::Server::new(context.clone(), self.hosts.clone(), Arc::clone(&self.updates));
+        caudal_broker_transport::serve(PROTOCOL.name, context, Arc::new(server), connections)
     }
 
     fn background_tasks(&self, broker: &RequestContext) -> Vec<Task<()>> {

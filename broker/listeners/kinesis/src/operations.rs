@@ -6,6 +6,7 @@ use caudal_broker_api::access::Operation as Permission;
 use caudal_broker_api::errors::shown;
 use caudal_broker_api::listener::{Method, Task};
 use caudal_broker_api::topics::Topic;
+pub(crate) use caudal_broker_transport::{NextPart, Reply};
 
 use crate::error::{Kind, Model, Result};
 use crate::limits::PAGE_LIMIT;
@@ -154,15 +155,6 @@ impl Call {
         Writer::new(self.request.encoding)
     }
 }
-
-/// A response, or the next message of an event stream.
-pub(crate) struct Reply {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) next: Option<NextPart>,
-}
-
-/// Runs only when the client has read the previous part.
-pub(crate) type NextPart = Task<Reply>;
 
 impl From<Writer> for Reply {
     fn from(writer: Writer) -> Reply {

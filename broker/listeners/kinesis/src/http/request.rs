@@ -1,6 +1,5 @@
 //! One request: checks its origin and signature, parses it, runs its operation and counts the outcome.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use caudal_broker_api::RequestContext;
@@ -8,14 +7,14 @@ use caudal_broker_api::access::{ClientConnection, Needs, RequestSignature};
 use caudal_broker_api::budget::RequestSlot;
 use caudal_broker_api::errors::shown;
 use caudal_broker_api::listener::{OK, Task, is_own_host, outcome_number};
+use caudal_broker_transport::{Handler, ResponseBody, body, header, host};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
 
-use super::body::{self, ResponseBody};
-use super::signature::{self, Signature, header, host};
+use super::signature::{self, Signature};
 use crate::error::{Kind, Result};
 use crate::limits::{BODY_BYTES_MAX, INLINE_BYTES_MAX, PUT_BODY_BYTES_MAX};
 use crate::operations::{self, Call, OPERATIONS, Operation, Reply};
@@ -27,7 +26,7 @@ const DEFAULT_REGION: &str = "us-east-1";
 
 /// The listener on one of the broker's threads.
 pub(crate) struct Server {
-    pub(super) context: RequestContext,
+    context: RequestContext,
     /// The names under which requests without a verified signature are served.
     hosts: Vec<String>,
     updates: Arc<Updates>,
@@ -35,18 +34,12 @@ pub(crate) struct Server {
     first_counter: usize,
 }
 
-impl Server {
-    pub(crate) fn new(context: RequestContext, hosts: Vec<String>, updates: Arc<Updates>) -> Server {
-        let methods = context.meter().requests.methods().iter();
-        let first_counter = methods.take_while(|method| method.service != operations::SERVICE).count();
-        Server { context, hosts, updates, first_counter }
-    }
-
-    pub(super) fn respond(
+impl Handler for Server {
+    fn respond(
         self: Arc<Self>,
         client: Arc<ClientConnection>,
         request: Request<Incoming>,
-    ) -> Task<Result<Response<ResponseBody>, Infallible>> {
+    ) -> Task<Response<ResponseBody>> {
         Box::pin(async move {
             let ((head, mut incoming), since) = (request.into_parts(), self.context.clock().micros());
             let is_cbor = header(&head, "content-type").starts_with("application/x-amz-cbor");
@@ -80,8 +73,16 @@ impl Server {
             let content_type = if is_stream { events::CONTENT_TYPE } else { encoding.content_type() };
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response.headers_mut().insert("x-amzn-requestid", since.into());
-            Ok(response)
+            response
         })
+    }
+}
+
+impl Server {
+    pub(crate) fn new(context: RequestContext, hosts: Vec<String>, updates: Arc<Updates>) -> Server {
+        let methods = context.meter().requests.methods().iter();
+        let first_counter = methods.take_while(|method| method.service != operations::SERVICE).count();
+        Server { context, hosts, updates, first_counter }
     }
 
     async fn serve(

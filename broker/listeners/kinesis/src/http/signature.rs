@@ -2,6 +2,7 @@
 
 use aws_lc_rs::digest::{SHA256, digest};
 use caudal_broker_api::access::AccessKeyClaim;
+use caudal_broker_transport::{header, host};
 use hyper::http::request::Parts;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
@@ -93,15 +94,6 @@ pub(super) fn sha256(bytes: &[u8]) -> String {
 }
 
 /// Empty if it is missing or not ASCII.
-pub(super) fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
-    head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
-}
-
-/// HOST:PORT, which HTTP/2 sends as `:authority`.
-pub(super) fn host(head: &Parts) -> &str {
-    head.uri.authority().map_or_else(|| header(head, "host"), |authority| authority.as_str())
-}
-
 fn time_ms(text: &str) -> Option<i64> {
     let time: DateTime = text.strip_suffix('Z').filter(|time| time.len() == 15)?.parse().ok()?;
     Some(Offset::UTC.to_timestamp(time).ok()?.as_millisecond())

@@ -7,30 +7,39 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use caudal_broker_api::budget::{Progress, RequestSlot};
+use caudal_broker_api::errors::Refusal;
+use caudal_broker_api::listener::Task;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::timeout;
 
-use crate::error::{Kind, Result};
 use crate::limits::{BUFFER_BYTES, DISCARD_TIME};
-use crate::operations::{NextPart, Reply};
 
-pub(super) async fn read(
+#[derive(Debug, thiserror::Error)]
+pub enum BodyError {
+    #[error("the request body exceeds the limit of {max} bytes")]
+    TooLarge { max: usize },
+    #[error("incomplete request: {0}")]
+    Incomplete(#[from] hyper::Error),
+    #[error(transparent)]
+    Rejected(#[from] Refusal),
+}
+
+pub async fn read(
     body: &mut Incoming,
     max: usize,
     slot: &RequestSlot,
     progress: Arc<Progress>,
-) -> Result<Vec<u8>> {
+) -> Result<Vec<u8>, BodyError> {
     let mut bytes = Vec::new();
     loop {
         if body.size_hint().lower().saturating_add(bytes.len() as u64) > max as u64 {
-            return Err(Kind::Validation.error(format!("the request body exceeds the limit of {max} bytes")));
+            return Err(BodyError::TooLarge { max });
         }
         progress.expects();
         let Some(frame) = body.frame().await else { break };
         progress.asked(Waker::noop());
-        let frame = frame.map_err(|why| Kind::Serialization.error(format!("incomplete request: {why}")))?;
-        if let Some(data) = frame.data_ref() {
+        if let Some(data) = frame?.data_ref() {
             slot.holds(bytes.len() + data.len())?;
             bytes.extend_from_slice(data);
         }
@@ -39,11 +48,20 @@ pub(super) async fn read(
     Ok(bytes)
 }
 
-pub(super) async fn discard(mut body: Incoming) {
+pub async fn discard(mut body: Incoming) {
     let _ = timeout(DISCARD_TIME, async { while let Some(Ok(_)) = body.frame().await {} }).await;
 }
 
-pub(super) struct ResponseBody {
+/// A response, or the next message of an event stream.
+pub struct Reply {
+    pub bytes: Vec<u8>,
+    pub next: Option<NextPart>,
+}
+
+/// Runs only when the client has read the previous part.
+pub type NextPart = Task<Reply>;
+
+pub struct ResponseBody {
     unsent: Bytes,
     next: Option<NextPart>,
     /// Errors are short, and are not counted.
@@ -51,7 +69,7 @@ pub(super) struct ResponseBody {
 }
 
 impl ResponseBody {
-    pub(super) fn new(reply: Reply, budget: Option<(Arc<RequestSlot>, Arc<Progress>)>) -> ResponseBody {
+    pub fn new(reply: Reply, budget: Option<(Arc<RequestSlot>, Arc<Progress>)>) -> ResponseBody {
         if let Some((slot, progress)) = &budget {
             slot.built(reply.bytes.len());
             progress.expects();
@@ -59,7 +77,7 @@ impl ResponseBody {
         ResponseBody { unsent: reply.bytes.into(), next: reply.next, budget }
     }
 
-    pub(super) fn is_event_stream(&self) -> bool {
+    pub fn is_event_stream(&self) -> bool {
         self.next.is_some()
     }
 }
