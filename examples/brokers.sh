@@ -27,7 +27,7 @@ use_caudal
 # start NAME SEEDS PEER [FLAG…]: a broker that listens for peers at PEER.
 start() {
     "$CAUDAL_BIN" serve --data-dir "$scratch/$1" --set grpc.listen=127.0.0.1:0 --set http.listen=127.0.0.1:0 \
-        --set kafka.listen=127.0.0.1:0 --set "cluster.seeds=$2" --set "peer.listen=$3" "${@:4}" \
+        --set kafka.listen=127.0.0.1:0 --set registry.listen=127.0.0.1:0 --set "cluster.seeds=$2" --set "peer.listen=$3" "${@:4}" \
         >"$scratch/$1.ready" 2>"$scratch/$1.log" </dev/null &
     brokers+=($!)
 }

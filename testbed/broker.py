@@ -70,10 +70,9 @@ class Remote(Door):
 
 
 @functools.cache
-def without_kafka(binary: str) -> list[str]:
-    """The flags that leave out the listener for Kafka's clients, whose port one broker of a machine can have. Release
-    0.1.0 has none, and does not know the key."""
-    flags = ["--set", "kafka.listen="]
+def without_listener(binary: str, name: str) -> list[str]:
+    """The flags that disable an optional listener, whose port only one broker of a machine can have. Older releases do not know the key."""
+    flags = ["--set", f"{name}.listen="]
     asked = [binary, "serve", *flags, "--check"]
     return flags if subprocess.run(asked, stdin=subprocess.DEVNULL, capture_output=True).returncode == 0 else []
 
@@ -95,8 +94,9 @@ class Broker(Door):
 
     def command(self) -> list[str]:
         command = [*self.wrap, self.binary, "serve", "--data-dir", str(self.data)]
-        if not any(setting.startswith("kafka.listen=") for setting in self.settings):
-            command += without_kafka(self.binary)
+        for name in ("kafka", "registry"):
+            if not any(setting.startswith(f"{name}.listen=") for setting in self.settings):
+                command += without_listener(self.binary, name)
         for setting in self.settings:
             command += ["--set", setting]
         return command

@@ -4,7 +4,7 @@
 //! * [`ids`], [`refusal`], [`rights`], [`nearest`], [`trusted_time`]: what all others use;
 //! * [`mod@log`]: segments on the disk; [`state`]: topics, groups, producers; [`consensus`]: one Raft group;
 //! * [`node`]: the decisions of one shard; [`runtime`]: threads, clock, sockets, the disk; [`config`]: the settings;
-//! * [`api`]: the interface for listeners; [`grpc`], [`kafka`], [`kinesis`], [`pubsub`] and [`http`]: the listeners.
+//! * [`api`]: the interface for listeners; [`grpc`], [`kafka`], [`kinesis`], [`pubsub`], [`schemas`] and [`http`]: the listeners.
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
@@ -21,4 +21,5 @@ pub use caudal_broker_log as log;
 pub use caudal_broker_node::{self as node, consensus};
 pub use caudal_broker_pubsub as pubsub;
 pub use caudal_broker_runtime::{self as runtime, config};
+pub use caudal_broker_schemas as schemas;
 pub use caudal_broker_state as state;

@@ -52,7 +52,7 @@ use crate::runtime::{
     remote_health, system_limits, watchdog,
 };
 use crate::state::{Catalog, PartitionPlacement, ReplicaLimit};
-use crate::{kafka, kinesis};
+use crate::{kafka, kinesis, schemas};
 use begin::{Begin, OpenedFolder};
 use formation::Unformed;
 use http_server::HttpServer;
@@ -73,6 +73,8 @@ pub struct Ready {
     pub kafka: Option<String>,
     /// The Kinesis listener, with the real port; `None` if it is off.
     pub kinesis: Option<String>,
+    /// The same for the schema registry's listener.
+    pub registry: Option<String>,
     /// The URL of the console; `None` if it is off.
     pub console: Option<String>,
     /// The broker's number in its cluster.
@@ -380,9 +382,8 @@ impl Broker {
             tracing::info!(%grpc, %peer, %http, node, %cluster, shards = self.views.shards, "ready");
             let console = self.config.console_url(http.port());
             let (grpc, peer, http) = (grpc.to_string(), peer.to_string(), http.to_string());
-            let kinesis =
-                self.about.endpoints.get(kinesis::PROTOCOL.name).map(|addresses| addresses.join(","));
-            on_ready(Ready { grpc, peer, http, kafka, kinesis, console, node, cluster });
+            let [kinesis, registry] = [kinesis::PROTOCOL, schemas::PROTOCOL].map(|it| self.about.endpoints.get(it.name).map(|addresses| addresses.join(",")));
+            on_ready(Ready { grpc, peer, http, kafka, kinesis, registry, console, node, cluster });
             let root = self.folder.root().to_owned();
             tokio::select! {
                 () = disk_space::watch(root.clone(), Arc::clone(&self.views)) => {}

@@ -14,7 +14,7 @@ export XDG_CONFIG_HOME=$scratch
 network=127.$((RANDOM % 254 + 1)).$((RANDOM % 256))
 for host in "$network".{1,2,3}; do
     "$caudal" serve --data-dir "$scratch/$host" --set log.level=error --set "grpc.listen=$host:27171" \
-        --set "peer.listen=$host:27172" --set "http.listen=$host:0" --set "kafka.listen=$host:0" \
+        --set "peer.listen=$host:27172" --set "http.listen=$host:0" --set "kafka.listen=$host:0" --set registry.listen= \
         --set "cluster.seeds=$network.1:27172,$network.2:27172,$network.3:27172" &
     brokers+=($!)
 done

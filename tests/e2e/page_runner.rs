@@ -23,8 +23,8 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 const NOT_LOCAL: [&str; 8] =
     ["sudo ", "ssh ", "scp ", "docker ", "systemctl ", "pkill ", "killall ", "10.0.0."];
 
-const DEFAULT_LISTENERS: [(&str, &str); 4] =
-    [("grpc", "7171"), ("peer", "7172"), ("http", "7173"), ("kafka", "9092")];
+const DEFAULT_LISTENERS: [(&str, &str); 5] =
+    [("grpc", "7171"), ("peer", "7172"), ("http", "7173"), ("kafka", "9092"), ("registry", "7174")];
 
 const PROLOGUE: &str = r#"set -eEo pipefail
 trap 'echo "FAILED: $BASH_COMMAND" >&2' ERR

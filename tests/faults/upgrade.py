@@ -27,7 +27,7 @@ import tempfile
 from pathlib import Path
 
 from testbed import PATIENCE, Broken, Broker, Cluster, in_folder, lifeline
-from testbed.broker import without_kafka
+from testbed.broker import without_listener
 from tests.faults import clients, journal, keyed, released, seeded
 from tests.faults.clients import finish
 from tests.faults.group import Group, Sheet
@@ -159,7 +159,7 @@ def rejects_directory(broker, old):
         return {path: path.read_bytes() for path in Path(broker.data).rglob("*") if path.is_file()}
 
     before = contents()
-    command = [old, "serve", "--data-dir", broker.data, *without_kafka(old), *(f"--set={setting}" for setting in broker.settings)]
+    command = [old, "serve", "--data-dir", broker.data, *without_listener(old, "kafka"), *(f"--set={setting}" for setting in broker.settings)]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE, preexec_fn=lifeline.tie)
     print(f"the release exits with {done.returncode}: {done.stderr.strip()}")
     after = contents()

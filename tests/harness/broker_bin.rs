@@ -178,12 +178,13 @@ fn log_path(data: &Path) -> PathBuf {
     data.with_extension("log")
 }
 
-/// Leaves out the listener for Kafka's clients, unless a later setting asks for one. Brokers of releases have none, and do not
-/// know the key.
-static WITHOUT_KAFKA: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
-    let setting = ["--set", "kafka.listen="];
-    let asked = Command::new(binary()).arg("serve").args(setting).arg("--check").output();
-    if asked.is_ok_and(|asked| asked.status.success()) { setting.to_vec() } else { Vec::new() }
+/// Disables the optional listeners, unless a later setting enables one. Older releases do not know their keys.
+static WITHOUT_OPTIONAL: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
+    let is_known = |setting: &[&str; 2]| {
+        let checked = Command::new(binary()).arg("serve").args(setting).arg("--check").output();
+        checked.is_ok_and(|checked| checked.status.success())
+    };
+    [["--set", "kafka.listen="], ["--set", "registry.listen="]].into_iter().filter(is_known).flatten().collect()
 });
 
 /// A `caudal serve` over `data` as a command that has not started.
@@ -193,7 +194,7 @@ pub fn serve(data: &Path, settings: &[OsString], address: &str) -> Command {
     for listener in ["peer.listen", "http.listen"] {
         command.arg("--set").arg(format!("{listener}=127.0.0.1:0"));
     }
-    command.args(WITHOUT_KAFKA.iter());
+    command.args(WITHOUT_OPTIONAL.iter());
     for setting in settings {
         command.arg("--set").arg(setting);
     }

@@ -29,7 +29,7 @@ pub(crate) fn conflict(why: String) -> Refusal {
 
 impl View<'_> {
     pub(crate) fn counter(&self) -> Counter {
-        Counter { highest_id: self.state.highest_id(self.floor), following: self.state.is_following() }
+        Counter { highest_id: self.highest_id(), following: self.state.is_following() }
     }
 
     pub(crate) fn change(

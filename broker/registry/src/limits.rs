@@ -15,8 +15,8 @@ pub const VERSIONS_MAX: usize = 10_000;
 /// The metadata of one schema.
 pub const METADATA_BYTES_MAX: usize = 64 << 10;
 
-/// The text of the schemas that stay parsed. A parsed schema is many times as large.
-pub(crate) const CACHED_BYTES_MAX: usize = 8 << 20;
+/// The memory of the schemas that stay parsed.
+pub(crate) const CACHED_BYTES_MAX: usize = 64 << 20;
 
 /// The schemas in one page of an export. Generated gRPC clients accept 4 MiB.
 pub(crate) const EXPORT_PAGE_BYTES: usize = 1 << 20;

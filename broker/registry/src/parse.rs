@@ -39,6 +39,7 @@ impl Cache {
             entries.bytes += bytes;
         }
         while entries.bytes > CACHED_BYTES_MAX
+            && entries.sizes.len() > 1
             && let Some((oldest, bytes)) = entries.sizes.pop_front()
         {
             evicted.extend(entries.by_id.remove(&oldest));
@@ -180,10 +181,11 @@ impl State {
         if let Some(parsed) = self.cache.get(id) {
             return parsed;
         }
-        let references: usize = self.dependencies(definition)?.iter().map(|it| it.text.len()).sum();
+        // A missing reference may still be imported, so that failure is not cached.
+        self.dependencies(definition)?;
         let parsed =
             self.parse(definition).map(Arc::new).map_err(|why| invalid(format!("schema {id}: {why}")));
-        self.cache.insert(id, parsed.clone(), ENTRY_BYTES + definition.text.len() + references);
+        self.cache.insert(id, parsed.clone(), ENTRY_BYTES + parsed.as_ref().map_or(0, |it| it.memory()));
         parsed
     }
 

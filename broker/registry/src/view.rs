@@ -53,6 +53,11 @@ impl<'a> View<'a> {
         View { state, floor, caller }
     }
 
+    /// No id above this one has been assigned.
+    pub fn highest_id(&self) -> i32 {
+        self.state.highest_id(self.floor)
+    }
+
     /// The subjects that have a version, in order.
     pub fn subject_names(&self, deleted: bool) -> impl Iterator<Item = &str> {
         let names = self.state.subjects.keys().map(|name| &**name);
@@ -149,7 +154,7 @@ impl<'a> View<'a> {
             hidden: (names.len() - subjects.len()) as u32,
             subjects,
             settings: state.settings.get("").cloned(),
-            highest_id: state.highest_id(self.floor),
+            highest_id: self.highest_id(),
             following: state.is_following(),
             revision: state.end(),
         })

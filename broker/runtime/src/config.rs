@@ -20,6 +20,7 @@ mod kafka_hints;
 mod keys;
 mod push;
 mod reference;
+mod registry;
 mod remote;
 mod security;
 mod settings;
@@ -64,6 +65,10 @@ pub struct Config {
     pub kafka_partitions: i32,
     /// `kinesis.listen`: where Kinesis clients connect, if anywhere.
     pub kinesis_listen: Option<SocketAddr>,
+    /// `registry.listen`: where the schema registry's REST clients connect, if anywhere.
+    pub registry_listen: Option<SocketAddr>,
+    /// As `kafka_by_default`.
+    pub registry_by_default: bool,
     /// `pubsub.push.allow`: where push subscriptions may deliver; empty if push is off.
     pub push_allow: Vec<PushDestination>,
     /// `http.listen`: metrics, health and the console.
@@ -256,6 +261,8 @@ impl Draft {
             kafka_auto_create_topics: true,
             kafka_partitions: 0,
             kinesis_listen: None,
+            registry_listen: None,
+            registry_by_default: true,
             push_allow: Vec::new(),
             http_listen: nowhere,
             http_hosts: Vec::new(),
@@ -315,6 +322,7 @@ impl Draft {
         self.config.topic = TopicDefaults::new(&self.topic)
             .map_err(|refusal| ConfigError::Topic { why: refusal.to_string() })?;
         self.config.kafka_by_default = !self.given.contains_key(keys::KAFKA_LISTEN);
+        self.config.registry_by_default = !self.given.contains_key(registry::LISTEN);
         for (at, seed) in self.config.cluster_seeds.iter().enumerate() {
             if self.config.cluster_seeds[..at].contains(seed) {
                 return Err(ConfigError::SeedTwice { seed: seed.clone() });
@@ -322,6 +330,7 @@ impl Draft {
         }
         security::check(&self.config, &self.given)?;
         host::apply(&mut self.config, &mut self.given)?;
+        registry::yield_port(&mut self.config, &mut self.given);
         let config = self.config;
         let listeners = [
             ("grpc.listen", config.grpc_listen),
@@ -330,7 +339,8 @@ impl Draft {
         ];
         let kafka = config.kafka_listen.iter().map(|address| ("kafka.listen", *address));
         let kinesis = config.kinesis_listen.map(|address| ("kinesis.listen", address));
-        for (key, address) in listeners.into_iter().chain(kafka).chain(kinesis) {
+        let registry = config.registry_listen.map(|address| (registry::LISTEN, address));
+        for (key, address) in listeners.into_iter().chain(kafka).chain(kinesis).chain(registry) {
             if !address.ip().to_canonical().is_loopback() && !config.allow_insecure {
                 match config.security.key {
                     None => return Err(ConfigError::Exposed { key, address }),

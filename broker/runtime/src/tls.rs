@@ -69,6 +69,7 @@ pub enum Port {
     Grpc,
     Kafka,
     Kinesis,
+    Registry,
     Http,
     Peer,
 }

@@ -21,7 +21,7 @@ use crate::runtime::meters::ShardMeter;
 use crate::runtime::peers::Transport;
 use crate::runtime::tls::{Acceptor, Tls};
 use crate::runtime::{listener, system_limits};
-use crate::{grpc, kafka, kinesis, pubsub};
+use crate::{grpc, kafka, kinesis, pubsub, schemas};
 
 /// Every listener for clients.
 fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
@@ -30,6 +30,7 @@ fn all(config: &Config) -> Vec<Arc<dyn Listener>> {
         Arc::new(grpc::GrpcListener::new(config, grpc_extensions(config))),
         Arc::new(kafka::KafkaListener::new(config)),
         Arc::new(kinesis::KinesisListener::new(config)),
+        Arc::new(schemas::RegistryListener::new(config)),
     ]
 }
 
@@ -41,7 +42,8 @@ fn grpc_extensions(config: &Config) -> grpc::Extensions {
 /// The methods whose requests are counted. Those of the gRPC port come first.
 pub(super) fn counted_methods(config: &Config) -> &'static [Method] {
     let kinesis = config.kinesis_listen.map(|_| kinesis::methods()).unwrap_or_default();
-    [grpc_extensions(config).methods(), &kinesis].concat().leak()
+    let registry = config.registry_listen.map(|_| schemas::methods()).unwrap_or_default();
+    [grpc_extensions(config).methods(), &kinesis, &registry].concat().leak()
 }
 
 /// The bound endpoints of all listeners. The first one is that of gRPC.
@@ -219,6 +221,15 @@ impl Listeners {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_taken_port_stops_only_a_broker_that_set_the_registrys_address() {
+        let other = TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = Config { registry_listen: other.local_addr().ok(), ..Config::default() };
+        assert!(bind(&all(&config)[3], 2).unwrap().is_empty());
+        let set = Config { registry_by_default: false, ..config };
+        assert!(matches!(bind(&all(&set)[3], 2), Err(ServeError::Bind { key: "registry.listen", .. })));
+    }
 
     #[test]
     fn kafka_clients_are_served_by_default_where_that_can_be() {

@@ -99,12 +99,13 @@ fn cannot_start(error: impl std::error::Error + Send + Sync + 'static) -> Failur
 }
 
 fn ready_line(ready: &Ready) -> String {
-    let Ready { grpc, peer, http, kafka, kinesis, console, node, cluster } = ready;
+    let Ready { grpc, peer, http, kafka, kinesis, registry, console, node, cluster } = ready;
     let kafka = kafka.as_ref().map(|kafka| format!(" kafka={kafka}")).unwrap_or_default();
     let kinesis = kinesis.as_ref().map(|kinesis| format!(" kinesis={kinesis}")).unwrap_or_default();
+    let registry = registry.as_ref().map(|registry| format!(" registry={registry}")).unwrap_or_default();
     let console = console.as_ref().map(|url| format!(" console={url}")).unwrap_or_default();
     format!(
-        "ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}{console}{kinesis}\n"
+        "ready grpc={grpc} peer={peer} http={http} node={node} cluster={cluster}{kafka}{console}{kinesis}{registry}\n"
     )
 }
 
@@ -134,6 +135,7 @@ mod tests {
             http: "off".to_owned(),
             kafka: None,
             kinesis: None,
+            registry: None,
             console: None,
             node: 1,
             cluster: "c".to_owned(),

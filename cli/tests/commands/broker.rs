@@ -23,7 +23,7 @@ pub(crate) fn serve(data: &Path, more: &[&str]) -> Command {
     let data_dir = data.to_str().expect("a path in UTF-8");
     let mut command = caudal(&["serve", "--data-dir", data_dir, "--set", "grpc.listen=127.0.0.1:0"]);
     command.args(["--set", "peer.listen=127.0.0.1:0", "--set", "http.listen=127.0.0.1:0"]);
-    command.args(["--set", "kafka.listen="]).args(more);
+    command.args(["--set", "kafka.listen=", "--set", "registry.listen="]).args(more);
     command
 }
 

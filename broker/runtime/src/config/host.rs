@@ -62,6 +62,10 @@ pub(super) fn apply(config: &mut Config, given: &mut Given) -> Result<(), Config
         config.peer_listen.set_port(port);
     }
     let mut host = Host { name: host, given };
+    // A configuration that predates this listener may have a host that is not local, or keep clients off it on purpose.
+    if let Some(listen) = config.registry_listen.as_mut().filter(|_| !host.given.contains_key("grpc.listen")) {
+        host.listen(super::registry::LISTEN, listen).ok();
+    }
     host.listen("http.listen", &mut config.http_listen)?;
     let grpc = host.listen("grpc.listen", &mut config.grpc_listen)?;
     if let Some(address) = host.advertise("grpc.advertise", grpc) {
@@ -127,7 +131,7 @@ impl Config {
         hosts.extend(self.node_host.iter().map(|host| host.trim_end_matches('.').to_owned()));
         // Also for the ends of tunnels and published ports.
         hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-        let optional = self.kafka_listen.iter().chain(&self.kinesis_listen);
+        let optional = self.kafka_listen.iter().chain(&self.kinesis_listen).chain(&self.registry_listen);
         let bound = optional.chain([&self.grpc_listen, &self.http_listen]).map(SocketAddr::ip);
         hosts.extend(bound.filter(|ip| !ip.is_unspecified()).map(|ip| ip.to_string()));
         hosts.sort();

@@ -583,7 +583,7 @@ const KEYS: &[Key] = &[
 ];
 
 pub(super) fn all() -> impl Iterator<Item = &'static Key> {
-    KEYS.iter().chain(super::remote::KEYS)
+    KEYS.iter().chain(super::registry::KEYS).chain(super::remote::KEYS)
 }
 
 /// The table's entry for a key.

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use caudal_broker_state::{Effect, TOPIC_KEYS};
 
 use super::keys::{self, BUDGETS, Key, Kind, STALL_TIMEOUT};
-use super::remote;
+use super::{registry, remote};
 
 const HEAD: &str = "\
 # The configuration of a Caudal broker: every setting, with its default.
@@ -26,8 +26,8 @@ const TOPIC_HEAD: &str = "\
 pub fn reference() -> String {
     let mut file = HEAD.to_owned();
     // TOML wants keys without a section before all sections.
-    // Release 0.3.0 would reject a [remote] section, so those keys are written in full.
-    let has_section = |key: &&Key| key.name.contains('.') && !key.name.starts_with(remote::SECTION);
+    // Release 0.3.0 would reject a [registry] or [remote] section, so those keys are written in full.
+    let has_section = |key: &&Key| key.name.contains('.') && !key.name.starts_with(remote::SECTION) && key.name != registry::LISTEN;
     for key in keys::all().filter(|key| !has_section(key)) {
         file.push('\n');
         entry(&mut file, key.name, key);

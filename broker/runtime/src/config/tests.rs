@@ -107,6 +107,7 @@ shards = 2
 poll_us = 7
 stall_timeout_ms = 5000
 kinesis.listen = "127.0.0.1:5"
+registry.listen = "127.0.0.1:6"
 pubsub.push.allow = ["A.example.org.:443"]
 [data]
 dir = "/var/lib/caudal"
@@ -173,6 +174,8 @@ fn every_key_reaches_its_place() {
         kafka_auto_create_topics: false,
         kafka_partitions: 3,
         kinesis_listen: Some("127.0.0.1:5".parse().unwrap()),
+        registry_listen: Some("127.0.0.1:6".parse().unwrap()),
+        registry_by_default: false,
         push_allow: vec![PushDestination { host: PushHost::Name("a.example.org".into()), port: Some(443) }],
         http_listen: "127.0.0.1:3".parse().unwrap(),
         http_hosts: vec!["a.example.org".into(), "b".into()],
@@ -300,7 +303,7 @@ fn what_the_network_reaches_is_refused_unless_it_is_meant() {
     for address in
         ["0.0.0.0:7171", "[::]:7171", "192.168.0.1:7171", "[::ffff:10.0.0.1]:7171", "[fe80::1]:7171"]
     {
-        for key in ["grpc.listen", "peer.listen", "http.listen", "kinesis.listen"] {
+        for key in ["grpc.listen", "peer.listen", "http.listen", "kinesis.listen", "registry.listen"] {
             let error = with(&[&format!("{key}={address}"), "grpc.advertise=b:1"]).unwrap_err();
             assert!(error.contains(key) && error.contains("security.allow_insecure=true"), "{error}");
             let told = ["grpc.advertise=b:1", "peer.advertise=b:2", "security.allow_insecure=true"];
@@ -357,6 +360,7 @@ fn three_brokers_on_one_machine_have_files_of_their_own() {
                 || other.grpc_listen == config.grpc_listen
                 || other.http_listen == config.http_listen
                 || other.kafka_listen == config.kafka_listen
+                || other.registry_listen == config.registry_listen
         });
         assert_eq!(same.count(), 1, "each has ports and a folder of its own");
         assert_ne!(config.kafka_listen, Config::default().kafka_listen, "they start beside Kafka");

@@ -63,7 +63,7 @@ impl Generation {
     pub(super) fn listener(&self, port: Port) -> Arc<ServerConfig> {
         Arc::clone(match port {
             Port::Kafka | Port::Http => &self.without_alpn,
-            Port::Grpc | Port::Kinesis => &self.any_http,
+            Port::Grpc | Port::Kinesis | Port::Registry => &self.any_http,
             Port::Peer => &self.peer,
         })
     }

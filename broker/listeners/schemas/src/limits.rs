@@ -1,0 +1,7 @@
+//! The limits of the schema registry's listener, with their reasons.
+
+/// The largest schema as a JSON string, with its references and metadata.
+pub(crate) const BODY_BYTES_MAX: usize = 3 << 20;
+
+/// A response of `GET /schemas`, which repeats a schema for each of its versions.
+pub(crate) const LIST_BYTES_MAX: usize = 64 << 20;
