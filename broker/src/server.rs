@@ -382,7 +382,8 @@ impl Broker {
             tracing::info!(%grpc, %peer, %http, node, %cluster, shards = self.views.shards, "ready");
             let console = self.config.console_url(http.port());
             let (grpc, peer, http) = (grpc.to_string(), peer.to_string(), http.to_string());
-            let [kinesis, registry] = [kinesis::PROTOCOL, schemas::PROTOCOL].map(|it| self.about.endpoints.get(it.name).map(|addresses| addresses.join(",")));
+            let [kinesis, registry] = [kinesis::PROTOCOL, schemas::PROTOCOL]
+                .map(|it| self.about.endpoints.get(it.name).map(|addresses| addresses.join(",")));
             on_ready(Ready { grpc, peer, http, kafka, kinesis, registry, console, node, cluster });
             let root = self.folder.root().to_owned();
             tokio::select! {

@@ -49,6 +49,7 @@ mod readiness;
 mod rebalance;
 mod rebuild;
 mod recover;
+mod registry;
 mod remote;
 mod rot;
 mod schema_tools;

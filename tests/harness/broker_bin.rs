@@ -184,7 +184,11 @@ static WITHOUT_OPTIONAL: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
         let checked = Command::new(binary()).arg("serve").args(setting).arg("--check").output();
         checked.is_ok_and(|checked| checked.status.success())
     };
-    [["--set", "kafka.listen="], ["--set", "registry.listen="]].into_iter().filter(is_known).flatten().collect()
+    [["--set", "kafka.listen="], ["--set", "registry.listen="]]
+        .into_iter()
+        .filter(is_known)
+        .flatten()
+        .collect()
 });
 
 /// A `caudal serve` over `data` as a command that has not started.

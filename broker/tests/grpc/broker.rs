@@ -40,7 +40,9 @@ impl Broker {
         let data = format!("data.dir={}", folder.display());
         let listen = |what| format!("{what}.listen=127.0.0.1:0");
         let mut all = vec![data, listen("grpc"), listen("peer"), listen("http")];
-        all.extend(["kafka.listen=", "registry.listen=", "shards=2"].iter().chain(sets).map(|set| (*set).to_owned()));
+        all.extend(
+            ["kafka.listen=", "registry.listen=", "shards=2"].iter().chain(sets).map(|set| (*set).to_owned()),
+        );
         let config = Config::parse(None, &all).unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
         let (tell, ready) = std::sync::mpsc::sync_channel(1);

@@ -183,6 +183,7 @@ async fn no_user_may_call_the_coordinator_directly() {
     let claiming = admin.clone().with("caudal-caller", "broker 127.0.0.1 grpc").with("caudal-forwarded", "1");
     for user in [ann, admin, claiming] {
         user.assert_denied("CoordinateQueue", ()).await;
+        user.assert_denied("CoordinateSchemas", ()).await;
     }
     let anonymous = secured.grpc(0, secured.key.anonymous());
     for (client, expected) in [(anonymous, "NOT_AUTHENTICATED"), (secured.plaintext(), "TLS_REQUIRED")] {

@@ -12,6 +12,7 @@ use super::*;
 use crate::kafka::client::{fetch_request, produce_request};
 
 mod grpc_queues;
+mod grpc_schemas;
 mod grpc_transactions;
 
 /// Users that have a set of rules, each made once.
@@ -237,15 +238,19 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
     let calls = [
         grpc_transactions::calls(&secured).await,
         grpc_queues::calls(&secured).await,
+        grpc_schemas::calls(&secured).await,
         grpc_on_topics(),
         grpc_on_groups(),
         grpc_on_the_cluster(),
         grpc_of_transfers(),
     ]
     .concat();
-    // No permission allows CoordinateQueue, which has its own test.
-    let tried: BTreeSet<&str> =
-        calls.iter().map(|call| call.0).chain(["Authenticate", "CoordinateQueue", "unknown"]).collect();
+    // No permission allows CoordinateQueue or CoordinateSchemas, which have their own test.
+    let tried: BTreeSet<&str> = calls
+        .iter()
+        .map(|call| call.0)
+        .chain(["Authenticate", "CoordinateQueue", "CoordinateSchemas", "unknown"])
+        .collect();
     assert_eq!(tried, caudal_broker::grpc::METHODS.iter().map(|method| &*method.name).collect());
     assert!(secured.plaintext().ask::<()>("/grpc.health.v1.Health/Check", ()).await.is_ok());
     for path in ["/grpc.health.v1.Health/Watch", "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"]
@@ -258,6 +263,7 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
             "ListTopics" | "ListPartitions" | "GetStatistics" | "FetchOffsets" | "FetchStableOffsets"
             | "DescribeGroup" | "DescribeQueue" => TOPIC,
             "ListTransactions" => grpc_transactions::ID,
+            "ListSubjects" | "ExportSchemas" => TOPIC,
             "ListGroups" => GROUP,
             "ListQueues" => queues::QUEUE,
             _ => "",

@@ -51,7 +51,8 @@ struct Shared {
 impl Push {
     pub(crate) fn new(config: &Config) -> Push {
         let listeners = [config.grpc_listen, config.peer_listen, config.http_listen];
-        let optional = config.kafka_listen.iter().chain(&config.kinesis_listen).chain(&config.registry_listen);
+        let optional =
+            config.kafka_listen.iter().chain(&config.kinesis_listen).chain(&config.registry_listen);
         let ports = listeners.iter().chain(optional).map(|address| address.port()).collect();
         Push { rules: Rules(config.push_allow.clone()), ports }
     }

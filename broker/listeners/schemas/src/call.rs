@@ -36,7 +36,9 @@ impl Call {
     }
 
     pub(crate) fn parameters(&self, name: &'static str) -> impl Iterator<Item = Cow<'_, str>> {
-        form_urlencoded::parse(self.query.as_bytes()).filter(move |(key, _)| key == name).map(|(_, value)| value)
+        form_urlencoded::parse(self.query.as_bytes())
+            .filter(move |(key, _)| key == name)
+            .map(|(_, value)| value)
     }
 
     /// Python's client sends `True`.
@@ -47,7 +49,8 @@ impl Call {
     /// The subjects with the prefix in `subjectPrefix`, which may begin with the default context or with all contexts.
     pub(crate) fn subjects<'a>(&'a self, view: &'a View<'_>, deleted: bool) -> impl Iterator<Item = &'a str> {
         let prefix = self.parameters("subjectPrefix").next().unwrap_or_default();
-        view.subject_names(deleted).filter(move |name| name.starts_with(prefix.trim_start_matches(":*:").trim_start_matches(":.:")))
+        view.subject_names(deleted)
+            .filter(move |name| name.starts_with(prefix.trim_start_matches(":*:").trim_start_matches(":.:")))
     }
 
     /// Applies `offset` and `limit`. A negative number is the same as none.
@@ -56,21 +59,35 @@ impl Call {
             Ok(number) => Ok(usize::try_from(number).ok()),
             Err(_) => Err(Error::new(400, format!("{name} must be an integer"))),
         };
-        Ok(items.into_iter().skip(number("offset")?.unwrap_or(0)).take(number("limit")?.unwrap_or(usize::MAX)).collect())
+        Ok(items
+            .into_iter()
+            .skip(number("offset")?.unwrap_or(0))
+            .take(number("limit")?.unwrap_or(usize::MAX))
+            .collect())
     }
 
     /// Parses the body and converts it, on the reader pool.
-    pub(crate) async fn parse<B: DeserializeOwned + 'static, T: Send + 'static>(&mut self, convert: fn(B) -> Result<T>) -> Result<T> {
+    pub(crate) async fn parse<B: DeserializeOwned + 'static, T: Send + 'static>(
+        &mut self,
+        convert: fn(B) -> Result<T>,
+    ) -> Result<T> {
         let body = std::mem::take(&mut self.body);
         let invalid = |error: serde_json::Error| {
-            Error::new(if error.is_data() { 422 } else { 400 }, format!("invalid request body: {}", shown(&error.to_string())))
+            Error::new(
+                if error.is_data() { 422 } else { 400 },
+                format!("invalid request body: {}", shown(&error.to_string())),
+            )
         };
         let parse = move || serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body));
         self.context.offload(move || convert(parse().map_err(invalid)?)).await?
     }
 
     /// Builds the response on the reader pool. See [`RequestContext::read_schemas`] for `id`.
-    pub(crate) async fn read<T: ToString>(self, id: Option<SchemaId>, read: impl FnOnce(&Call, &View<'_>) -> Result<T> + Send + 'static) -> Result<String> {
+    pub(crate) async fn read<T: ToString>(
+        self,
+        id: Option<SchemaId>,
+        read: impl FnOnce(&Call, &View<'_>) -> Result<T> + Send + 'static,
+    ) -> Result<String> {
         self.read_boxed(id, Box::new(|call, view| Ok(read(call, view)?.to_string()))).await
     }
 

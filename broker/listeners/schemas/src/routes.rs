@@ -23,7 +23,8 @@ pub(crate) enum Kind {
 }
 
 pub fn methods() -> Vec<Method> {
-    let method = |name| Method { service: SERVICE.to_owned(), name: format!("registry.{name}"), is_stream: false };
+    let method =
+        |name| Method { service: SERVICE.to_owned(), name: format!("registry.{name}"), is_stream: false };
     ["Read", "Register", "Check", "Delete", "Configure", "other"].map(method).into()
 }
 
@@ -86,7 +87,8 @@ pub(crate) fn find(head: &Parts) -> Result<(&'static Route, Vec<String>)> {
     let path = head.uri.path();
     let has_path = |route: &&Route| {
         let mut rest = segments(path);
-        segments(route.path).all(|wanted| rest.next().is_some_and(|it| wanted == "*" || wanted == it)) && rest.next().is_none()
+        segments(route.path).all(|wanted| rest.next().is_some_and(|it| wanted == "*" || wanted == it))
+            && rest.next().is_none()
     };
     let Some(route) = ROUTES.iter().filter(has_path).find(|route| head.method == route.method) else {
         let status = if ROUTES.iter().any(|route| has_path(&route)) { 405 } else { 404 };

@@ -23,9 +23,13 @@ fn to_json(call: &Call, view: &View<'_>, id: SchemaId) -> Result<Value> {
     let schema = view.schema(id)?;
     let v1::SchemaDefinition { format, references, metadata, .. } = &schema.definition;
     let guid = Uuid::from_bytes(schema.guid).to_string();
-    let mut json = json!({"id": schema.id, "guid": guid, "schemaType": format, "schema": text(call, view, schema)?});
+    let mut json =
+        json!({"id": schema.id, "guid": guid, "schemaType": format, "schema": text(call, view, schema)?});
     if !references.is_empty() {
-        json["references"] = references.iter().map(|it| json!({"name": it.name, "subject": it.subject, "version": it.version})).collect();
+        json["references"] = references
+            .iter()
+            .map(|it| json!({"name": it.name, "subject": it.subject, "version": it.version}))
+            .collect();
     }
     if let Ok(metadata) = serde_json::from_str(metadata) {
         json["metadata"] = metadata;
@@ -33,7 +37,12 @@ fn to_json(call: &Call, view: &View<'_>, id: SchemaId) -> Result<Value> {
     Ok(json)
 }
 
-pub(crate) fn version_json(call: &Call, view: &View<'_>, subject: &str, version: &v1::SchemaVersion) -> Result<Value> {
+pub(crate) fn version_json(
+    call: &Call,
+    view: &View<'_>,
+    subject: &str,
+    version: &v1::SchemaVersion,
+) -> Result<Value> {
     let mut json = to_json(call, view, SchemaId::Number(version.id))?;
     (json["subject"], json["version"]) = (subject.into(), version.version.into());
     if version.deleted {
@@ -44,7 +53,8 @@ pub(crate) fn version_json(call: &Call, view: &View<'_>, subject: &str, version:
 
 fn parse_id<T: std::str::FromStr>(call: &Call) -> Result<T> {
     let text = call.path.concat();
-    text.parse().map_err(|_| RegistryRefusal::UnknownSchema { schema: format!("schema {:?}", shown(&text)) }.into())
+    text.parse()
+        .map_err(|_| RegistryRefusal::UnknownSchema { schema: format!("schema {:?}", shown(&text)) }.into())
 }
 
 pub(crate) async fn root(_: Call) -> Result<String> {
@@ -116,7 +126,10 @@ pub(crate) async fn list(call: Call) -> Result<String> {
             list += if list.len() > 1 { "," } else { "" };
             list += &version_json(call, view, subject, &version)?.to_string();
             if list.len() > LIST_BYTES_MAX {
-                return Err(Error::new(422, format!("the list exceeds {LIST_BYTES_MAX} bytes: use offset and limit")));
+                return Err(Error::new(
+                    422,
+                    format!("the list exceeds {LIST_BYTES_MAX} bytes: use offset and limit"),
+                ));
             }
         }
         Ok(list + "]")

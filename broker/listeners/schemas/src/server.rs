@@ -29,11 +29,17 @@ pub(crate) struct Server {
 }
 
 impl Handler for Server {
-    fn respond(self: Arc<Self>, client: Arc<ClientConnection>, request: Request<Incoming>) -> Task<Response<ResponseBody>> {
+    fn respond(
+        self: Arc<Self>,
+        client: Arc<ClientConnection>,
+        request: Request<Incoming>,
+    ) -> Task<Response<ResponseBody>> {
         Box::pin(async move {
             let ((head, mut incoming), since) = (request.into_parts(), self.context.clock().micros());
             let (kind, result) = match routes::find(&head) {
-                Ok((route, path)) => (route.kind, self.serve(&client, route, path, &head, &mut incoming).await),
+                Ok((route, path)) => {
+                    (route.kind, self.serve(&client, route, path, &head, &mut incoming).await)
+                }
                 Err(error) => (Kind::Other, Err(error)),
             };
             let outcome = result.as_ref().map_or_else(|error| outcome_number(error.reason), |_| OK);
@@ -43,7 +49,8 @@ impl Handler for Server {
                 Ok(body) => (StatusCode::OK, body),
                 Err(error) => {
                     body::discard(incoming).await;
-                    let bytes = json!({"error_code": error.code, "message": error.message}).to_string().into_bytes();
+                    let bytes =
+                        json!({"error_code": error.code, "message": error.message}).to_string().into_bytes();
                     (error.status(), ResponseBody::new(Reply { bytes, next: None }, None))
                 }
             };
@@ -67,11 +74,19 @@ impl Server {
         Server { context, hosts, first_counter }
     }
 
-    async fn serve(&self, client: &ClientConnection, route: &Route, path: Vec<String>, head: &Parts, incoming: &mut Incoming) -> Result<ResponseBody> {
+    async fn serve(
+        &self,
+        client: &ClientConnection,
+        route: &Route,
+        path: Vec<String>,
+        head: &Parts,
+        incoming: &mut Incoming,
+    ) -> Result<ResponseBody> {
         let context = self.context.begin_request(client, Needs::Login, &head.headers).await?;
         self.check_origin(&context, head)?;
         let slot = Arc::clone(context.slot().expect("invariant: a request that has begun has a slot"));
-        let body = body::read(incoming, BODY_BYTES_MAX, &slot, context.watch_progress(client, &slot, false)).await?;
+        let body =
+            body::read(incoming, BODY_BYTES_MAX, &slot, context.watch_progress(client, &slot, false)).await?;
         slot.builds(0).await;
         let progress = context.watch_progress(client, &slot, false);
         let query = head.uri.query().unwrap_or_default().to_owned();
@@ -89,9 +104,12 @@ impl Server {
         if is_own || context.caller_name().is_some() {
             return Ok(());
         }
-        Err(Error::new(403, format!(
-            "the schema registry is not served at {:?}: use the broker's IP address, or add the name to http.hosts",
-            shown(host(head))
-        )))
+        Err(Error::new(
+            403,
+            format!(
+                "the schema registry is not served at {:?}: use the broker's IP address, or add the name to http.hosts",
+                shown(host(head))
+            ),
+        ))
     }
 }

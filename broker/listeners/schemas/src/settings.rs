@@ -40,14 +40,16 @@ fn config_json(name: &str, level: &str, normalize: Option<bool>) -> Option<Value
 
 /// Returns the previous settings.
 async fn configure(call: &Call, change: ConfigureSchemasRequest) -> Result<SchemaSettings> {
-    let request = ConfigureSchemasRequest { subject: call.subject().to_owned(), force: call.flag("force"), ..change };
+    let request =
+        ConfigureSchemasRequest { subject: call.subject().to_owned(), force: call.flag("force"), ..change };
     Ok(call.context.configure_schemas(request).await?.previous.unwrap_or_default())
 }
 
 pub(crate) async fn config(call: Call) -> Result<String> {
     let reading = call.read(None, |call, view| {
         let SchemaSettings { compatibility, normalize, .. } = requested(call, view)?;
-        config_json("compatibilityLevel", &compatibility, normalize).ok_or_else(|| not_set(call, 40408, "compatibility level"))
+        config_json("compatibilityLevel", &compatibility, normalize)
+            .ok_or_else(|| not_set(call, 40408, "compatibility level"))
     });
     reading.await
 }
@@ -58,9 +60,14 @@ fn config_change(body: Map<String, Value>) -> Result<ConfigureSchemasRequest> {
         match (name.as_str(), value) {
             ("normalize", Value::Bool(normalize)) => change.normalize = Some(normalize),
             (_, value) if is_unset(&value) => {}
-            ("compatibility" | "compatibilityLevel", Value::String(level)) => change.compatibility = Some(level),
+            ("compatibility" | "compatibilityLevel", Value::String(level)) => {
+                change.compatibility = Some(level)
+            }
             _ => {
-                let message = format!("unsupported setting {:?}: expected the string compatibility or the boolean normalize", shown(&name));
+                let message = format!(
+                    "unsupported setting {:?}: expected the string compatibility or the boolean normalize",
+                    shown(&name)
+                );
                 return Err(Error::new(422, message));
             }
         }
@@ -77,7 +84,11 @@ pub(crate) async fn set_config(mut call: Call) -> Result<String> {
 }
 
 pub(crate) async fn clear_config(call: Call) -> Result<String> {
-    let old = configure(&call, ConfigureSchemasRequest { compatibility: Some(String::new()), ..Default::default() }).await?;
+    let old = configure(
+        &call,
+        ConfigureSchemasRequest { compatibility: Some(String::new()), ..Default::default() },
+    )
+    .await?;
     let is_default = call.subject().is_empty() && old.compatibility.is_empty();
     let level = if is_default { Compatibility::default().name() } else { &old.compatibility };
     let json = config_json("compatibilityLevel", level, old.normalize);
@@ -93,7 +104,8 @@ pub(crate) async fn mode(call: Call) -> Result<String> {
 }
 
 pub(crate) async fn set_mode(mut call: Call) -> Result<String> {
-    let mode = call.parse(|body: Value| Ok(body["mode"].as_str().unwrap_or_default().to_ascii_uppercase())).await?;
+    let mode =
+        call.parse(|body: Value| Ok(body["mode"].as_str().unwrap_or_default().to_ascii_uppercase())).await?;
     if mode.is_empty() {
         return Err(RegistryRefusal::InvalidMode { mode }.into());
     }
@@ -102,7 +114,8 @@ pub(crate) async fn set_mode(mut call: Call) -> Result<String> {
 }
 
 pub(crate) async fn clear_mode(call: Call) -> Result<String> {
-    let old = configure(&call, ConfigureSchemasRequest { mode: Some(String::new()), ..Default::default() }).await?;
+    let old =
+        configure(&call, ConfigureSchemasRequest { mode: Some(String::new()), ..Default::default() }).await?;
     match old.mode.as_str() {
         "" if call.subject().is_empty() => mode(call).await,
         "" => Err(not_set(&call, 40401, "mode")),

@@ -52,19 +52,29 @@ impl Submission {
 
 async fn submitted(call: &mut Call) -> Result<v1::RegisterSchemaRequest> {
     let request = call.parse(Submission::into_request).await?;
-    Ok(v1::RegisterSchemaRequest { subject: call.subject().to_owned(), normalize: call.flag("normalize"), ..request })
+    Ok(v1::RegisterSchemaRequest {
+        subject: call.subject().to_owned(),
+        normalize: call.flag("normalize"),
+        ..request
+    })
 }
 
 pub(crate) async fn register(mut call: Call) -> Result<String> {
     let request = submitted(&mut call).await?;
     let v1::RegisterSchemaResponse { id, version, .. } = call.context.register_schema(request).await?;
     let version = v1::SchemaVersion { id, version, ..Default::default() };
-    call.read(Some(SchemaId::Number(id)), move |call, view| version_json(call, view, call.subject(), &version)).await
+    call.read(Some(SchemaId::Number(id)), move |call, view| {
+        version_json(call, view, call.subject(), &version)
+    })
+    .await
 }
 
 pub(crate) async fn lookup(mut call: Call) -> Result<String> {
     let (request, deleted) = (submitted(&mut call).await?, call.flag("deleted"));
-    call.read(None, move |call, view| version_json(call, view, call.subject(), &view.lookup(&request, deleted)?)).await
+    call.read(None, move |call, view| {
+        version_json(call, view, call.subject(), &view.lookup(&request, deleted)?)
+    })
+    .await
 }
 
 pub(crate) async fn check(mut call: Call) -> Result<String> {
@@ -93,7 +103,9 @@ pub(crate) async fn list(call: Call) -> Result<String> {
     let reading = call.read(None, |call, view| {
         let deleted_only = call.flag("deletedOnly");
         let names = call.subjects(view, deleted_only || call.flag("deleted"));
-        Ok(json!(call.page(names.filter(|name| !deleted_only || view.version(name, LATEST, false).is_err()))?))
+        Ok(json!(
+            call.page(names.filter(|name| !deleted_only || view.version(name, LATEST, false).is_err()))?
+        ))
     });
     reading.await
 }
@@ -116,12 +128,16 @@ pub(crate) async fn version(call: Call) -> Result<String> {
 }
 
 pub(crate) async fn text(call: Call) -> Result<String> {
-    call.read(None, |call, view| schemas::text(call, view, view.schema(SchemaId::Number(requested(call, view)?.id))?)).await
+    call.read(None, |call, view| {
+        schemas::text(call, view, view.schema(SchemaId::Number(requested(call, view)?.id))?)
+    })
+    .await
 }
 
 pub(crate) async fn referenced_by(call: Call) -> Result<String> {
     let version = call.version()?.unwrap_or(LATEST);
-    call.read(None, move |call, view| Ok(json!(call.page(view.referenced_by(call.subject(), version)?)?))).await
+    call.read(None, move |call, view| Ok(json!(call.page(view.referenced_by(call.subject(), version)?)?)))
+        .await
 }
 
 /// The latest version whose metadata has all the requested properties.

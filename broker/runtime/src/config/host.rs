@@ -63,7 +63,8 @@ pub(super) fn apply(config: &mut Config, given: &mut Given) -> Result<(), Config
     }
     let mut host = Host { name: host, given };
     // A configuration that predates this listener may have a host that is not local, or keep clients off it on purpose.
-    if let Some(listen) = config.registry_listen.as_mut().filter(|_| !host.given.contains_key("grpc.listen")) {
+    if let Some(listen) = config.registry_listen.as_mut().filter(|_| !host.given.contains_key("grpc.listen"))
+    {
         host.listen(super::registry::LISTEN, listen).ok();
     }
     host.listen("http.listen", &mut config.http_listen)?;

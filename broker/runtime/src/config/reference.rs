@@ -27,7 +27,9 @@ pub fn reference() -> String {
     let mut file = HEAD.to_owned();
     // TOML wants keys without a section before all sections.
     // Release 0.3.0 would reject a [registry] or [remote] section, so those keys are written in full.
-    let has_section = |key: &&Key| key.name.contains('.') && !key.name.starts_with(remote::SECTION) && key.name != registry::LISTEN;
+    let has_section = |key: &&Key| {
+        key.name.contains('.') && !key.name.starts_with(remote::SECTION) && key.name != registry::LISTEN
+    };
     for key in keys::all().filter(|key| !has_section(key)) {
         file.push('\n');
         entry(&mut file, key.name, key);

@@ -23,7 +23,8 @@ pub(super) const KEYS: &[Key] = &[Key {
 /// The default port yields to the listeners that are bound after it.
 pub(super) fn yield_port(config: &mut Config, given: &mut Given) {
     let taken = [config.peer_listen.port(), config.http_listen.port()];
-    if config.registry_by_default && config.registry_listen.take_if(|it| taken.contains(&it.port())).is_some() {
+    if config.registry_by_default && config.registry_listen.take_if(|it| taken.contains(&it.port())).is_some()
+    {
         given.insert(LISTEN.to_owned(), (String::new(), Source::Default));
     }
 }

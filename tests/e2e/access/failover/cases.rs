@@ -11,7 +11,7 @@ pub(super) const NEVER_FORWARDED: &str = "
     DescribeCluster ListPartitions ListTopics GetTopicAnnotations ListImports Import FetchStream ProduceStream
     FindCoordinator ConsumerSession ConsumerGroupHeartbeat CommitOffsets FetchOffsets CoordinateQueue
     FindTransactionCoordinator InitTransactions ProduceInTransaction CommitOffsetsInTransaction EndTransaction
-    FetchStableOffsets";
+    FetchStableOffsets CoordinateSchemas";
 
 const READ: &str = "read";
 pub(super) const WRITTEN: &str = "written";
@@ -57,7 +57,7 @@ pub(super) fn setup(Names { group, queue, elsewhere, .. }: &Names) -> Vec<Case> 
 }
 
 pub(super) fn all(names: &Names) -> Vec<Case> {
-    [on_topics(), on_the_cluster(), on_users(), on_groups(names), on_queues(names)].concat()
+    [on_topics(), on_the_cluster(), on_users(), on_groups(names), on_queues(names), on_schemas()].concat()
 }
 
 fn on_topics() -> Vec<Case> {
@@ -174,4 +174,22 @@ fn on_queues(Names { queue, new, absent, .. }: &Names) -> Vec<Case> {
         case(SETTLE, with!(v1::SettleRequest { queue: queue })),
     ];
     cases.map(Case::repeatable).into()
+}
+
+/// Without a log, these wait for the controller to confirm that. `registry/cluster.rs` has the failures of the log's leader.
+fn on_schemas() -> Vec<Case> {
+    let by_id = with!(v1::GetSchemaRequest { schema: v1::get_schema_request::Schema::Id(1) });
+    vec![
+        case(LIST_SUBJECTS, Default::default()),
+        case(EXPORT_SCHEMAS, Default::default()),
+        case(IMPORT_SCHEMAS, Default::default()),
+        case(CONFIGURE_SCHEMAS, Default::default()),
+        case(GET_SCHEMA, by_id).rejected(Reason::UnknownSchema),
+        case(CHECK_SCHEMA, with!(v1::CheckSchemaRequest { subject: ABSENT })).rejected(Reason::InvalidSchema),
+        case(REGISTER_SCHEMA, with!(v1::RegisterSchemaRequest { subject: ABSENT }))
+            .rejected(Reason::InvalidSchema),
+        case(DELETE_SCHEMAS, with!(v1::DeleteSchemasRequest { subject: ABSENT }))
+            .rejected(Reason::UnknownSubject)
+            .repeatable(),
+    ]
 }

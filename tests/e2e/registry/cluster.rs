@@ -1,0 +1,124 @@
+//! The registry on several brokers that fail.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+use caudal_client::PartitionState;
+use caudal_harness::broker_bin::caudal;
+use tokio::task::JoinSet;
+
+use super::*;
+
+async fn log_state(client: &Client) -> Option<PartitionState> {
+    Some(client.admin().partition_placements(Some(TOPIC), true).await.ok()?.pop()?.state)
+}
+
+/// The leader's position among the brokers.
+async fn leader(cluster: &Cluster) -> usize {
+    let client = Client::connect(&cluster.addresses()).await.unwrap();
+    let node =
+        until("the registry has a leader", async || log_state(&client).await?.leader_node).await.to_string();
+    cluster.brokers.iter().position(|broker| broker.ready("node") == Some(&node)).unwrap()
+}
+
+async fn register(broker: &Broker, number: usize) -> i32 {
+    let registry = connect(broker).await.schemas();
+    until("a schema is registered", async || registry.register("s", &schema(number)).await.ok()).await.id
+}
+
+#[tokio::test]
+async fn concurrent_registrations_under_kills_give_no_id_two_meanings() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
+    let (next, acknowledged) = (Arc::new(AtomicUsize::new(0)), Arc::new(Mutex::new(Vec::new())));
+    let subject = |number: usize| format!("s{}", number % 3);
+    for _ in 0..size(1, 20) {
+        let mut writers = JoinSet::new();
+        for broker in cluster.brokers.iter().cycle().take(6) {
+            let (registry, next, acknowledged) =
+                (connect(broker).await.schemas(), Arc::clone(&next), Arc::clone(&acknowledged));
+            writers.spawn(async move {
+                // Two writers race for each schema.
+                for number in std::iter::repeat_with(|| next.fetch_add(1, Relaxed) / 2) {
+                    let outcome = registry.register(&subject(number), &schema(number)).await;
+                    acknowledged.lock().unwrap().extend(outcome.map(|it| (number, it.id, it.version)));
+                }
+            });
+        }
+        let progress = async || {
+            let target = acknowledged.lock().unwrap().len() + 40;
+            wait::until("registrations succeed", || acknowledged.lock().unwrap().len() >= target).await;
+        };
+        progress().await;
+        let victim = leader(&cluster).await;
+        cluster.brokers[victim].kill().unwrap();
+        progress().await;
+        cluster.brokers[victim].restart().unwrap();
+    }
+    let acknowledged = acknowledged.lock().unwrap().clone();
+    for broker in &cluster.brokers {
+        let export = connect(broker).await.schemas().export().await.unwrap();
+        let meanings: BTreeMap<_, _> = export.schemas.iter().map(|it| (it.id, &it.definition)).collect();
+        let mut ids = BTreeMap::new();
+        for &(number, id, version) in &acknowledged {
+            assert_eq!(meanings.get(&id), Some(&&schema(number)), "id {id}");
+            assert_eq!(export.subjects[number % 3].versions[version as usize - 1].id, id);
+            assert_eq!(*ids.entry(number).or_insert((id, version)), (id, version));
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_isolated_leader_serves_known_ids_and_denies_no_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    register(&cluster.brokers[0], 1).await;
+    for broker in &cluster.brokers {
+        let served = until("the broker responds", async || {
+            Some(get(broker, "/schemas/ids/1").await).filter(|it| *it != Err(50301))
+        });
+        served.await.unwrap();
+    }
+    let former = leader(&cluster).await;
+    let former = cluster.brokers.remove(former);
+    // Until it times out, the leader cannot tell whether the others have elected a successor.
+    cluster.brokers.iter().for_each(|broker| broker.pause().unwrap());
+    let (unknown, known) = tokio::join!(get(&former, "/schemas/ids/2"), get(&former, "/schemas/ids/1"));
+    assert_eq!((unknown, known.map(drop)), (Err(50301), Ok(())));
+}
+
+#[tokio::test]
+async fn the_log_gains_replicas_and_its_loss_reuses_no_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start_with(directory.path(), 1, &[LISTEN]).unwrap();
+    let client = connect(&cluster.brokers[0]).await;
+    let reserved = SchemaExport { highest_id: 500_000, ..Default::default() };
+    client.schemas().import(&reserved).run().await.unwrap();
+    let lost = register(&cluster.brokers[0], 1).await;
+    cluster.join(directory.path(), 2).unwrap();
+    let has_replicas = async |count| {
+        log_state(&client).await.filter(|it| it.replicas.len() == count && it.moving_to.is_empty())
+    };
+    until("the log has three replicas", async || has_replicas(3).await).await;
+    let run = |broker: &Broker, words: &[&str]| {
+        caudal(broker.address(), words, b"").unwrap().status.success().then_some(())
+    };
+    until("the cluster is healthy", async || run(&cluster.brokers[0], &["cluster", "health"])).await;
+
+    assert!(run(&cluster.brokers[0], &["cluster", "balancer", "pause", "--yes"]).is_some());
+    client
+        .admin()
+        .move_partition(TOPIC, 0, &[cluster.brokers[2].ready("node").unwrap().parse().unwrap()], false)
+        .await
+        .unwrap();
+    until("the log has one replica", async || has_replicas(1).await).await;
+    cluster.brokers[2].kill().unwrap();
+    until("the log is recovered", async || client.admin().recover_partition(TOPIC, 0, false).await.ok())
+        .await;
+    assert!(register(&cluster.brokers[0], 2).await > lost);
+    for broker in &cluster.brokers[..2] {
+        until("the broker has caught up", async || get(broker, "/subjects").await.ok()).await;
+        assert!(get(broker, &format!("/schemas/ids/{lost}")).await.is_err(), "its copy is reloaded");
+    }
+}
