@@ -116,7 +116,10 @@ impl Cold {
             (_, Some(History { log_start, .. })) if from < log_start => {
                 Err(ReadError::BelowStart { log_start, first_index: Default::default() })
             }
-            (Some(Err(error)), _) => Err(error),
+            (Some(Err(error)), _) => {
+                self.source.note_damage(&error, self.now_ms());
+                Err(error)
+            }
             (None, _) => Err(std::io::Error::other("neither a segment nor an object has this offset").into()),
         }
     }

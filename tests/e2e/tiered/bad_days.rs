@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use caudal_harness::broker_bin::caudal;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
@@ -53,6 +54,11 @@ async fn a_missing_or_damaged_object_is_named_and_costs_only_its_own_records() {
         let by_time = offset_at(&setup.stage.broker, "t", 0, WHEN + offset).await;
         assert_eq!(by_time.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     }
+    eventually("a health problem that names the object", async || {
+        let health = caudal(setup.stage.broker.address(), &["cluster", "health", "--json"], b"").unwrap();
+        String::from_utf8_lossy(&health.stdout).contains(head.to_str().unwrap())
+    })
+    .await;
     setup.write_cold("t", 9..12).await;
     assert_eq!(
         setup.run("consume t -o 3 -n 3") + &setup.run("consume t -o 9 -e"),

@@ -1,6 +1,7 @@
 //! Clients and tools read from the store what they read from disk.
 
 use caudal_client::NewRecord;
+use caudal_harness::broker_bin::caudal;
 use caudal_harness::wait::PATIENCE;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::offset_for_leader_epoch as epochs;
@@ -120,7 +121,7 @@ async fn groups_queues_the_console_and_backups_read_cold_records() {
     crate::console::assert_page(broker, "/topics/orders", "value-0");
     setup.run(&format!("group seek readers --topic orders --to @{} --execute", WHEN + 2));
     let described: String = setup.run("group describe readers --json").split_whitespace().collect();
-    assert!(described.contains(r#""lag":4"#), "{described}");
+    assert!(described.contains(r#""lag_records":4,"#), "{described}");
     assert_eq!(setup.run("consume orders -g readers -e"), lines(2..6));
 
     let mut client = Client::connect(broker).await;
@@ -147,4 +148,21 @@ async fn a_stream_reads_more_cold_partitions_than_it_downloads_at_a_time() {
         until_cold(&setup.stage.broker, "t", partition).await;
     }
     assert_eq!(setup.run("consume t -e"), "x\n".repeat(20));
+}
+
+#[tokio::test]
+async fn a_formerly_compacted_topic_keeps_its_gaps_and_its_consumer_lag() {
+    let setup = Tiered::start(&[]).await;
+    setup.stage.api.create("t", 1, &crate::compaction::EAGER).await;
+    caudal(setup.stage.broker.address(), &["produce", "t", "-f", r"%k %v\n"], b"a 0\nb 1\na 2\na 3\n")
+        .unwrap();
+    let read = || setup.run("consume t -e -f %o=%v,");
+    eventually("the compaction", async || read() == "1=1,3=3,").await;
+    setup.run("topic alter t --set cleanup.policy=delete");
+    setup.run(ENABLE);
+    until_cold(&setup.stage.broker, "t", 0).await;
+    assert_eq!(read(), "1=1,3=3,");
+    setup.run("group seek readers --topic t --to start --execute");
+    let described: String = setup.run("group describe readers --json").split_whitespace().collect();
+    assert!(described.contains(r#""lag_records":2,"#), "{described}");
 }
