@@ -14,5 +14,5 @@ COPY --from=build --chown=10001:10001 /image/var/lib/caudal /var/lib/caudal
 USER 10001:10001
 VOLUME /var/lib/caudal
 WORKDIR /var/lib/caudal
-EXPOSE 7171 7172 7173 9092
+EXPOSE 7171 7172 7173 7174 9092
 ENTRYPOINT ["/usr/bin/caudal", "serve", "-c", "/etc/caudal/broker.toml"]

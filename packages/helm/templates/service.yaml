@@ -12,4 +12,5 @@ spec:
     - {name: grpc, port: 7171}
     - {name: peer, port: 7172}
     - {name: http, port: 7173}
+    - {name: registry, port: 7174}
     - {name: kafka, port: 9092}

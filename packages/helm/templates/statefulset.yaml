@@ -76,6 +76,7 @@ spec:
             - {name: grpc, containerPort: 7171}
             - {name: peer, containerPort: 7172}
             - {name: http, containerPort: 7173}
+            - {name: registry, containerPort: 7174}
             - {name: kafka, containerPort: 9092}
           # This also succeeds while a broker recovers its logs or waits for a quorum, where a restart would not help.
           livenessProbe:
