@@ -148,7 +148,8 @@ impl State {
         if wanted <= has {
             return Ok(());
         }
-        if self.quota.is_some_and(|quota| self.used() + (wanted - has) > quota) {
+        // After a power cut, `has` is the length and not a whole block. Overwriting those bytes needs no space.
+        if length > has && self.quota.is_some_and(|quota| self.used() + (wanted - has) > quota) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.content(file).room = wanted;
