@@ -19,7 +19,7 @@ pub(super) const EAGER: [(&str, &str); 2] =
     [("remote.storage.enable", "true"), ("local.retention.ms", "500")];
 
 /// With this seed the world has no peculiarity.
-const SEED: u64 = 7;
+pub(super) const SEED: u64 = 7;
 
 pub(super) fn partition() -> PartitionId {
     partition_id(0)
@@ -31,7 +31,11 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) fn new(brokers: usize, settings: &[(&str, &str)]) -> Scene {
-        let mut cluster = Cluster::new(World::new(SEED, brokers), settings);
+        Scene::of(World::new(SEED, brokers), settings)
+    }
+
+    pub(super) fn of(world: World, settings: &[(&str, &str)]) -> Scene {
+        let mut cluster = Cluster::new(world, settings);
         cluster.tiers = Some(Tiers::new(SEED));
         Scene { cluster }
     }

@@ -1,6 +1,11 @@
 //! Local retention, total retention, trims, and changes of the settings.
 
+use caudal_broker::node::{Acks, Call, Import};
+
 use super::*;
+use crate::tiering::scene::SEED;
+use crate::world::World;
+use crate::writer::Writer;
 
 fn with_cold_records(count: usize) -> Scene {
     let mut scene = Scene::new(1, &EAGER);
@@ -111,4 +116,18 @@ fn the_clean_files_of_a_formerly_compacted_topic_are_uploaded_and_deleted() {
     let status = scene.reader().clean_status();
     assert_eq!((status.clean_bytes, status.stuck), (0, None));
     scene.finish(&offsets);
+}
+
+#[test]
+fn import_mode_suspends_retention_but_not_uploads() {
+    let mut world = World::new(SEED, 1);
+    world.settings = vec![("import.source", "elsewhere"), ("retention.ms", "1000")];
+    let mut scene = Scene::of(world, &EAGER);
+    let batch = Writer::new(99, 0, false, Acks::All).make(vec![1], 1, 0).batch;
+    let import =
+        Import { batches: vec![(batch.header, batch.bytes)], advance_to: Offset(50), ..Import::default() };
+    scene.call(Call::Import(partition(), import));
+    scene.cluster.pulses(150);
+    assert_eq!(scene.reader().local_start(), Offset(50));
+    scene.finish(&[0]);
 }

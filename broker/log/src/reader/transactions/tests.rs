@@ -6,7 +6,7 @@ use caudal_proto::checksum;
 
 use super::*;
 use crate::rig::{BIG, Rig, SMALL, Script, payload_at};
-use crate::{Entry, Fate, LogConfig, ReadLimit, Tip};
+use crate::{Entry, Fate, Head, Link, LogConfig, ReadLimit, Tip};
 
 const END: i64 = 29;
 
@@ -127,4 +127,33 @@ fn an_export_keeps_every_batch_and_waits_for_the_repair_of_a_marker() {
     assert_eq!((fates(&rig, 0, false), fates(&rig, 16, false)), (None, None), "a replica may return");
     assert_eq!(fates(&rig, 0, true).unwrap().0[0], Fate::Unknown);
     assert_eq!(fates(&rig, 16, true), Some((vec![], Some(lost))));
+}
+
+fn uploaded_to(end: i64) -> Rig {
+    let mut rig = log(SMALL);
+    assert!(rig.log.set_head(Head { link: Link { end: Offset(end), ..Link::default() }, ..Head::default() }));
+    rig
+}
+
+#[test]
+fn eviction_stops_at_the_head_and_redirects_a_read_that_it_overtakes() {
+    let mut rig = uploaded_to(21);
+    rig.log.evict(Offset(END), rig.log.written());
+    let reader = rig.log.reader();
+    assert!((Offset(1)..=Offset(21)).contains(&rig.log.start().next_offset));
+    // The read has its batch already. The marker may have been deleted with it.
+    assert!(matches!(reader.outcome(1, Offset(0)), Err(ReadError::Remote { .. })));
+    rig.settle();
+    rig.restart();
+    assert!(matches!(read(&rig, 0, Visibility::ALL), Err(ReadError::Remote { .. })));
+    assert!(!rig.log.has_clean_range() && read(&rig, 21, Visibility::ALL).is_ok());
+}
+
+#[test]
+fn uploaded_records_that_no_replica_can_repair_are_read_from_the_store() {
+    let rig = uploaded_to(21);
+    rig.damage(1, payload_at(rig.frames(1)[0].0) + 30, |bytes| bytes[0] ^= 1);
+    assert!(matches!(read(&rig, 0, Visibility::ALL), Err(ReadError::Damaged { .. })));
+    rig.log.reader().lose(Offset(0), Offset(2));
+    assert!(matches!(read(&rig, 0, Visibility::ALL), Err(ReadError::Remote { .. })));
 }
