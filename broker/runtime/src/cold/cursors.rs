@@ -31,7 +31,7 @@ impl Cursors {
         reads.retain(|_, read| now_ms < read.at_ms + CURSOR_KEPT_MS);
         // Queues and Kinesis continue in the middle of their last read.
         let nearest = reads.range((partition, from)..=(partition, Offset(i64::MAX))).next();
-        let continued = nearest.filter(|(_, read)| read.from <= from).map(|(key, _)| *key);
+        let continued = nearest.filter(|(_, read)| read.from < from).map(|(key, _)| *key);
         let window = continued
             .and_then(|key| reads.remove(&key))
             .map_or(1, |read| AHEAD_CHUNKS_MAX.min(2 * read.window));
