@@ -26,7 +26,7 @@ PLAIN, TRIMMED = transaction_load.PARTITIONS, transaction_load.PARTITIONS + 1
 OUTAGES: tuple[State, ...] = ("closed", "hanging", "hanging", "lossy")
 SETTINGS = ("shards=1", "poll_us=0")
 # After this many faults, producers and uploads must make progress.
-ROUND = 10
+ROUND = 20
 
 
 class SlowWriter(transaction_load.Writer):

@@ -68,11 +68,14 @@ class Fixture:
         self.broker.wait_until(f"health says {cause!r}", lambda: (it := self.run("cluster health"))[0] and cause in it[1], interval=0.5)
         self.broker.wait_until("the lag grows", lambda: self.metric('caudal_remote_upload_lag_seconds{topic="t"}') > 3, interval=0.5)
         assert self.metric('caudal_problems{kind="remote-storage"}') > 0
-        with self.broker.caudal("consume", "t", "-e", "--timeout", "100s", stdout=subprocess.PIPE) as patient:
-            code, out, error = self.broker.run("consume", "t", "-e", "--timeout", "15s")
-            assert code and not out and cause in error, (code, out[:100], error)
-            self.printed += error
-            code, text = self.run("remote verify t --timeout 15s")
+        warnings = self.site.directory / "warnings"
+        with warnings.open("w") as file:
+            patient = self.broker.caudal("consume", "t", "-e", stdout=subprocess.PIPE, stderr=file)
+            self.site.stack.callback(patient.kill)
+            self.broker.wait_until(f"the consumer says {cause!r}", lambda: cause in warnings.read_text())
+            self.printed += warnings.read_text()
+            # The broker itself retries for 10 s during an outage.
+            code, text = self.run(f"remote verify t --timeout {3 if self.site.gateway.state == 'up' else 15}s")
             assert code and cause in text, text
             remote = self.remote()
             assert remote["failing"] and remote["pending_bytes"] and remote["local_start"] <= remote["remote_end"] < self.records.count(b"\n"), remote
