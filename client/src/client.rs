@@ -263,10 +263,14 @@ impl Client {
     /// the request timeout.
     async fn call_with_retries(&self, call: Call) -> Result<Bytes, Error> {
         let deadline = clock::now() + self.0.config.request_timeout;
-        let mut round = 0;
+        let (mut round, mut remote_failure) = (0, None);
         loop {
             let error = match self.call_once(&call, round, deadline).await {
                 Ok(answer) => return Ok(answer),
+                // Remote storage fails slowly, so the deadline usually ends the last attempt. That is not the broker's fault.
+                Err(error) if error.reason().is_none() && clock::now() >= deadline && call.is_repeatable => {
+                    return Err(remote_failure.unwrap_or(error));
+                }
                 Err(error) => error,
             };
             let wait = error.retry_after().unwrap_or(Duration::ZERO);
@@ -278,6 +282,7 @@ impl Client {
             }
             tokio::time::sleep(wait).await;
             round += 1;
+            remote_failure = (error.reason() == Some(crate::Reason::RemoteUnavailable)).then_some(error);
         }
     }
 

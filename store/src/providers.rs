@@ -50,6 +50,7 @@ pub enum OpenError {
 pub struct Settings {
     variables: BTreeMap<String, String>,
     pub(crate) timeout: Duration,
+    retry_for: Duration,
 }
 
 impl Settings {
@@ -65,13 +66,22 @@ impl Settings {
     /// Overrides variables. An empty value unsets one.
     pub fn with_options(mut self, options: &BTreeMap<String, String>) -> Settings {
         self.variables.extend(options.clone());
-        Settings::new(self.variables.into_iter(), self.timeout)
+        Settings::new(self.variables.into_iter(), self.timeout).with_retries_for(self.retry_for)
+    }
+
+    /// Limits how long a failed request is retried, for callers that retry themselves.
+    pub fn with_retries_for(self, retry_for: Duration) -> Settings {
+        Settings { retry_for, ..self }
     }
 
     /// Values are trimmed, because mounted secrets often end with a newline. An empty variable counts as unset.
     pub(crate) fn new(variables: impl Iterator<Item = (String, String)>, timeout: Duration) -> Settings {
         let trimmed = variables.map(|(name, value)| (name, value.trim().to_owned()));
-        Settings { variables: trimmed.filter(|(_, value)| !value.is_empty()).collect(), timeout }
+        Settings {
+            variables: trimmed.filter(|(_, value)| !value.is_empty()).collect(),
+            timeout,
+            retry_for: timeout,
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
@@ -81,7 +91,7 @@ impl Settings {
     /// Sends no request.
     pub(crate) fn client(&self, url: &Url<'_>) -> Result<Arc<dyn ObjectStore>, OpenError> {
         let backoff = BackoffConfig { max_backoff: BACKOFF_MAX, ..BackoffConfig::default() };
-        let retry = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: self.timeout };
+        let retry = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: self.retry_for };
         let transport = Transport::new(self, url.provider)?;
         let invalid = |error| OpenError::Settings { problem: self.redact(&error, url.provider) };
         Ok(match url.provider {

@@ -74,8 +74,7 @@ class Fixture:
             self.site.stack.callback(patient.kill)
             self.broker.wait_until(f"the consumer says {cause!r}", lambda: cause in warnings.read_text())
             self.printed += warnings.read_text()
-            # The broker itself retries for 10 s during an outage.
-            code, text = self.run(f"remote verify t --timeout {3 if self.site.gateway.state == 'up' else 15}s")
+            code, text = self.run("remote verify t --timeout 6s")
             assert code and cause in text, text
             remote = self.remote()
             assert remote["failing"] and remote["pending_bytes"] and remote["local_start"] <= remote["remote_end"] < self.records.count(b"\n"), remote
@@ -145,6 +144,7 @@ def a_missing_or_damaged_object_is_named_and_can_be_restored(it: Fixture) -> Non
         it.restart()
         code, out, error = it.broker.run("consume", "t", "-e")
         assert code and name in error and it.records.startswith(out), (code, error)
+        it.broker.wait_until("health names the object", lambda: name in it.run("cluster health")[1], interval=0.5)
         code, text = it.run("remote verify t")
         assert code and name in text, text
         assert it.broker.must("consume", "t", "-o", "-1000", "-e").splitlines() == it.records.splitlines()[-1000:]

@@ -291,7 +291,10 @@ pub(crate) const REMOTE_CACHE_BYTES: std::ops::RangeInclusive<u64> = (32 << 20).
 /// `remote.upload_interval`. An upload to a bucket takes about as long as the minimum.
 pub(crate) const UPLOAD_INTERVAL_MS: std::ops::RangeInclusive<u128> = 100..=86_400_000;
 
-/// How long a request to remote storage is retried, or awaited without progress. It ends before clients' requests time out.
+/// How long a failed request to remote storage is retried. Its cause must reach clients before their requests time out.
+pub(crate) const REMOTE_RETRIES: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// How long a request to remote storage is awaited without progress. Listings of a busy store take seconds.
 pub(crate) const REMOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// The pause between two checks of all tiered partitions for the health report.

@@ -7,7 +7,7 @@ use caudal_store::{Location, Settings};
 use parking_lot::Mutex;
 
 use crate::config::{Remote, RemoteOptions};
-use crate::limits::{DAMAGED_OBJECT_REPORTED_MS, REMOTE_TIMEOUT};
+use crate::limits::{DAMAGED_OBJECT_REPORTED_MS, REMOTE_RETRIES, REMOTE_TIMEOUT};
 
 /// The default location, in the data directory.
 const DEFAULT_DIRECTORY: &str = "remote";
@@ -87,7 +87,9 @@ impl RemoteStore {
 
     fn open(&self) -> Result<Location, String> {
         if self.is_configured {
-            let settings = Settings::from_environment(REMOTE_TIMEOUT).with_options(&self.options.0);
+            let settings = Settings::from_environment(REMOTE_TIMEOUT)
+                .with_retries_for(REMOTE_RETRIES)
+                .with_options(&self.options.0);
             return Location::open(&self.url, &settings).map_err(|error| error.to_string());
         }
         if !self.url.parent().is_some_and(Path::is_dir) {
