@@ -22,7 +22,7 @@ pub(super) struct RestartingLog {
     jumped: Jumped,
     meta: PartitionMeta,
     snapshot: Box<peer::Snapshot>,
-    config: Arc<TopicConfig>,
+    pub(super) config: Arc<TopicConfig>,
     topic: Arc<str>,
     /// How many jobs are not done.
     jobs: usize,

@@ -97,7 +97,7 @@ impl Shard {
             Output::Reopen { partition } => self.reopen(now, partition),
             Output::Closed { partition, why } => tracing::error!(%partition, %why, "the partition is closed"),
             Output::Configure { partition, config } => {
-                self.adopting.entry(partition).and_modify(|adopting| adopting.config = Arc::clone(&config));
+                self.configure_unopened(partition, &config);
                 if let Some(open) = self.logs.get_mut(&partition) {
                     open.log.set_config(log_config(&config));
                     open.log.use_journal(!config.is_paced());
@@ -121,6 +121,14 @@ impl Shard {
             Output::DiskStalled(is_stalled) => log_stall(is_stalled),
         }
         Ok(())
+    }
+
+    /// A log that is about to open must do so with the newest configuration.
+    fn configure_unopened(&mut self, partition: PartitionId, config: &Arc<TopicConfig>) {
+        self.adopting.entry(partition).and_modify(|log| log.config = Arc::clone(config));
+        self.creating.entry(partition).and_modify(|log| log.config = Arc::clone(config));
+        self.restarting.entry(partition).and_modify(|log| log.config = Arc::clone(config));
+        self.taking_over.entry(partition).and_modify(|log| log.config = Arc::clone(config));
     }
 
     /// These outputs close a log, and may open it again from the disk.

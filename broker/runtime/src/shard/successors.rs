@@ -24,7 +24,7 @@ pub(super) struct TakeOver {
     adopted: Option<Adopted>,
     /// The log's record: the old replica's until the successor's is written.
     meta: PartitionMeta,
-    config: Arc<TopicConfig>,
+    pub(super) config: Arc<TopicConfig>,
     topic: Arc<str>,
     /// The round that writes the record, once it was sent.
     recorded: Option<u64>,

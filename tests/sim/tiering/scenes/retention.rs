@@ -1,10 +1,13 @@
 //! Local retention, total retention, trims, and changes of the settings.
 
-use caudal_broker::node::{Acks, Call, Import};
+use caudal_broker::node::{Acks, Call, Import, Input};
+use caudal_broker::runtime::shard::ShardInput;
+use caudal_broker::state::Request;
 
 use super::*;
+use crate::replies::Waiting;
 use crate::tiering::scene::SEED;
-use crate::world::World;
+use crate::world::{PARTITIONS, World, partition_id};
 use crate::writer::Writer;
 
 fn with_cold_records(count: usize) -> Scene {
@@ -130,4 +133,28 @@ fn import_mode_suspends_retention_but_not_uploads() {
     scene.cluster.pulses(150);
     assert_eq!(scene.reader().local_start(), Offset(50));
     scene.finish(&[0]);
+}
+
+#[test]
+fn tiering_that_is_enabled_while_a_log_is_being_created_applies_to_it() {
+    let (mut scene, partition) = (Scene::new(1, &[EAGER[1]]), partition_id(PARTITIONS as u32));
+    let fs = scene.cluster.world.hosts[0].fs.clone();
+    fs.set_quota(Some(0));
+    let growth = Request::AddPartitions {
+        name: "t".into(),
+        count: 1,
+        from: None,
+        chosen: vec![],
+        validate_only: false,
+    };
+    scene.cluster.world.ask_control(Waiting::Other, growth);
+    scene.alter("remote.storage.enable", "true");
+    assert!(scene.cluster.leaders(partition).is_empty());
+    fs.set_quota(None);
+    scene.until("the log opens", |scene| !scene.cluster.leaders(partition).is_empty());
+    let batch = Writer::new(99, 0, false, Acks::All).make(vec![1], 1, 0).batch;
+    let (ticket, call) =
+        (scene.cluster.world.ticket(0, Waiting::Scene), Call::Produce { partition, batch, acks: Acks::All });
+    scene.cluster.world.input(0, partition, ShardInput::Machine(Input::Call(ticket, call)));
+    scene.take_job(|job| job.task.partition == partition);
 }
