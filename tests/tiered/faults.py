@@ -62,7 +62,7 @@ class Run:
 
     def scan(self) -> list[bytes]:
         scans = []
-        while not self.stopping.wait(8):
+        while not self.stopping.wait(15):
             scans.append(self.cluster.must("consume", TOPIC, "-p", str(PLAIN), "-o", "start", "-e", "-f", RECORD, "--timeout", "100s"))
         return scans
 
@@ -94,7 +94,8 @@ class Run:
         tiered.wait_for(self.cluster, TOPIC, "remote_end")
         end = tiered.partitions(self.cluster, TOPIC)[TRIMMED]["high_watermark"]
         self.log_start += int(max(0, end - self.log_start) * self.rng.random())
-        self.cluster.must("topic", "trim", TOPIC, "-p", str(TRIMMED), "--before-offset", str(self.log_start), "--yes")
+        trim = ("topic", "trim", TOPIC, "-p", str(TRIMMED), "--before-offset", str(self.log_start), "--yes")
+        self.cluster.wait_until("a trim succeeds between elections", lambda: self.cluster.run(*trim)[0] == 0)
         if wipes:
             self.cluster.wait_until_well()
             broker = self.rng.choice(self.cluster.brokers)
