@@ -19,7 +19,6 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
 from testbed import PATIENCE, Broken, Cluster, lifeline, tiered
 from tests.faults.mixed_load import wait_for_probe
@@ -127,11 +126,11 @@ def replace(site: tiered.Site, size: Size) -> Result:
     fill_bytes(cluster, size.mib, "-r", "3", *tiered.TIERED, "-c", f"segment.bytes={segment}", "-c", f"local.retention.bytes={2 * segment}")
     # Local retention runs once a second.
     time.sleep(2)
-    broker, topic_id = cluster.brokers[0], cluster.json("topic", "describe", "t")["topics"][0]["topic_id"]
+    broker = cluster.brokers[0]
     broker.kill()
     shutil.rmtree(broker.data)
     took = milliseconds(broker.start) + milliseconds(partial(wait_for_probe, cluster, broker))
-    copied = sum(file.stat().st_blocks * 512 for file in Path(broker.data).glob(f"topics/{topic_id}/**/*"))
+    copied = tiered.partitions(broker, "t")[0]["bytes"]
     return {"mib": size.mib, "replica_bytes": copied, "local_retention_and_two_segments": 4 * segment, "ms": round(took)}
 
 
