@@ -11,6 +11,10 @@ async fn validation_can_be_configured_and_an_invalid_record_is_explained() {
     client.get("/ui/topics/t/settings").assert(200, "schema.validation.value");
     client.get("/ui/topics/t/alter?key=schema.validation.value").assert(200, "full");
     require_json(&broker, "t").await;
-    client.post("/ui/topics/t/produce", &[("value", INVALID), ("step", "apply")]).assert(400, REASON);
+    let form = client.get("/ui/topics/t/produce").body;
+    let id = form.split("name=\"topic_id\" value=\"").nth(1).unwrap().split('"').next().unwrap();
+    client
+        .post("/ui/topics/t/produce", &[("value", INVALID), ("topic_id", id), ("step", "apply")])
+        .assert(400, REASON);
     assert_eq!(run(&broker, &["consume", "t", "-e"]), "");
 }
