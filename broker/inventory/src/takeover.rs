@@ -85,7 +85,7 @@ fn check_abandoned(topic: &StoredTopic, now_ms: i64) -> Result<(), Refusal> {
             format!("its cluster is unknown, because {problem}; pass --force if no cluster uses the topic")
         }
     };
-    Err(invalid("topic", why))
+    Err(invalid("topic", format!("{:?} is not recovered: {why}", topic.file.name)))
 }
 
 /// The highest takeover count in the store. A cluster may have claimed partitions without writing a topic file.

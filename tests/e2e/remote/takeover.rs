@@ -12,6 +12,7 @@ fn a_new_cluster_serves_the_records_groups_and_queues_of_a_lost_one() {
     old.run("produce plain", &lines(0..3));
     old.ok("consume orders -g billing -n 5");
     old.ok("consume plain -g billing -n 1");
+    assert_eq!(old.run("schema register orders-value - --type avro", r#""string""#).0, 0);
     old.ok("queue create work --topic orders");
     old.ok("consume --queue work -n 7");
     assert_eq!(old.json(&format!("backup create {backup} --no-records"))["bytes"], 0);
@@ -34,6 +35,7 @@ fn a_new_cluster_serves_the_records_groups_and_queues_of_a_lost_one() {
     assert_eq!(new.json(RECOVER_ALL)["topics"][0]["existed"], true);
     assert_eq!(new.ok("consume orders -e"), lines(0..20));
     new.fails(&format!("backup restore {backup}"), 0, "\"plain\" is restored empty");
+    assert!(new.ok("schema show orders-value").contains("string"));
     assert!(new.upload("orders", 20..25) > 1 << 32);
     assert_eq!(new.ok("consume orders -g billing -e"), lines(5..25));
     assert_eq!(new.ok("consume --queue work -e"), lines(7..25));

@@ -33,7 +33,7 @@ impl RequestContext {
         Ok(errors)
     }
 
-    /// Commits offsets of topics in import mode. Any broker accepts the request.
+    /// Commits offsets of topics that are in import mode or were taken over. Any broker accepts the request.
     ///
     /// # Errors
     /// The caller lacks a permission, or the group has no coordinator at the moment.

@@ -153,6 +153,8 @@ fn the_old_group_cannot_confirm_an_upload_that_the_adoption_has_missed() {
         panic!("the write failed")
     };
     assert!(matches!(late.task.step(confirm, bucket), ControlFlow::Break(Err(_))));
+    // The recovery has given up the second record.
+    scene.tiers().checker = Default::default();
     scene.finish_recovery(&[0]);
 }
 
