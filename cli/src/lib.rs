@@ -15,7 +15,6 @@ mod confirm;
 mod consume;
 mod context;
 mod failure;
-mod format;
 mod glob;
 mod group;
 mod habits;
@@ -44,6 +43,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use caudal_display::{counted, escape, json_text};
+use caudal_format as format;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
 

@@ -37,6 +37,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         | "tests/features"
         | "examples/kafka/rust" => false,
         "client" | "display" | "store" => other == "caudal-proto",
+        "cli/format" => matches!(other, "caudal-display" | "caudal-input"),
         "cli" => matches!(
             other,
             "caudal-proto"
@@ -44,7 +45,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
                 | "caudal-client"
                 | "caudal-broker"
                 | "caudal-broker-balancer"
-                | "caudal-input"
+                | "caudal-format" | "caudal-input"
                 | "caudal-schema"
                 | "caudal-stamp"
                 | "caudal-store"

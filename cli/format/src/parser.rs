@@ -18,26 +18,26 @@ const DIGITS_MAX: usize = 20;
 
 /// A record from the input.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Input {
+pub struct Input {
     /// Set if the format contains `%t`.
-    pub(crate) topic: Option<String>,
+    pub topic: Option<String>,
     /// Set if the format contains `%p`.
-    pub(crate) partition: Option<i32>,
+    pub partition: Option<i32>,
     /// Set if the format contains `%d`, in milliseconds since the epoch.
-    pub(crate) timestamp: Option<i64>,
+    pub timestamp: Option<i64>,
     /// Set if the format contains `%k`. An empty key is not null.
-    pub(crate) key: Option<Vec<u8>>,
+    pub key: Option<Vec<u8>>,
     /// Set if the format contains `%v`.
-    pub(crate) value: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
     /// In order.
-    pub(crate) headers: Vec<(String, Vec<u8>)>,
+    pub headers: Vec<(String, Vec<u8>)>,
     /// The input line on which the record begins, from 1.
-    pub(crate) line: u64,
+    pub line: u64,
 }
 
 /// Why the input does not fit the format.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InputError {
+pub enum InputError {
     /// The bytes differ from the format.
     #[error("input line {line}: {what}")]
     Mismatch {
@@ -63,7 +63,7 @@ pub(crate) enum InputError {
 }
 
 /// Reads records from bytes.
-pub(crate) struct Parser<R> {
+pub struct Parser<R> {
     input: BlankLines<R>,
     steps: Vec<Step>,
     skips_blank_lines: bool,
@@ -97,13 +97,13 @@ impl From<io::Error> for StepError {
 
 impl<R: BufRead> Parser<R> {
     /// Reads `input` with a format.
-    pub(crate) fn new(input: R, steps: Steps) -> Parser<R> {
+    pub fn new(input: R, steps: Steps) -> Parser<R> {
         let (input, skips_blank_lines) = (BlankLines::new(input), steps.skips_blank_lines());
         Parser { input, steps: steps.steps, skips_blank_lines, newlines: 0, consumed: 0, ended: false }
     }
 
     /// The next record; `None` at the end of the input.
-    pub(crate) fn next_record(&mut self) -> Result<Option<Input>, InputError> {
+    pub fn next_record(&mut self) -> Result<Option<Input>, InputError> {
         if self.skips_blank_lines {
             // A terminal reports the end of the input only once.
             let Some(skipped) = self.input.skip()? else { return Ok(None) };
@@ -267,7 +267,7 @@ impl<R: BufRead> Parser<R> {
 
 impl<R: Read> Parser<io::BufReader<R>> {
     /// Whether nothing of the next record has arrived yet.
-    pub(crate) fn is_drained(&self) -> bool {
+    pub fn is_drained(&self) -> bool {
         let is_skipped = |byte: &u8| self.skips_blank_lines && matches!(byte, b'\r' | b'\n');
         self.input.get_ref().buffer().iter().all(is_skipped)
     }

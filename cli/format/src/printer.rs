@@ -1,34 +1,35 @@
 //! Writes records with a format.
 
+use caudal_display::escape::for_terminal;
+
 use super::lex::{Token, lex};
 use super::number::{FORMS, Form};
 use super::text::{CODINGS, Coding};
-use crate::escape::for_terminal;
 
 /// The parts of a record that a format can print.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct View<'a> {
+pub struct View<'a> {
     /// The topic's name.
-    pub(crate) topic: &'a str,
+    pub topic: &'a str,
     /// The partition.
-    pub(crate) partition: i32,
+    pub partition: i32,
     /// The record's offset.
-    pub(crate) offset: i64,
+    pub offset: i64,
     /// The epoch of the leader that appended it.
-    pub(crate) leader_epoch: i32,
+    pub leader_epoch: i32,
     /// Milliseconds since the epoch.
-    pub(crate) timestamp: i64,
+    pub timestamp: i64,
     /// `None` is null.
-    pub(crate) key: Option<&'a [u8]>,
+    pub key: Option<&'a [u8]>,
     /// `None` is null.
-    pub(crate) value: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
     /// In order.
-    pub(crate) headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
 }
 
 /// A parsed format for printing.
 #[derive(Debug, Clone)]
-pub(crate) struct Printer {
+pub struct Printer {
     pieces: Vec<Piece>,
     printed: i64,
     /// What is printed for a null key or value, without encoding.
@@ -66,17 +67,17 @@ enum Number {
 
 impl Printer {
     /// Parses a format. The error is one line.
-    pub(crate) fn new(layout: &str) -> Result<Printer, String> {
+    pub fn new(layout: &str) -> Result<Printer, String> {
         Ok(Printer { pieces: pieces(layout, false)?, printed: 0, null: Vec::new() })
     }
 
     /// Prints this text for a null key or value, instead of nothing.
-    pub(crate) fn with_null(self, text: &str) -> Printer {
+    pub fn with_null(self, text: &str) -> Printer {
         Printer { null: text.into(), ..self }
     }
 
     /// Appends a record. With `escape`, its fields cannot control a terminal.
-    pub(crate) fn print(&mut self, record: &View<'_>, escape: bool, out: &mut Vec<u8>) {
+    pub fn print(&mut self, record: &View<'_>, escape: bool, out: &mut Vec<u8>) {
         self.printed += 1;
         write(&self.pieces, record, self.printed, &self.null, escape, out);
     }

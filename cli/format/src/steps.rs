@@ -6,12 +6,12 @@ use super::text::{CODINGS, Coding};
 
 /// The steps of a format.
 #[derive(Debug, Clone)]
-pub(crate) struct Steps {
+pub struct Steps {
     pub(super) steps: Vec<Step>,
     /// Whether the format holds `%k`.
-    pub(crate) has_key: bool,
+    pub has_key: bool,
     /// Whether it holds `%t`.
-    pub(crate) has_topic: bool,
+    pub has_topic: bool,
 }
 
 /// One step.
@@ -64,7 +64,7 @@ pub(super) enum Extent {
 impl Steps {
     /// Whether each record is a line: it ends with `
     /// `, and no text has its length in front.
-    pub(crate) fn reads_lines(&self) -> bool {
+    pub fn reads_lines(&self) -> bool {
         let sized = |step: &Step| matches!(step, Step::Text(_, _, Extent::Length));
         let Some(Step::Text(_, _, Extent::Before(end)) | Step::Literal(end)) = self.steps.last() else {
             return false;
@@ -79,7 +79,7 @@ impl Steps {
     }
 
     /// Parses a format. The error is one line.
-    pub(crate) fn new(layout: &str) -> Result<Steps, String> {
+    pub fn new(layout: &str) -> Result<Steps, String> {
         if layout == "json" {
             return Err("json is not an input format: specify the fields, such as '%k\\t%v\\n'".to_owned());
         }
