@@ -1,7 +1,7 @@
 //! `--encode`: converts JSON keys and values with their schemas.
 
-use caudal_client::Client;
-use caudal_schema::{Format, Invalid, Payload, Schema};
+use caudal_client::{Client, ErrorKind};
+use caudal_schema::{Format, Invalid, Payload, Problem, Schema};
 use serde_json::Value;
 
 use super::Args;
@@ -75,11 +75,22 @@ impl Encoder {
         Ok(Some(Encoder { key, value, default_key: args.key.clone(), has_tombstones: args.tombstone }))
     }
 
+    /// Whether a record is only a blank line between JSON documents.
+    pub(super) fn skips(&self, input: &Input) -> bool {
+        let is_blank =
+            input.key.is_none() && input.value.as_ref().is_some_and(|it| it.trim_ascii().is_empty());
+        is_blank && self.value.is_some() && !self.has_tombstones
+    }
+
     pub(super) fn encode(&self, input: &mut Input) -> Result<(), InputError> {
         let line = input.line;
-        let mismatch = |what, part: &Part, why: Invalid| InputError::Mismatch {
-            line,
-            what: format!("the {what} does not match {}: {why}", part.name),
+        let mismatch = |what: &str, part: &Part, why: Invalid| {
+            let is_text = what == "value" && matches!(why.problem(), Problem::NotJson { .. });
+            let advice = if is_text { " (for indented JSON or for CSV, pass --input)" } else { "" };
+            InputError::Mismatch {
+                line,
+                what: format!("the {what} does not match {}: {why}{advice}", part.name),
+            }
         };
         let key = input.key.as_deref().or(self.default_key.as_deref().map(str::as_bytes));
         if let (Some(part), Some(key)) = (&self.key, key) {
@@ -102,7 +113,13 @@ impl Encoder {
 
 impl Part {
     async fn load(client: &Client, selector: &Selector, layout: Layout) -> Result<Part, Failure> {
-        let found = client.schemas().by_subject(&selector.subject, selector.version, false).await?;
+        let found = client.schemas().by_subject(&selector.subject, selector.version, false).await;
+        let found = found.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => Failure::refused(format!(
+                "{error}: add it with `caudal schema register`, or see `caudal schema list`"
+            )),
+            _ => error.into(),
+        })?;
         let name = format!("{}@{}", selector.subject, found.version.as_ref().map_or(0, |it| it.version));
         let schema = lookup::parse(&found).map_err(|why| Failure::refused(why).about(&name))?;
         Ok(Part { schema, id: found.schema.id, name, layout, coerces: false, message: None })

@@ -59,6 +59,7 @@ pub(super) fn of_record(Record { line, key, value }: Record) -> Input {
 pub(super) fn encode(mut input: Receiver, encoder: Arc<Encoder>) -> Result<Receiver, Failure> {
     spawn(move |groups| {
         while let Some(mut group) = input.blocking_recv().transpose()? {
+            group.retain(|record| !encoder.skips(record));
             let mut count = 0;
             let outcome = group.iter_mut().try_for_each(|record| encoder.encode(record).map(|()| count += 1));
             group.truncate(count);

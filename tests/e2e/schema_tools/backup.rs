@@ -2,7 +2,11 @@
 
 use std::fs;
 
+use caudal_harness::broker_bin::caudal_with;
+use caudal_harness::cluster_key::KeyFile;
+
 use super::*;
+use crate::migrate::Outcome;
 
 #[tokio::test]
 async fn a_restore_keeps_ids_and_validation_and_a_conflict_changes_nothing() {
@@ -71,4 +75,31 @@ fn runs_share_their_schemas_until_they_change_and_an_earlier_time_has_the_delete
     backup("restore").assert_fails(1, "schemas/000004.json is damaged");
     backup("create").success();
     backup("verify --run 5").success();
+}
+
+#[test]
+fn a_user_who_may_read_one_topic_backs_up_its_schemas_and_is_warned_of_the_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let key = KeyFile::create(directory.path()).unwrap();
+    let broker = Broker::start(&directory.path().join("data"), &[&key.setting()]).unwrap();
+    let operator = |line, input| {
+        attempt(&broker, &format!("{line} --cluster-key {}", key.path.display()), input).success()
+    };
+    operator("topic create t", "");
+    operator("schema register t-value -", ORDER);
+    operator("schema register hidden-value -", r#""int""#);
+    operator("user create saver --password-stdin", "the-backup-password");
+    operator("access allow saver read,describe-configs t", "");
+    let authority = operator("security authority", "");
+    let variables = [
+        ("CAUDAL_BROKERS", broker.address()),
+        ("CAUDAL_AUTHORITY", authority.trim()),
+        ("CAUDAL_USER", "saver"),
+        ("CAUDAL_PASSWORD", "the-backup-password"),
+    ];
+    let line =
+        format!("backup create {}/backup --no-users --json --timeout 100s", directory.path().display());
+    let outcome = Outcome::from(caudal_with(&variables, &line.split(' ').collect::<Vec<_>>(), b"").unwrap());
+    outcome.assert_fails(0, "omits 1 schema subject");
+    assert_eq!(outcome.json()["schemas"], 1);
 }

@@ -15,8 +15,12 @@ fn keys_and_values_of_every_format_are_encoded_and_decoded() {
     register(&broker, "t-key", r#""string""#);
     register(&broker, "proto", r#"syntax = "proto3"; message A {} message B { string name = 1; }"#);
     register(&broker, "json", r#"{"type":"object"}"#);
-    attempt(&broker, "produce t --encode --key-subject t-key -k 12", "\u{feff}{\"id\":1,\"zip\":\"a\"}\r\n")
-        .success();
+    attempt(
+        &broker,
+        "produce t --encode --key-subject t-key -k 12",
+        "\u{feff}{\"id\":1,\"zip\":\"a\"}\r\n\r\n",
+    )
+    .success();
     assert_eq!(run(&broker, "consume t -e -f %k{hex}/%v{hex}"), "0000000002043132/0000000001020261");
     attempt(&broker, "produce t --subject proto --message B", "{\"name\":\"b\"}\n").success();
     attempt(&broker, "produce t --subject json --tombstone -k k", "{\"a\":1,\"key\":null}\n\n").success();
