@@ -174,7 +174,7 @@ impl Schema {
         }
     }
 
-    /// Checks a key or a value. Nothing is allocated for a valid Avro or Protobuf payload.
+    /// Checks a key or a value. A valid Avro or proto3 payload needs no allocation.
     pub fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
         match &self.0 {
             Parsed::Avro(avro) => avro.read(payload.bytes, &mut ()),

@@ -31,17 +31,18 @@ impl Elements {
         Elements(if is_limited { PROTO_ELEMENTS_MAX } else { usize::MAX })
     }
 
-    fn count(&mut self) -> Result<(), SchemaError> {
+    fn count(&mut self, elements: usize) -> Result<(), SchemaError> {
         let exceeded =
             || invalid(format_args!("it has more than {PROTO_ELEMENTS_MAX} declarations and options"));
-        self.0 = self.0.checked_sub(1).ok_or_else(exceeded)?;
+        self.0 = self.0.checked_sub(elements).ok_or_else(exceeded)?;
         Ok(())
     }
 
     /// Checks a text before it is parsed. Returns whether it uses one of Confluent's options.
     pub(super) fn scan_text(&mut self, mut text: &str) -> Result<bool, SchemaError> {
         let (mut open, mut dots, mut letters, mut uses_meta) = (Vec::new(), 0, 0, false);
-        while let Some(start) = text.bytes().position(|byte| b"{[<}]>/\"'#;,.=:(".contains(&byte)) {
+        let mut is_in_option = false;
+while let Some(start) = text.bytes().position(|byte| b"{[<}]>/\"'#;,.=:()".contains(&byte)) {
             let (before, found, rest) = (&text[..start], text.as_bytes()[start], &text[start + 1..]);
             let after = |from: usize, end| rest[from..].split_once(end).map_or("", |(_, after)| after);
             text = rest;
@@ -65,7 +66,8 @@ impl Elements {
                         .any(|kind| is_meta(rest, kind))
                 }
                 // Each part of an option's name can be a nested message.
-                b'.' => dots += 1,
+                b'.' => { dots += 1; self.count(is_in_option.into())?; }
+b')' => is_in_option = true,
                 _ => {}
             }
             // The parser copies some names for each field. A declaration has at most three.
@@ -74,8 +76,7 @@ impl Elements {
                 return Err(invalid(format_args!("a full name is longer than {NAME_BYTES_MAX} bytes")));
             }
             if b"{[<;,:".contains(&found) {
-                (dots, letters) = (0, 0);
-                self.count()?;
+                (dots, letters, is_in_option) = (0, 0, false); self.count(1)?;
             }
             if open.len().max(dots) > PROTO_DEPTH_MAX {
                 return Err(too_deep());
@@ -103,9 +104,8 @@ impl Elements {
             let (number, wire_type) = wire::key(&mut reader).map_err(not_descriptor)?;
             let content = wire::content(&mut reader, Some(number), wire_type, 0).map_err(not_descriptor)?;
             let field = message.get_field(number);
-            if field.as_ref().is_none_or(|field| field.is_list()) {
-                self.count()?;
-            }
+            // The type of a custom option is not known yet. It may consist of many small messages.
+self.count(field.as_ref().map_or(1 + content.rest.len() / 8, |field| field.is_list().into()))?;
             match field.map(|field| field.kind()) {
                 Some(Kind::Message(inner)) if inner.name() == "UninterpretedOption" => {
                     return Err(invalid(
