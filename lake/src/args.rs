@@ -100,7 +100,7 @@ pub(crate) struct RunArgs {
     /// Declare the type of a column, such as total='decimal(12,2)'; can be repeated
     #[arg(long = "column", value_name = "NAME=TYPE")]
     pub(crate) columns: Vec<Column>,
-    /// A Confluent-compatible schema registry, for Avro, Protobuf and JSON Schema [env: CAUDAL_LAKE_REGISTRY]
+    /// A Confluent-compatible schema registry to use instead of the cluster's [env: CAUDAL_LAKE_REGISTRY]
     #[arg(long, value_name = "URL")]
     pub(crate) registry: Option<String>,
     /// How often new rows are committed [default: 10s in a directory, otherwise 60s]

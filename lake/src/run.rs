@@ -80,6 +80,7 @@ pub(crate) async fn run_table(
     stop: watch::Receiver<bool>,
 ) -> Result<(), Error> {
     let span = tracing::warn_span!("table", name = %options.table);
+    decoder.use_cluster(&client, &options.topic);
     let registry_outage = decoder.watch_registry();
     let job = Job { client, lake, options, decoder, counters, stop, registry_outage };
     let overdue = async {

@@ -116,3 +116,12 @@ def test_a_batch_job_stops_without_advancing_if_the_registry_denies_access(lake,
     registry.failure = None
     lake.load("--registry", registry.url)
     assert (lake.rows("n"), lake.status()["errors"]) == ([(1,), (2,)], 0)
+
+
+def test_a_named_registry_takes_precedence_over_that_of_the_cluster(lake, registry, tmp_path):
+    lake.create()
+    (tmp_path / "schema.avsc").write_text('"boolean"')
+    lake.broker.must("schema", "register", f"{lake.topic}-value", str(tmp_path / "schema.avsc"))
+    lake.produce(registry.avro([field("external", "long")], {"external": 7}))
+    lake.load("--registry", registry.url)
+    assert lake.rows("external") == [(7,)]

@@ -33,6 +33,7 @@ pub(crate) const CLOCKS: &[(&str, &str)] = &[
     ("cli/src/clock.rs", "the command line's clock: durations of a load and times relative to now"),
     ("cli/stamp/src/lib.rs", "the time of a build"),
     ("client/src/clock.rs", "the SDK's clock: its policy gets its time from here, as an argument"),
+    ("lake/decode/src/registry/retries.rs", "how long a schema registry has been unavailable"),
     ("lake/src/clock.rs", "commit intervals and progress"),
     ("lake/table/src/clock.rs", "the times of snapshots, and the ages of files"),
 ];

@@ -1,21 +1,17 @@
 //! Turns records into rows, deletions and dead letters.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-
 use bytes::Bytes;
-use caudal_client::Record;
+use caudal_client::{Client, Record};
 use tokio::sync::watch;
 
 use crate::column::Column;
-use crate::connect::Envelopes;
 use crate::debezium::{self, Event};
-use crate::json::JsonParser;
-use crate::key::KeyReader;
+use crate::key::{self, KeyReader};
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX};
 use crate::names::Name;
 use crate::parsed::{Change, Parsed, Row};
-use crate::registry::{Frame, Registry, SchemaId, WriterSchema};
+use crate::payloads::Payloads;
+use crate::registry::{Part, Registry, TopicSubjects};
 use crate::shape::{Decoded, Shape};
 use crate::source::Source;
 use crate::undecodable::Undecodable;
@@ -51,6 +47,7 @@ pub struct DecodeOptions {
 #[derive(Debug, Clone)]
 pub struct Decoder {
     options: DecodeOptions,
+    subjects: Option<TopicSubjects>,
 }
 
 /// Splits records into the chunks that [`Decoder::parse`] takes, so that the memory for one call is bounded.
@@ -68,18 +65,47 @@ pub fn chunks(mut records: &[Record]) -> impl Iterator<Item = &[Record]> {
 impl Decoder {
     /// Creates a decoder. It does not contact the registry until a record refers to a schema.
     pub fn new(options: DecodeOptions) -> Decoder {
-        Decoder { options }
+        Decoder { options, subjects: None }
     }
 
-    /// The source of the schemas that records refer to.
+    /// Unless the options name a registry, uses that of the cluster once the topic has a subject there.
+    pub fn use_cluster(&mut self, client: &Client, topic: &str) {
+        self.subjects = self.options.registry.is_none().then(|| TopicSubjects::new(client, topic));
+    }
+
+    /// Decides how keys are decoded. Call it before opening a table, whose stored keys must be decoded in the same way.
+    pub async fn prepare(&self) {
+        if let Some(subjects) = &self.subjects {
+            subjects.prepare(self.options.mode != Mode::Append).await;
+        }
+    }
+
+    /// Whether the keys of these records need a subject that has appeared since [`Decoder::prepare`].
+    pub async fn has_new_key_subject(&self, records: &[Record]) -> bool {
+        let Some(subjects) = &self.subjects else { return false };
+        if self.options.mode == Mode::Append
+            || subjects.decodes_keys()
+            || !records.iter().any(key::has_schema_id)
+        {
+            return false;
+        }
+        subjects.read_settings().await;
+        subjects.has_subject(Part::Key).await
+    }
+
+    /// The source of the schemas that keys refer to.
     pub fn registry(&self) -> Option<Registry> {
-        self.options.registry.clone()
+        match &self.subjects {
+            Some(subjects) => subjects.decodes_keys().then(|| subjects.registry.clone()),
+            None => self.options.registry.clone(),
+        }
     }
 
     /// Reports why the registry keeps failing this decoder's requests. Other decoders with the same registry do not count.
     pub fn watch_registry(&mut self) -> watch::Receiver<Option<String>> {
         let (sender, receiver) = watch::channel(None);
-        if let Some(registry) = &mut self.options.registry {
+        let of_cluster = self.subjects.as_mut().map(|subjects| &mut subjects.registry);
+        if let Some(registry) = self.options.registry.as_mut().or(of_cluster) {
             registry.outage = sender;
         }
         receiver
@@ -95,10 +121,8 @@ impl Decoder {
     pub async fn parse(&self, records: &[Record]) -> Parsed {
         let mut chunk = Chunk {
             options: &self.options,
-            json: JsonParser::default(),
             keys: self.key_reader(),
-            values: Envelopes::default(),
-            schemas: HashMap::new(),
+            values: Payloads::new(self.options.registry.as_ref(), self.subjects.as_ref()),
             parsed: Parsed { declared: self.options.columns.clone(), ..Parsed::default() },
         };
         for record in records {
@@ -116,17 +140,14 @@ impl Decoder {
 /// The state of one call of [`Decoder::parse`].
 struct Chunk<'a> {
     options: &'a DecodeOptions,
-    json: JsonParser,
     keys: KeyReader,
-    values: Envelopes,
-    /// Failures are remembered only here, because a missing schema can still be registered.
-    schemas: HashMap<SchemaId, Result<Arc<WriterSchema>, Undecodable>>,
+    values: Payloads<'a>,
     parsed: Parsed,
 }
 
 impl Chunk<'_> {
     async fn add(&mut self, record: &Record) -> Result<(), Undecodable> {
-        let mut row = self.decode(record).await?;
+        let mut row = self.values.decode(record).await?;
         let mut key = record.key.clone();
         if self.options.mode == Mode::Debezium {
             let Event::Row(after) = debezium::event(row)? else {
@@ -174,26 +195,5 @@ impl Chunk<'_> {
             bytes: record.value.as_ref().map_or(0, Bytes::len),
             unchanged,
         });
-    }
-
-    async fn decode(&mut self, record: &Record) -> Result<Decoded, Undecodable> {
-        let envelopes = &mut self.values;
-        let Some(bytes) = &record.value else { return Ok(Decoded::default()) };
-        let header = record.headers.iter().rfind(|found| found.key == "__value_schema_id");
-        let Some(frame) = Frame::find(bytes, header.and_then(|header| header.value.as_deref())) else {
-            return Ok(envelopes.open(self.json.parse(bytes)?));
-        };
-        let Some(registry) = &self.options.registry else {
-            // With its schema id in a header, the value can be plain JSON.
-            return Ok(envelopes.open(self.json.parse(bytes).map_err(|_| Undecodable::NoRegistry(frame.id))?));
-        };
-        let schema = match self.schemas.get(&frame.id) {
-            Some(known) => known.clone(),
-            None => {
-                let fetched = Box::pin(registry.schema(frame.id)).await;
-                self.schemas.entry(frame.id).or_insert(fetched).clone()
-            }
-        };
-        schema?.decode(&frame, &mut self.json)
     }
 }

@@ -8,20 +8,18 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use caudal_client::Record;
+use caudal_schema::{Frame, KEY_SCHEMA_HEADER, SchemaId};
 use siphasher::sip::SipHasher13;
 
 use crate::connect::Envelopes;
 use crate::decoder::Mode;
 use crate::json::JsonParser;
 use crate::limits::{KEY_SCHEMAS_MISSING_MAX, SCHEMAS_CACHED_MAX};
-use crate::registry::{Frame, Registry, SchemaId, WriterSchema};
+use crate::registry::{Registry, WriterSchema};
 use crate::shape::{Decoded, Shape};
 use crate::value::Value;
 pub use format::KeyFormat;
 use format::Kind;
-
-/// The header that can hold the schema id of a key.
-pub const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 
 /// A decoded key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,8 +101,7 @@ impl KeyReader {
     /// The key of a record, if it has one, with the content of its `_src_key`.
     pub async fn read(&mut self, record: &Record) -> Option<(Key, Bytes)> {
         let bytes = record.key.as_ref()?;
-        let header = record.headers.iter().rfind(|header| header.key == KEY_SCHEMA_HEADER);
-        let (decoded, origin) = self.decode(bytes, header.and_then(|header| header.value.as_deref())).await;
+        let (decoded, origin) = self.decode(bytes, schema_header(record)).await;
         let stored = match &decoded.value {
             Some(fields @ Value::Object(_)) if self.is_debezium => fields.to_json().into(),
             _ => bytes.clone(),
@@ -131,7 +128,7 @@ impl KeyReader {
 
     async fn decode_frame(&mut self, frame: &Frame<'_>) -> Option<(Decoded, Origin)> {
         if !self.schemas.contains_key(&frame.id) {
-            if frame.payload.len() == 3 && self.missing_schemas >= KEY_SCHEMAS_MISSING_MAX {
+            if frame.payload.bytes.len() == 3 && self.missing_schemas >= KEY_SCHEMAS_MISSING_MAX {
                 return None;
             }
             if self.schemas.len() == SCHEMAS_CACHED_MAX {
@@ -143,18 +140,18 @@ impl KeyReader {
             self.schemas.insert(frame.id, schema.ok());
         }
         let schema = self.schemas[&frame.id].clone()?;
-        let decoded = schema.decode(frame, &mut self.json).ok()?;
-        self.signature.push(frame.message_indexes.is_some().into());
+        let decoded = schema.decode(frame.payload, &mut self.json).ok()?;
+        self.signature.push(frame.payload.message_indexes.is_some().into());
         match frame.id {
             SchemaId::Number(number) => self.signature.extend(number.to_be_bytes()),
-            SchemaId::Guid(guid) => self.signature.extend(guid.as_bytes()),
+            SchemaId::Guid(guid) => self.signature.extend(guid),
         }
         match &*schema {
             WriterSchema::Avro(_) => {}
             WriterSchema::Protobuf(_) => {
                 self.signature.extend(message_name(&decoded).unwrap_or("").as_bytes())
             }
-            WriterSchema::Json => write_punctuation(frame.payload, &mut self.signature),
+            WriterSchema::Json => write_punctuation(frame.payload.bytes, &mut self.signature),
         }
         Some((decoded, Origin::Registry(schema)))
     }
@@ -242,6 +239,14 @@ impl KeyReader {
         let is_fixed = !matches!(origin, Origin::None) || (self.is_debezium && kind == Kind::Object);
         KeyFormat::new(name, kind, decoded, is_fixed)
     }
+}
+
+fn schema_header(record: &Record) -> Option<&[u8]> {
+    record.headers.iter().rfind(|header| header.key == KEY_SCHEMA_HEADER)?.value.as_deref()
+}
+
+pub(crate) fn has_schema_id(record: &Record) -> bool {
+    record.key.as_ref().is_some_and(|key| Frame::find(key, schema_header(record)).is_some())
 }
 
 fn message_name(decoded: &Decoded) -> Option<&str> {

@@ -6,7 +6,6 @@
 
 mod avro;
 mod batch;
-mod binary;
 mod cell;
 mod column;
 mod connect;
@@ -21,6 +20,7 @@ mod limits;
 mod names;
 mod number;
 mod parsed;
+mod payloads;
 mod protobuf;
 mod registry;
 mod shape;
@@ -34,11 +34,12 @@ mod undecodable;
 mod value;
 
 pub use batch::{Rows, find_unfit, refit};
+pub use caudal_schema::KEY_SCHEMA_HEADER;
 pub use column::{Column, ColumnError};
 pub use declarations::{DeclarationError, declared_names};
 pub use decoder::{DecodeOptions, Decoder, Mode, chunks};
 pub use evolve::{Constraints, Evidence, Evolution, Rewrite};
-pub use key::{KEY_SCHEMA_HEADER, Key, KeyEncoding, KeyFormat, KeyReader};
+pub use key::{Key, KeyEncoding, KeyFormat, KeyReader};
 pub use names::siblings;
 pub use parsed::{Change, DeadLetter, Parsed};
 pub use registry::{Registry, RegistryError};

@@ -15,12 +15,6 @@ pub(crate) const COLUMN_DEPTH_MAX: usize = 16;
 /// A longer field name is data rather than a name, and would be repeated in every version of the table's metadata.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
 
-/// Nesting within a record. It bounds every recursion over values.
-pub(crate) const RECORD_DEPTH_MAX: usize = 128;
-
-/// Values in a JSON record. Each takes about 40 bytes of memory.
-pub(crate) const RECORD_VALUES_MAX: usize = 2_000_000;
-
 /// Records in one chunk. Every row takes memory in every column, even if the record is empty.
 pub(crate) const CHUNK_RECORDS_MAX: usize = 1_024;
 
@@ -32,17 +26,8 @@ pub(crate) const DECIMAL_BYTES_MAX: usize = 512;
 
 /// Cells that the lists and maps of a record of `bytes` may fill. A list of empty objects fills a cell in each of its columns.
 pub(crate) fn cells_max(bytes: usize) -> usize {
-    (4 * COLUMNS_MAX + 8 * bytes).min(4 * RECORD_VALUES_MAX)
+    (4 * COLUMNS_MAX + 8 * bytes).min(4 * caudal_schema::limits::JSON_VALUES_MAX)
 }
-
-/// The size to which an Avro or Protobuf record of `bytes` may expand, counting [`VALUE_BYTES`] and the field name for each value.
-/// These formats can encode any number of nulls or defaults in a few bytes.
-pub(crate) fn expansion_max(bytes: usize) -> usize {
-    ((128 << 10) + 256 * bytes).min(128 << 20)
-}
-
-/// The memory of one decoded value.
-pub(crate) const VALUE_BYTES: usize = 40;
 
 /// Fields of a writer's schema that are expanded into columns. A few named types that use each other can stand for billions.
 pub(crate) const SCHEMA_FIELDS_MAX: usize = 10 * COLUMNS_MAX;
@@ -53,8 +38,8 @@ pub(crate) const SCHEMA_REFERENCES_MAX: usize = 200;
 /// A response of the registry.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 8 << 20;
 
-/// Nesting in a `.proto` file. Its parser is recursive and has no limit of its own.
-pub(crate) const PROTO_DEPTH_MAX: usize = 32;
+/// Versions of the subject of a bound topic that are tried for a record.
+pub(crate) const BOUND_VERSIONS_MAX: usize = 100;
 
 /// Compiled schemas in memory.
 pub(crate) const SCHEMAS_CACHED_MAX: usize = 1_000;

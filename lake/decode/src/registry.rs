@@ -1,30 +1,38 @@
-//! Fetches and compiles the schemas of a Confluent-compatible registry.
+//! Fetches and compiles the schemas of the cluster's registry, or of a Confluent-compatible one.
 
-mod frame;
+mod cluster;
 mod http;
+mod retries;
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::watch;
+use caudal_client::Client;
+use caudal_schema::{Payload, Reference, SchemaError, SchemaId};
+use uuid::Uuid;
 
-use crate::avro::{Avro, AvroError};
+use crate::avro::Avro;
 use crate::json::JsonParser;
 use crate::limits::{PROBLEM_CHARS_MAX, SCHEMA_BYTES_MAX, SCHEMA_REFERENCES_MAX, SCHEMAS_CACHED_MAX};
-use crate::protobuf::{ProtoError, Protobuf};
+use crate::protobuf::Protobuf;
 use crate::shape::Decoded;
 use crate::undecodable::Undecodable;
-pub(crate) use frame::{Frame, SchemaId};
+pub(crate) use cluster::{Binding, Part, TopicSubjects};
 use http::{Document, Endpoint, Lookup};
+use retries::Outage;
 
 /// A schema registry. Clones share their connections and their cache.
 #[derive(Clone)]
 pub struct Registry {
-    endpoint: Arc<Endpoint>,
+    source: Arc<Source>,
     cache: Arc<Mutex<HashMap<SchemaId, Arc<WriterSchema>>>>,
-    /// Receives the reason when a request keeps failing.
-    pub(crate) outage: watch::Sender<Option<String>>,
+    pub(crate) outage: Outage,
+}
+
+enum Source {
+    Http(Endpoint),
+    Cluster(Client),
 }
 
 /// Why a registry cannot be used. The messages omit the URL, which can contain a password.
@@ -48,11 +56,30 @@ pub(crate) enum WriterSchema {
 }
 
 impl WriterSchema {
-    pub(crate) fn decode(&self, frame: &Frame, json: &mut JsonParser) -> Result<Decoded, Undecodable> {
+    fn compile(format: &str, text: &str, references: &[(String, String)]) -> Result<WriterSchema, Unusable> {
+        let references: Vec<_> = references.iter().map(|(name, text)| Reference { name, text }).collect();
+        match format {
+            "AVRO" => Ok(WriterSchema::Avro(Avro::compile(text, &references)?)),
+            "PROTOBUF" => Ok(WriterSchema::Protobuf(Protobuf::compile(text, &references)?)),
+            "JSON" => Ok(WriterSchema::Json),
+            other => Err(Unusable::Type(other.to_owned())),
+        }
+    }
+
+    /// Stricter than decoding, which keeps whatever it can read.
+    pub(crate) fn validate(&self, payload: Payload) -> Result<(), Undecodable> {
         match self {
-            WriterSchema::Avro(avro) => avro.decode(frame.payload),
-            WriterSchema::Protobuf(protobuf) => protobuf.decode(frame.message_indexes, frame.payload),
-            WriterSchema::Json => Ok(Decoded { value: Some(json.parse(frame.payload)?), shape: None }),
+            WriterSchema::Avro(avro) => avro.validate(payload.bytes),
+            WriterSchema::Protobuf(protobuf) => protobuf.validate(payload),
+            WriterSchema::Json => Ok(()),
+        }
+    }
+
+    pub(crate) fn decode(&self, payload: Payload, json: &mut JsonParser) -> Result<Decoded, Undecodable> {
+        match self {
+            WriterSchema::Avro(avro) => avro.decode(payload.bytes),
+            WriterSchema::Protobuf(protobuf) => protobuf.decode(payload),
+            WriterSchema::Json => Ok(Decoded { value: Some(json.parse(payload.bytes)?), shape: None }),
         }
     }
 }
@@ -69,9 +96,7 @@ enum Unusable {
     #[error("its type {0:?} is not supported")]
     Type(String),
     #[error(transparent)]
-    Avro(#[from] AvroError),
-    #[error(transparent)]
-    Protobuf(#[from] ProtoError),
+    Invalid(#[from] SchemaError),
 }
 
 impl Registry {
@@ -80,11 +105,11 @@ impl Registry {
     /// # Errors
     /// See [`RegistryError`].
     pub fn new(url: &str) -> Result<Registry, RegistryError> {
-        Ok(Registry {
-            endpoint: Arc::new(Endpoint::new(url)?),
-            cache: Arc::default(),
-            outage: watch::Sender::new(None),
-        })
+        Ok(Registry::of(Source::Http(Endpoint::new(url)?)))
+    }
+
+    fn of(source: Source) -> Registry {
+        Registry { source: Arc::new(source), cache: Arc::default(), outage: Outage::new(None) }
     }
 
     /// Waits for as long as the registry is unavailable.
@@ -92,16 +117,15 @@ impl Registry {
         if let Some(schema) = self.cache().get(&id) {
             return Ok(schema.clone());
         }
-        let lookup = match id {
-            SchemaId::Number(..0) => Lookup::NotFound,
-            SchemaId::Number(number) => self.lookup(&["schemas", "ids", &number.to_string()]).await,
-            SchemaId::Guid(guid) => self.lookup(&["schemas", "guids", &guid.to_string()]).await,
+        let compiled = match (&*self.source, id) {
+            (_, SchemaId::Number(..0)) => None,
+            (Source::Http(endpoint), _) => self.download(endpoint, id).await,
+            (Source::Cluster(client), _) => cluster::lookup(client, id, &self.outage).await.map(|found| {
+                let definition = &found.schema.definition;
+                WriterSchema::compile(&definition.format, &definition.text, &found.dependencies)
+            }),
         };
-        let compiled = match lookup {
-            Lookup::Found(document) => self.compile(document).await,
-            Lookup::TooLarge => Err(Unusable::TooLarge),
-            Lookup::NotFound => return Err(Undecodable::UnknownSchema(id)),
-        };
+        let compiled = compiled.ok_or(Undecodable::UnknownSchema(id))?;
         let schema = Arc::new(compiled.map_err(|error| Undecodable::InvalidSchema {
             id,
             problem: error.to_string().chars().take(PROBLEM_CHARS_MAX).collect(),
@@ -114,34 +138,34 @@ impl Registry {
         Ok(schema)
     }
 
-    async fn lookup(&self, path: &[&str]) -> Lookup {
-        self.endpoint.lookup(path, &self.outage).await
-    }
-
     fn cache(&self) -> MutexGuard<'_, HashMap<SchemaId, Arc<WriterSchema>>> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn compile(&self, mut document: Document) -> Result<WriterSchema, Unusable> {
-        match document.schema_type.take().as_deref().unwrap_or("AVRO") {
-            "AVRO" => {
-                let (text, references) = self.with_references(document).await?;
-                Ok(WriterSchema::Avro(Avro::compile(
-                    &text,
-                    references.iter().map(|(_, text)| text.as_str()),
-                )?))
-            }
-            "PROTOBUF" => {
-                let (text, references) = self.with_references(document).await?;
-                Ok(WriterSchema::Protobuf(Protobuf::compile(&text, references)?))
-            }
-            "JSON" => Ok(WriterSchema::Json),
-            other => Err(Unusable::Type(other.to_owned())),
+    async fn download(&self, endpoint: &Endpoint, id: SchemaId) -> Option<Result<WriterSchema, Unusable>> {
+        let (kind, id) = match id {
+            SchemaId::Number(number) => ("ids", number.to_string()),
+            SchemaId::Guid(guid) => ("guids", Uuid::from_bytes(guid).to_string()),
+        };
+        let mut document = match endpoint.lookup(&["schemas", kind, &id], &self.outage).await {
+            Lookup::Found(document) => document,
+            Lookup::TooLarge => return Some(Err(Unusable::TooLarge)),
+            Lookup::NotFound => return None,
+        };
+        let format = document.schema_type.take().unwrap_or_else(|| "AVRO".to_owned());
+        if format == "JSON" {
+            return Some(Ok(WriterSchema::Json));
         }
+        let resolved = self.with_references(endpoint, document).await;
+        Some(resolved.and_then(|(text, references)| WriterSchema::compile(&format, &text, &references)))
     }
 
     /// The text of a schema, and the names and texts of all that it refers to. Each of those follows its own references.
-    async fn with_references(&self, root: Document) -> Result<(String, Vec<(String, String)>), Unusable> {
+    async fn with_references(
+        &self,
+        endpoint: &Endpoint,
+        root: Document,
+    ) -> Result<(String, Vec<(String, String)>), Unusable> {
         let (mut seen, mut resolved) = (HashSet::new(), Vec::new());
         let mut path = Vec::new();
         let (mut name, mut document) = (String::new(), root);
@@ -161,7 +185,8 @@ impl Registry {
             let (subject, version) = (reference.subject, reference.version);
             path.push((name, document));
             name = reference.name;
-            document = match self.lookup(&["subjects", &subject, "versions", &version.to_string()]).await {
+            let resource = ["subjects", &subject, "versions", &version.to_string()];
+            document = match endpoint.lookup(&resource, &self.outage).await {
                 Lookup::Found(document) => document,
                 Lookup::TooLarge => return Err(Unusable::TooLarge),
                 Lookup::NotFound => return Err(Unusable::MissingReference { subject, version }),
@@ -172,6 +197,9 @@ impl Registry {
 
 impl fmt::Debug for Registry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Registry").field(&self.endpoint.address()).finish()
+        match &*self.source {
+            Source::Http(endpoint) => f.debug_tuple("Registry").field(&endpoint.address()).finish(),
+            Source::Cluster(_) => f.write_str("Registry"),
+        }
     }
 }

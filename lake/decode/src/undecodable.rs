@@ -1,10 +1,9 @@
 //! The reasons why a record becomes a dead letter.
 
 use caudal_client::Record;
+use caudal_schema::{Invalid, Problem, SchemaId};
 
-use crate::limits::{RECORD_DEPTH_MAX, RECORD_VALUES_MAX};
 use crate::parsed::DeadLetter;
-use crate::registry::SchemaId;
 
 /// Why a record cannot be decoded. The message is stored in the error table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,14 +16,12 @@ pub(crate) enum Undecodable {
     Utf8 { position: usize },
     #[error("the value is not JSON: expected {expected} at byte {position}")]
     Json { expected: &'static str, position: usize },
-    #[error("the value is nested more than {RECORD_DEPTH_MAX} levels deep")]
-    TooDeep,
-    #[error("the value has more than {RECORD_VALUES_MAX} elements")]
-    TooManyValues,
-    #[error("the value does not match its schema: {problem} at byte {position} of the payload")]
-    Mismatch { problem: &'static str, position: usize },
-    #[error("the value expands to more than {limit} bytes")]
-    Expansion { limit: usize },
+    #[error(transparent)]
+    Limit(Problem),
+    #[error("the value does not match its schema: {0}")]
+    Mismatch(Invalid),
+    #[error("the topic's schema.subject is {0:?}, which the registry does not have; register its schema")]
+    UnknownSubject(String),
     #[error("the record is not JSON, but appears to refer to {0} of a schema registry; pass --registry URL")]
     NoRegistry(SchemaId),
     #[error("the registry has no {0}; check that it is the registry of the producers")]
@@ -52,8 +49,18 @@ pub enum Cause {
     Csv,
     /// It appears to refer to the schema with this id, but there is no registry or no such schema.
     MissingSchema(u128),
-    /// Its schema is registered, but cannot be used.
+    /// Its schema, or the subject of its topic, cannot be used.
     UnusableSchema,
+}
+
+impl From<Invalid> for Undecodable {
+    fn from(invalid: Invalid) -> Undecodable {
+        match invalid.problem() {
+            &Problem::NotJson { expected, position } => Undecodable::Json { expected, position },
+            Problem::Malformed { .. } | Problem::Mismatch(_) => Undecodable::Mismatch(invalid),
+            limit => Undecodable::Limit(limit.clone()),
+        }
+    }
 }
 
 impl Undecodable {
@@ -62,9 +69,9 @@ impl Undecodable {
         let cause = match self {
             Undecodable::NoRegistry(id) | Undecodable::UnknownSchema(id) => Cause::MissingSchema(match id {
                 SchemaId::Number(number) => number.cast_unsigned().into(),
-                SchemaId::Guid(guid) => guid.as_u128(),
+                SchemaId::Guid(guid) => u128::from_be_bytes(guid),
             }),
-            Undecodable::InvalidSchema { .. } => Cause::UnusableSchema,
+            Undecodable::InvalidSchema { .. } | Undecodable::UnknownSubject(_) => Cause::UnusableSchema,
             Undecodable::Json { .. } | Undecodable::Utf8 { .. } | Undecodable::Utf16 => {
                 let delimiters = csv_delimiters(record.value.as_deref().unwrap_or_default());
                 if delimiters > 0 {

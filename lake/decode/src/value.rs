@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use caudal_schema::Scalar;
 
 use crate::names::Name;
 use crate::time::Temporal;
@@ -28,6 +29,23 @@ pub(crate) enum Value {
     List(Vec<Value>),
     /// A struct or a map.
     Object(Members),
+}
+
+impl From<Scalar<'_>> for Value {
+    fn from(scalar: Scalar) -> Value {
+        match scalar {
+            Scalar::Null => Value::Null,
+            Scalar::Bool(value) => Value::Bool(value),
+            Scalar::Long(number) => Value::Long(number),
+            Scalar::Unsigned(number) => {
+                i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Long)
+            }
+            Scalar::Float(number) => Value::Float(number),
+            Scalar::Double(number) => Value::Double(number),
+            Scalar::Text(text) => Value::Text(text.into()),
+            Scalar::Bytes(bytes) => Value::Binary(bytes.into()),
+        }
+    }
 }
 
 impl Value {

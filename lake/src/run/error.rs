@@ -33,6 +33,8 @@ pub(crate) enum Error {
     KeyColumns { reason: String },
     #[error("the topic was replaced while it was being read; start again")]
     Replaced,
+    #[error("a schema was registered for the topic's keys while it was being read; start again")]
+    NewKeySubject,
     #[error(
         "the topic is still being restored or copied, and is behind the table; finish the restore or the failover"
     )]
@@ -113,7 +115,7 @@ impl Error {
 
     /// Whether this is a change of the topic that only a new start can examine or accept.
     pub(super) fn needs_new_start(&self, accept_gap: bool) -> bool {
-        matches!(self, Error::Replaced)
+        matches!(self, Error::Replaced | Error::NewKeySubject)
             || (accept_gap && matches!(self, Error::Gap(Gap::Repartitioned { .. })))
     }
 

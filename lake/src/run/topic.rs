@@ -79,6 +79,7 @@ pub(super) async fn open(job: &Job) -> Result<(Writer, Topic), Error> {
     let topic = Topic::describe(job).await?;
     let starts =
         job.client.admin().list_offsets(&options.topic, &topic.partitions, OffsetSpec::Start).await?;
+    job.decoder.prepare().await;
     let definition = Definition {
         table: options.table.clone(),
         topic: options.topic.clone(),

@@ -45,7 +45,7 @@ pub(super) fn content<'a>(
 
 impl Protobuf {
     /// Undeclared fields are valid. A declared field with another wire type is not, because consumers would silently skip it.
-    pub(crate) fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
+    pub fn validate(&self, payload: Payload<'_>) -> Result<(), Invalid> {
         let (id, message) = self.select(payload)?;
         if self.scan(id, message, 0)? {
             return Ok(());

@@ -6,18 +6,13 @@ use std::time::Duration;
 use reqwest::StatusCode;
 use reqwest::redirect::Policy;
 use serde::Deserialize;
-use tokio::sync::watch;
 use url::{Host, Url};
 
 use super::RegistryError;
+use super::retries::{Outage, Retries};
 use crate::limits::SCHEMA_BYTES_MAX;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// Failures are an outage after this time, which allows for a restart of the registry, or after this many denials in a row.
-const OUTAGE_AFTER: Duration = Duration::from_secs(300);
-const DENIALS_MAX: u32 = 3;
 
 /// A registered schema.
 #[derive(Deserialize)]
@@ -91,29 +86,15 @@ impl Endpoint {
     }
 
     /// Describes a lasting failure in `outage`, and keeps trying.
-    pub(super) async fn lookup(&self, path: &[&str], outage: &watch::Sender<Option<String>>) -> Lookup {
-        let (mut pause, mut denials, mut waited) = (FIRST_PAUSE, 0, Duration::ZERO);
+    pub(super) async fn lookup(&self, path: &[&str], outage: &Outage) -> Lookup {
+        let mut retries = Retries::new(outage);
         loop {
             let error = match self.try_lookup(path).await {
                 Ok(lookup) => return lookup,
                 Err(error) => error,
             };
-            if pause == FIRST_PAUSE || pause == LONGEST_PAUSE {
-                tracing::warn!("waiting for the schema registry at {}: {error}", self.address());
-            }
-            denials = if matches!(error, Unavailable::Denied(_)) { denials + 1 } else { 0 };
-            if matches!(&error, Unavailable::Request(error) if error.is_timeout()) {
-                waited += REQUEST_TIMEOUT;
-            }
-            if is_outage(denials, waited) {
-                outage.send_replace(Some(format!(
-                    "cannot use the schema registry at {}: {error}",
-                    self.address()
-                )));
-            }
-            tokio::time::sleep(pause).await;
-            waited += pause;
-            pause = LONGEST_PAUSE.min(2 * pause);
+            let failure = format!("the schema registry at {}: {error}", self.address());
+            retries.wait(failure, matches!(error, Unavailable::Denied(_))).await;
         }
     }
 
@@ -163,21 +144,10 @@ impl Endpoint {
     }
 }
 
-fn is_outage(denials: u32, waited: Duration) -> bool {
-    denials >= DENIALS_MAX || waited >= OUTAGE_AFTER
-}
-
 fn is_loopback(host: Host<&str>) -> bool {
     match host {
         Host::Domain(name) => name == "localhost",
         Host::Ipv4(address) => address.is_loopback(),
         Host::Ipv6(address) => address.is_loopback(),
     }
-}
-
-#[test]
-fn only_repeated_denials_or_a_long_wait_are_an_outage() {
-    let outages = [(2, 299), (3, 0), (0, 300)]
-        .map(|(denials, seconds)| is_outage(denials, Duration::from_secs(seconds)));
-    assert_eq!(outages, [false, true, true]);
 }

@@ -1,11 +1,12 @@
 //! Which JSON records become rows, and the limits.
 
 use caudal_client::Header;
+use caudal_schema::limits::JSON_VALUES_MAX;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::*;
-use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX, RECORD_VALUES_MAX};
+use crate::limits::{CHUNK_BYTES_MAX, CHUNK_RECORDS_MAX};
 
 /// Changes some bytes, and may cut off the end.
 pub(super) fn damaged(bytes: impl Strategy<Value = Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
@@ -78,7 +79,7 @@ fn what_is_too_deep_for_a_column_is_kept_and_what_is_too_deep_to_parse_is_a_dead
 
 #[test]
 fn a_record_with_too_many_values_is_a_dead_letter() {
-    let list = format!("[{}0]", "0,".repeat(RECORD_VALUES_MAX));
+    let list = format!("[{}0]", "0,".repeat(JSON_VALUES_MAX));
     Table::declaring(&[]).load(&[list]).assert_reasons(&["more than 2000000 elements"]);
 }
 

@@ -112,7 +112,7 @@ fn indexes_select_a_nested_message() {
         frame(&[0xfe, 0xff, 0xff, 0x7f]),
     ]);
     assert_eq!(loaded.payload(), json!([{"n": 7}]));
-    loaded.assert_reasons(&["unknown message index", "unknown message index", "invalid integer"]);
+    loaded.assert_reasons(&["unknown message index"; 3]);
 }
 
 #[test]

@@ -52,10 +52,10 @@ fn a_schema_that_cannot_be_used_makes_dead_letters() {
         vec![0, 0xff, 0, 0, 0],
     ];
     mock.table(Mode::Append).load(&values).assert_reasons(&[
-        "schema 1 cannot be used: the Avro schema uses the undefined type \"Missing\"",
-        "nested too deeply",
-        "does not compile",
-        "'Cargo.toml' not found",
+        "schema 1 cannot be used: invalid Avro schema: undefined type \"Missing\"",
+        "128 levels",
+        "invalid Protobuf schema",
+        "\"Cargo.toml\" was not found",
         "\"XML\" is not supported",
         "version 1 of the subject \"gone\"",
         "larger than",
@@ -145,4 +145,13 @@ proptest! {
         let loaded = mock.table(Mode::Append).load(&[avro(&[0; 15]), protobuf(&[0, 8, 1])]);
         prop_assert_eq!(loaded.cells.len() + loaded.parsed.dead_letters.len(), 2);
     }
+}
+
+#[test]
+fn what_a_validating_broker_would_reject_is_still_loaded() {
+    let mock = Mock::start();
+    let avro = mock.avro(&json!({"type": "record", "name": "a-b", "fields": [{"name": "n", "type": "int"}]}));
+    let protobuf = mock.protobuf("message A { required int32 absent = 1; optional int64 n = 2; }");
+    let loaded = mock.table(Mode::Append).load(&[avro(b"\x80\x80\x80\x80\x10"), protobuf(&[0, 16, 1])]);
+    assert_eq!(loaded.payload(), json!([{"n": 1_i64 << 31}, {"n": 1}]));
 }

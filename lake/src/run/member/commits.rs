@@ -36,6 +36,9 @@ impl Member<'_> {
 
     /// Decodes consecutive records. Either all of them are new, or an ordered pass repeats all of them.
     pub(super) async fn push(&mut self, partition: i32, mut rest: &[Record]) -> Result<Pushed, Error> {
+        if Box::pin(self.job.decoder.has_new_key_subject(rest)).await {
+            return Err(Error::NewKeySubject);
+        }
         let mut limit = usize::MAX;
         while let Some(chunk) = chunks(&rest[..limit.min(rest.len())]).next() {
             let mut parsed = self.job.decoder.parse(chunk).await;
