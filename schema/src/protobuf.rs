@@ -49,7 +49,7 @@ impl Protobuf {
     pub(crate) fn parse(text: &str, references: &[Reference<'_>]) -> Result<Protobuf, SchemaError> {
         source::guarded(&|| {
             let mut file = source::compile(text, references, true)?;
-            let canonical = print::file(&file, false);
+            let mut canonical = print::file(&file, false);
             if canonical.len() > SCHEMA_BYTES_MAX {
                 return Err(SchemaError::TooLarge);
             }
@@ -57,6 +57,7 @@ impl Protobuf {
             if canonical != text {
                 drop(file);
                 file = source::compile(&canonical, references, true)?;
+                canonical = print::file(&file, false);
             }
             let (normalized, descriptor) = (print::file(&file, true), source::serialized(&file)?);
             Ok(Protobuf { counts_entries: true, canonical, normalized, descriptor, ..model::build(&file) })

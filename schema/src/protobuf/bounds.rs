@@ -42,7 +42,7 @@ impl Elements {
     pub(super) fn scan_text(&mut self, mut text: &str) -> Result<bool, SchemaError> {
         let (mut open, mut dots, mut letters, mut uses_meta) = (Vec::new(), 0, 0, false);
         let mut is_in_option = false;
-while let Some(start) = text.bytes().position(|byte| b"{[<}]>/\"'#;,.=:()".contains(&byte)) {
+        while let Some(start) = text.bytes().position(|byte| b"{[<}]>/\"'#;,.=:()".contains(&byte)) {
             let (before, found, rest) = (&text[..start], text.as_bytes()[start], &text[start + 1..]);
             let after = |from: usize, end| rest[from..].split_once(end).map_or("", |(_, after)| after);
             text = rest;
@@ -66,8 +66,11 @@ while let Some(start) = text.bytes().position(|byte| b"{[<}]>/\"'#;,.=:()".conta
                         .any(|kind| is_meta(rest, kind))
                 }
                 // Each part of an option's name can be a nested message.
-                b'.' => { dots += 1; self.count(is_in_option.into())?; }
-b')' => is_in_option = true,
+                b'.' => {
+                    dots += 1;
+                    self.count(is_in_option.into())?;
+                }
+                b')' => is_in_option = true,
                 _ => {}
             }
             // The parser copies some names for each field. A declaration has at most three.
@@ -76,7 +79,8 @@ b')' => is_in_option = true,
                 return Err(invalid(format_args!("a full name is longer than {NAME_BYTES_MAX} bytes")));
             }
             if b"{[<;,:".contains(&found) {
-                (dots, letters, is_in_option) = (0, 0, false); self.count(1)?;
+                (dots, letters, is_in_option) = (0, 0, false);
+                self.count(1)?;
             }
             if open.len().max(dots) > PROTO_DEPTH_MAX {
                 return Err(too_deep());
@@ -105,7 +109,7 @@ b')' => is_in_option = true,
             let content = wire::content(&mut reader, Some(number), wire_type, 0).map_err(not_descriptor)?;
             let field = message.get_field(number);
             // The type of a custom option is not known yet. It may consist of many small messages.
-self.count(field.as_ref().map_or(1 + content.rest.len() / 8, |field| field.is_list().into()))?;
+            self.count(field.as_ref().map_or(1 + content.rest.len() / 8, |field| field.is_list().into()))?;
             match field.map(|field| field.kind()) {
                 Some(Kind::Message(inner)) if inner.name() == "UninterpretedOption" => {
                     return Err(invalid(

@@ -100,8 +100,8 @@ fn deep_or_expanding_protobuf_schemas_are_rejected() {
             ("message A { reserved 1 to 9, 2; }".to_owned(), "overlap"),
             (descriptor(wrapped(3, Vec::new(), 1_000)), "32 levels"),
             (format!("option (a){} = 1;", ".a".repeat(30)).repeat(1_000), "25000 declarations"),
-(descriptor(wrapped(7, wrapped(1_000, [10, 0].repeat(110_000), 1), 1)), "25000 declarations"),
-(descriptor([26, 0].repeat(30_000)), "25000 declarations"),
+            (descriptor(wrapped(7, wrapped(1_000, [10, 0].repeat(110_000), 1), 1)), "25000 declarations"),
+            (descriptor([26, 0].repeat(30_000)), "25000 declarations"),
             (descriptor(wrapped(7, wrapped(999, Vec::new(), 1), 1)), "uninterpreted"),
         ] {
             assert_error(Schema::parse(Format::Protobuf, &text, &[]), expected);
