@@ -36,9 +36,10 @@ JSON = json.dumps(
 )
 
 # A value, its serializer and its deserializer. The Protobuf message imports other files.
+# The Avro deserializer rejects fewer than six bytes, even if the id is in a header.
 FORMATS = {
     "avro": (
-        {"id": 7},
+        {"id": 1 << 40},
         lambda client, conf: AvroSerializer(client, avro(), conf=conf),
         AvroDeserializer,
     ),
