@@ -1,5 +1,6 @@
 """Clusters with tiered storage in an object store on loopback."""
 
+import json
 import os
 import shutil
 import tempfile
@@ -9,12 +10,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from testbed import Cluster, Door, buckets, in_folder
+from testbed import Broken, Cluster, Door, buckets, in_folder
 from testbed.gateway import Gateway, gateway
 
 # The options of `caudal topic create`.
 TIERED = ("-c", "remote.storage.enable=true", "-c", "retention.ms=-1")
 MINIMAL_LOCAL_RETENTION = (*TIERED, "-c", "local.retention.ms=1")
+
+# The exit code of a command that may succeed later.
+UNAVAILABLE = 3
 
 
 @dataclass
@@ -44,7 +48,15 @@ def open_site(binary: str, server: str = "minio") -> Iterator[Site]:
 
 
 def partitions(cluster: Door, topic: str) -> Any:
-    return cluster.json("topic", "describe", topic)["topics"][0]["partitions"]
+    """As `caudal topic describe` shows them. It outlasts elections."""
+
+    def describe() -> Any:
+        code, out, error = cluster.run("topic", "describe", topic, "--output", "json")
+        if code not in (0, UNAVAILABLE):
+            raise Broken(error)
+        return None if code else json.loads(out)["topics"][0]["partitions"]
+
+    return cluster.wait_until(f"{topic} is described", describe)
 
 
 def wait_for(cluster: Door, topic: str, field: str) -> None:

@@ -63,7 +63,13 @@ class Run:
     def scan(self) -> list[bytes]:
         scans = []
         while not self.stopping.wait(15):
-            scans.append(self.cluster.must("consume", TOPIC, "-p", str(PLAIN), "-o", "start", "-e", "-f", RECORD, "--timeout", "100s"))
+            code, out, error = self.cluster.run("consume", TOPIC, "-p", str(PLAIN), "-o", "start", "-e", "-f", RECORD)
+            # It may start while all brokers are down.
+            if code not in (0, tiered.UNAVAILABLE):
+                raise Broken(f"a read during the faults failed: {error}")
+            scans.append(out)
+        if not any(scans):
+            raise Broken("nothing was read during the faults")
         return scans
 
     def inject(self) -> str:
