@@ -2,6 +2,7 @@
 
 use caudal_broker_api::access::SignatureError;
 use caudal_broker_api::errors::{Failed, Refusal, partition_error};
+use caudal_broker_api::records::Violation;
 use caudal_broker_transport::BodyError;
 use caudal_proto::v1::{PartitionError, Reason};
 
@@ -73,6 +74,16 @@ impl Kind {
 }
 
 impl Error {
+    /// The error of the entry at `index` of a request.
+    pub(crate) fn of_violation(index: usize, violation: &Violation) -> Error {
+        let message = format!("record {index}: {violation}");
+        Error { kind: Kind::InvalidArgument, message, reason: Reason::SchemaViolation }
+    }
+
+    pub(crate) fn is_violation(&self) -> bool {
+        self.reason == Reason::SchemaViolation
+    }
+
     /// Whether a leader knows of more partitions than this broker did. The request had no effect.
     pub(crate) fn is_growth(&self) -> bool {
         self.reason == Reason::InvalidPartitions

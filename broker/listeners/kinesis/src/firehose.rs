@@ -39,13 +39,10 @@ pub(crate) async fn put_batch(call: Call) -> Result<Reply> {
         out.object(ITEM);
         match id.map_err(|error| error.within(Model::FirehosePut)) {
             Ok(id) => out.text("RecordId", &id),
-            Err(Error { kind, message, .. }) => {
-                let code = if matches!(kind, Kind::ServiceUnavailable | Kind::InvalidArgument) {
-                    kind.name()
-                } else {
-                    "InternalFailure".to_owned()
-                };
-                out.text("ErrorCode", &code).text("ErrorMessage", &message)
+            Err(error) => {
+                let is_named = error.kind == Kind::ServiceUnavailable || error.is_violation();
+                let code = if is_named { error.kind.name() } else { "InternalFailure".to_owned() };
+                out.text("ErrorCode", &code).text("ErrorMessage", &error.message)
             }
         };
         out.end();
@@ -96,7 +93,7 @@ async fn put(call: Call, items: Items) -> Result<Vec<Result<String>>> {
     let violations = streams.context.invalid_records(&topic, records.len(), &record).await?;
     let rejected: BTreeMap<_, _> = violations
         .iter()
-        .map(|it| (it.record as usize, Kind::InvalidArgument.error(format!("record {}: {it}", it.record))))
+        .map(|it| (it.record as usize, Error::of_violation(it.record as usize, it)))
         .collect();
     // Clients retry failed records without looking at the error.
     if let Some(first) = rejected.get(&0).filter(|_| rejected.len() == records.len()) {

@@ -53,7 +53,8 @@ pub(crate) async fn records(call: Call) -> Result<Reply> {
             Ok(receipt) => write_receipt(&mut out, receipt),
             Err(error) => {
                 let code = match error.kind {
-                    Kind::ProvisionedThroughputExceeded | Kind::InvalidArgument => &error.kind.name(),
+                    Kind::ProvisionedThroughputExceeded => &error.kind.name(),
+                    _ if error.is_violation() => &error.kind.name(),
                     _ => "InternalFailure",
                 };
                 out.text("ErrorCode", code).text("ErrorMessage", &error.message);
@@ -111,7 +112,7 @@ impl Put {
         let violations = streams.context.invalid_records(&stream.topic, records.len(), &record).await?;
         for violation in &violations {
             let (entry, _) = records[violation.record as usize];
-            let error = Kind::InvalidArgument.error(format!("record {entry}: {violation}"));
+            let error = Error::of_violation(entry, violation);
             self.outcomes[entry].get_or_insert(Err(Arc::new(error)));
         }
         if !violations.is_empty() {
