@@ -187,8 +187,14 @@ mod tests {
     use crate::clean::Summary;
 
     fn layout(segments_start: i64, files: &[(i64, i64, i64)]) -> (Layout, Vec<u64>) {
-        let mut layout =
-            Layout { pieces: Vec::new(), log_start: Offset(0), segments_start: Offset(segments_start) };
+        let mut layout = Layout {
+            pieces: Vec::new(),
+            log_start: Offset(0),
+            segments_start: Offset(segments_start),
+            head: None,
+            local_start: Offset(0),
+            evicted_to: Offset(0),
+        };
         let mut hidden = Vec::new();
         for (number, &(first, next, mapped_to)) in (1..).zip(files) {
             let summary = Summary { number, first, next, mapped_to, ..Summary::default() };
