@@ -23,6 +23,7 @@ mod groups;
 mod levels;
 mod recover;
 mod remote;
+mod schemas;
 mod survivors;
 mod throttles;
 mod tiering;
