@@ -1,6 +1,6 @@
 //! The state of tiered partitions for statistics and metrics, and the health problem `remote-storage`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_broker_log::TierStatus;
@@ -38,9 +38,9 @@ pub fn sum(one: RemoteStatistics, other: RemoteStatistics) -> RemoteStatistics {
     }
 }
 
-/// Reports what two checks in a row have found, because one upload may fail in any election. Never returns.
+/// Reports problems once two checks in a row have found any, because one upload may fail in any election. Never returns.
 pub async fn watch(clock: Clock, views: &Views) {
-    let mut previous = BTreeSet::new();
+    let mut was_failing = false;
     loop {
         tokio::time::sleep(REMOTE_HEALTH_INTERVAL).await;
         let mut found = problems(views, clock.now().wall_ms);
@@ -48,8 +48,9 @@ pub async fn watch(clock: Clock, views: &Views) {
             let text = format!("a recent read failed, because {why}: run `caudal remote verify`");
             found.entry(views.remote.url()).or_insert(text);
         }
-        let before = std::mem::replace(&mut previous, found.keys().cloned().collect::<BTreeSet<String>>());
-        found.retain(|subject, _| before.contains(subject));
+        if !std::mem::replace(&mut was_failing, !found.is_empty()) {
+            found.clear();
+        }
         views.problems.replace(ProblemKind::RemoteStorage, found);
     }
 }
