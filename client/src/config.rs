@@ -74,6 +74,9 @@ pub const BACKOFF_MIN: Duration = Duration::from_millis(20);
 pub const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// This many refusals in a row take some seconds. Then the log says why records are waiting.
 pub(crate) const REFUSALS_TOLD: u32 = 8;
+
+/// The pause between a consumer's warnings that remote storage is unavailable.
+pub(crate) const REMOTE_WARNING_PAUSE: Duration = Duration::from_secs(30);
 /// Older metadata is requested again, so that new partitions are found.
 pub const METADATA_AGE_MAX: Duration = Duration::from_secs(300);
 /// The HTTP/2 window of one stream, in bytes: large enough that a fetch is limited only by its credit.

@@ -12,7 +12,7 @@ use super::buffer::Key;
 use super::streams::Link;
 use super::task::Task;
 use crate::clock;
-use crate::config::{OutOfRange, REFUSALS_TOLD};
+use crate::config::{OutOfRange, REFUSALS_TOLD, REMOTE_WARNING_PAUSE};
 use crate::error::{Error, ErrorKind};
 use crate::retry;
 
@@ -34,6 +34,7 @@ pub(super) struct Subscriptions {
     by_key: BTreeMap<Key, (Arc<str>, u32)>,
     /// The earliest time of the next attempt, and how many have failed.
     waiting: BTreeMap<Key, (Instant, u32)>,
+    remote_warned_at: Option<Instant>,
 }
 
 /// The next message for a partition.
@@ -66,6 +67,19 @@ impl Subscriptions {
     /// A partition works again: after its next failure, the shortest wait applies.
     pub(super) fn calm(&mut self, key: &Key) {
         self.waiting.remove(key);
+    }
+
+    fn is_warning_due(&mut self, error: &Error, round: u32, now: Instant) -> bool {
+        if error.reason() != Some(wire::Reason::RemoteUnavailable) {
+            // If a broker's disk has failed, all its partitions wait together.
+            return round == REFUSALS_TOLD && !self.waiting.values().any(|(_, other)| *other > round);
+        }
+        // Downloads fail so slowly that heartbeats reset the rounds in between.
+        let is_due = self.remote_warned_at.is_none_or(|at| now >= at + REMOTE_WARNING_PAUSE);
+        if is_due {
+            self.remote_warned_at = Some(now);
+        }
+        is_due
     }
 
     fn of(&self, key: &Key) -> Option<(&(Arc<str>, u32), &Subscription)> {
@@ -255,9 +269,7 @@ impl Task {
             let round = self.subscriptions.waiting.get(&key).map_or(0, |(_, round)| *round);
             let wait = retry::backoff(round, clock::random());
             let wait = error.retry_after().map_or(wait, |advice| advice.max(wait));
-            // If a broker's disk has failed, all its partitions wait together.
-            if round == REFUSALS_TOLD && !self.subscriptions.waiting.values().any(|(_, other)| *other > round)
-            {
+            if self.subscriptions.is_warning_due(&error, round, now) {
                 tracing::warn!("cannot fetch from {name}:{partition}, retrying: {error}");
             }
             self.subscriptions.waiting.insert(key, (now + wait, round.saturating_add(1)));
