@@ -4,6 +4,7 @@ Without CAUDAL_LONG, it runs only the first case.
 """
 
 import os
+import re
 import subprocess
 import sys
 import time
@@ -143,13 +144,15 @@ def a_missing_or_damaged_object_is_named_and_can_be_restored(it: Fixture) -> Non
         objects.request(bucket, method, name, body)
         it.restart()
         code, out, error = it.broker.run("consume", "t", "-e")
-        assert code and name in error and it.records.startswith(out), (code, error)
+        skipped, lines = re.search(r"offsets (\d+) to (\d+)", error), it.records.splitlines()
+        assert code == 4 and name in error and skipped, (code, error)
+        assert out.splitlines() == lines[: int(skipped[1])] + lines[int(skipped[2]) + 1 :]
         it.broker.wait_until("health names the object", lambda: name in it.run("cluster health")[1], interval=0.5)
         code, text = it.run("remote verify t")
         assert code and name in text, text
         assert it.broker.must("consume", "t", "-o", "-1000", "-e").splitlines() == it.records.splitlines()[-1000:]
         objects.request(bucket, "PUT", name, intact)
-        it.broker.wait_until("the records are readable", lambda: it.run("consume t -e") == (0, it.records.decode()), interval=0.5)
+        it.broker.wait_until("the records are readable", lambda: it.broker.run("consume", "t", "-e")[:2] == (0, it.records), interval=0.5)
 
 
 def a_new_broker_recovers_the_topic_and_deleting_it_empties_the_bucket(it: Fixture) -> None:
