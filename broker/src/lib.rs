@@ -18,6 +18,7 @@ pub use caudal_broker_http as http;
 pub use caudal_broker_kafka as kafka;
 pub use caudal_broker_kinesis as kinesis;
 pub use caudal_broker_log as log;
+pub use caudal_broker_monitoring as monitoring;
 pub use caudal_broker_node::{self as node, consensus};
 pub use caudal_broker_pubsub as pubsub;
 pub use caudal_broker_runtime::{self as runtime, config};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::source::Source;
 
 /// The broker's layers, from the bottom: each may depend on those before it.
-const LAYERS: [&str; 12] = [
+const LAYERS: [&str; 13] = [
     "base",
     "fs",
     "log",
@@ -18,6 +18,7 @@ const LAYERS: [&str; 12] = [
     "runtime",
     "inventory",
     "api",
+    "monitoring",
 ];
 
 /// The largest crate, in lines of Rust without tests: an edit compiles all of it again.
@@ -66,7 +67,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
         "broker/listeners/kinesis" | "broker/listeners/schemas" if other == "caudal-broker-transport" => true,
-        "broker/listeners/http" if other == "caudal-broker-console" => true,
+        "broker/listeners/http" if matches!(other, "caudal-broker-console" | "caudal-broker-monitoring") => true,
         _ if directory == "broker/console" || directory.starts_with("broker/listeners/") => {
             is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())
         }

@@ -43,6 +43,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("broker/node/src/consensus/", &["caudal_broker_state"]),
     ("broker/runtime/src/", &["tonic", "raft", "protobuf"]),
     ("broker/api/src/", &["hyper", "raft", "protobuf", "std::fs"]),
+    ("broker/monitoring/src/", &["hyper", "raft", "protobuf", "std::fs"]),
     ("broker/listeners/", &["raft", "protobuf", "std::fs", "caudal_broker_api::server"]),
     ("broker/listeners/kafka/", &["tonic", "hyper"]),
     ("broker/listeners/http/", &["tonic"]),

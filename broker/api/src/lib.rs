@@ -20,7 +20,7 @@
 //! The calls of [`records`] serve the partitions that this broker leads; `relay` serves any partition. `statistics` has sizes, rates
 //! and their history for the whole cluster. `remote` makes all calls to other brokers.
 //!
-//! [`monitoring`] has the metrics and readiness. [`server`] is for the code that starts a broker.
+//! [`server`] is for the code that starts a broker.
 //!
 //! # Invariants
 //! * A listener cannot reach a shard or the catalog, and cannot choose its caller's identity.
@@ -36,7 +36,6 @@ pub mod errors;
 pub mod groups;
 pub mod limits;
 pub mod listener;
-pub mod monitoring;
 pub mod queues;
 pub mod records;
 mod relay;

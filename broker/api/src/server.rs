@@ -35,7 +35,6 @@ use crate::limits::{
     DESCRIBING_AT_ONCE, DESCRIBING_AT_ONCE_PER_CLIENT, RELAY_POLLS_MAX, RELAY_POLLS_PER_CLIENT_MAX,
 };
 use crate::listener::Starting;
-pub use crate::monitoring::monitor::RunningBroker;
 use crate::queues::dead_letters;
 use crate::records::validation::Validating;
 use crate::remote::headers::ForwardHeaders;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::ServeError;
 use super::listeners::counted_methods;
-use crate::api::monitoring::Monitor;
+use crate::monitoring::Monitor;
 use crate::config::{Config, ConsoleMode};
 use crate::http::{ConsoleOptions, HttpThreads, Logins};
 use crate::runtime::clock::Clock;

@@ -12,6 +12,7 @@ mod audit_topic;
 pub(crate) mod caller;
 pub(crate) mod check;
 mod connection;
+mod credentials;
 mod delegation;
 mod guesses;
 mod keys;
@@ -44,6 +45,7 @@ use tokio::time::sleep;
 
 pub use self::check::Allowed;
 pub use self::connection::{ClientConnection, StreamLogin};
+pub use self::credentials::Credentials;
 pub use self::login::Scram;
 pub use self::needs::Needs;
 use self::oidc::Provider;

@@ -1,6 +1,6 @@
 //! The brokers of the cluster, the leaders of partitions, and the operations that change them.
 
-pub(crate) mod balancer;
+pub mod balancer;
 pub(crate) mod control;
 mod describe;
 mod levels;

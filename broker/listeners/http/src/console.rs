@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::access::{Needs, Quota};
-use caudal_broker_api::monitoring::{Credentials, Monitor};
+use caudal_broker_api::access::{Credentials, Needs, Quota};
+use caudal_broker_monitoring::{Monitor};
 use caudal_broker_console::{Console, FORM_BYTES_MAX, Options, Visitor};
 use http_body::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};

@@ -3,7 +3,7 @@
 use std::io;
 use std::thread::JoinHandle;
 
-use caudal_broker_api::monitoring::Monitor;
+use caudal_broker_monitoring::Monitor;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 

@@ -2,7 +2,7 @@
 
 mod requests;
 mod status;
-pub(crate) mod waits;
+pub mod waits;
 
 use caudal_broker_base::ids::{NodeId, ReplicaId};
 use caudal_broker_state::{BalancerMode, MoveReason, PartitionPlacement};
@@ -10,7 +10,7 @@ use caudal_proto::peer::PartitionStatus;
 
 pub(super) use self::requests::audit_text;
 
-pub(crate) fn mode_name(mode: BalancerMode) -> &'static str {
+pub fn mode_name(mode: BalancerMode) -> &'static str {
     match mode {
         BalancerMode::Manual => "manual",
         BalancerMode::Repair => "repair",
@@ -18,7 +18,7 @@ pub(crate) fn mode_name(mode: BalancerMode) -> &'static str {
     }
 }
 
-pub(crate) fn reason_name(reason: MoveReason) -> &'static str {
+pub fn reason_name(reason: MoveReason) -> &'static str {
     match reason {
         MoveReason::Manual => "manual",
         MoveReason::Takeover => "takeover",
@@ -32,7 +32,7 @@ pub(crate) fn reason_name(reason: MoveReason) -> &'static str {
 
 /// The replicas by which a partition's health is judged. Automatic balancing adds replicas that are still being copied or no
 /// longer vote; they are left out as long as the partition is fully replicated without them.
-pub(crate) fn required_replicas(
+pub fn required_replicas(
     placement: &PartitionPlacement,
     status: Option<&PartitionStatus>,
 ) -> Vec<(NodeId, ReplicaId)> {

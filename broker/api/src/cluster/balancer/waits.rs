@@ -13,7 +13,7 @@ use caudal_proto::v1;
 const GROUP_REPLICAS: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Severity {
+pub enum Severity {
     /// Only the status shows it.
     Routine,
     /// A warning of `cluster health` that needs no action.
@@ -25,7 +25,7 @@ pub(crate) enum Severity {
 }
 
 /// The public name of a wait, and its severity.
-pub(crate) fn classify(wait: &Wait) -> (&'static str, Severity) {
+pub fn classify(wait: &Wait) -> (&'static str, Severity) {
     match wait.cause {
         Cause::MassOutage => ("mass-outage", Severity::Problem),
         Cause::NoTarget(_) => ("no-target", Severity::Problem),

@@ -2,7 +2,7 @@
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{AccessRefusal, Refusal};
-use caudal_broker_api::monitoring::Credentials;
+use caudal_broker_api::access::Credentials;
 use caudal_proto::secret::Secret;
 use hyper::body::Incoming;
 use hyper::header::{COOKIE, HeaderValue, SET_COOKIE, WWW_AUTHENTICATE};

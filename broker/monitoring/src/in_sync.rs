@@ -10,7 +10,7 @@ use caudal_proto::peer::PartitionStatus;
 /// Which replicas are not in sync, as text; `None` if all are.
 ///
 /// A sole replica has nothing to catch up with. The target of a move is not needed for a quorum, and may copy for hours.
-pub(super) fn problem(views: &Views) -> Option<String> {
+pub(crate) fn problem(views: &Views) -> Option<String> {
     let (is_current, catalog) = (views.topics_are_known(), views.catalog());
     // The command that registers a broker also records which ones it replaces.
     let Some(node) = views.node().filter(|node| is_current && catalog.member(*node).is_some()) else {

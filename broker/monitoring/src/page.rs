@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::families as f;
 use super::monitor::{Monitor, RunningBroker};
 use super::writer::Writer;
-use crate::limits::HTTP_WAIT_MS;
+use caudal_broker_api::limits::HTTP_WAIT_MS;
 
 mod balancer;
 mod budgets;
@@ -49,7 +49,7 @@ struct MetricsInput {
 }
 
 /// The page. Values that do not arrive in time are left out.
-pub(super) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
+pub(crate) async fn make(state: &Arc<Monitor>, detail: Detail) -> String {
     let wait = Duration::from_millis(HTTP_WAIT_MS);
     let (mut stats, mut disk) = (Vec::new(), None);
     if let Some(broker) = state.running() {
@@ -106,7 +106,7 @@ impl Collector for MetricsInput {
 
 impl MetricsInput {
     fn process(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        let labels = [("version", env!("CARGO_PKG_VERSION")), ("build", crate::server::build())];
+        let labels = [("version", env!("CARGO_PKG_VERSION")), ("build", caudal_broker_api::server::build())];
         writer.family(&f::BUILD, |samples| samples.add(&labels, 1.0))?;
         let broker: Option<&RunningBroker> = self.state.running();
         writer.family(&f::BROKER, |samples| {

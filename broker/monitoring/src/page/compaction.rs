@@ -5,8 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::{Writer, f};
-use crate::monitoring::families::Family;
-use crate::monitoring::monitor::RunningBroker;
+use crate::families::Family;
+use crate::monitor::RunningBroker;
 
 /// The local replicas of one topic.
 #[derive(Default)]

@@ -9,17 +9,17 @@ use prometheus_client::metrics::MetricType;
 use super::families::{Family, Kind};
 
 /// Writes families, one after the other.
-pub(super) struct Writer<'a>(DescriptorEncoder<'a>);
+pub(crate) struct Writer<'a>(DescriptorEncoder<'a>);
 
 /// No labels.
-pub(super) const NONE: [(&str, &str); 0] = [];
+pub(crate) const NONE: [(&str, &str); 0] = [];
 
 /// Microseconds in a second.
 const MICROS: f64 = 1e6;
 
 impl<'a> Writer<'a> {
     /// Writes into an encoder.
-    pub(super) fn new(encoder: DescriptorEncoder<'a>) -> Writer<'a> {
+    pub(crate) fn new(encoder: DescriptorEncoder<'a>) -> Writer<'a> {
         Writer(encoder)
     }
 
@@ -27,7 +27,7 @@ impl<'a> Writer<'a> {
     ///
     /// # Errors
     /// The encoder fails.
-    pub(super) fn family(
+    pub(crate) fn family(
         &mut self,
         family: &Family,
         write: impl FnOnce(&mut Samples<'_>) -> fmt::Result,
@@ -46,7 +46,7 @@ impl<'a> Writer<'a> {
     ///
     /// # Errors
     /// As [`Writer::family`].
-    pub(super) fn one(&mut self, family: &Family, value: f64) -> fmt::Result {
+    pub(crate) fn one(&mut self, family: &Family, value: f64) -> fmt::Result {
         self.family(family, |samples| samples.add(&NONE, value))
     }
 
@@ -54,13 +54,13 @@ impl<'a> Writer<'a> {
     ///
     /// # Errors
     /// As [`Writer::family`].
-    pub(super) fn perhaps(&mut self, family: &Family, value: Option<f64>) -> fmt::Result {
+    pub(crate) fn perhaps(&mut self, family: &Family, value: Option<f64>) -> fmt::Result {
         self.family(family, |samples| value.map_or(Ok(()), |value| samples.add(&NONE, value)))
     }
 }
 
 /// The samples of one family.
-pub(super) struct Samples<'a> {
+pub(crate) struct Samples<'a> {
     metric: MetricEncoder<'a>,
     kind: Kind,
 }
@@ -70,7 +70,7 @@ impl Samples<'_> {
     ///
     /// # Errors
     /// As [`Writer::family`].
-    pub(super) fn add(&mut self, labels: &impl EncodeLabelSet, value: f64) -> fmt::Result {
+    pub(crate) fn add(&mut self, labels: &impl EncodeLabelSet, value: f64) -> fmt::Result {
         let mut sample = self.metric.encode_family(labels)?;
         match self.kind {
             Kind::Counter if value.fract() == 0.0 && value >= 0.0 => {
@@ -86,7 +86,7 @@ impl Samples<'_> {
     ///
     /// # Errors
     /// As [`Writer::family`].
-    pub(super) fn add_histogram(&mut self, labels: &impl EncodeLabelSet, reading: &Reading) -> fmt::Result {
+    pub(crate) fn add_histogram(&mut self, labels: &impl EncodeLabelSet, reading: &Reading) -> fmt::Result {
         let bounds = BOUNDS_MICROS.iter().map(|micros| *micros as f64 / MICROS).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(reading.buckets).collect();
         let sum = reading.sum_micros as f64 / MICROS;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use caudal_broker_runtime::meters::groups::{GroupLook, GroupsMeter, PartitionLook};
 
 use super::{Writer, f};
-use crate::monitoring::families::Family;
-use crate::monitoring::monitor::RunningBroker;
+use crate::families::Family;
+use crate::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Writer<'_>) -> fmt::Result {
     let look = meter.newest().unwrap_or_default();

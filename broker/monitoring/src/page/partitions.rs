@@ -10,8 +10,8 @@ use caudal_broker_runtime::meters::traffic::TrafficReading;
 use caudal_broker_runtime::partition_view::PartitionView;
 
 use super::{Detail, Writer, f};
-use crate::monitoring::families::Family;
-use crate::monitoring::monitor::RunningBroker;
+use crate::families::Family;
+use crate::monitor::RunningBroker;
 
 /// Records and bytes that were written and read, by topic.
 pub(super) fn traffic(broker: &RunningBroker, writer: &mut Writer<'_>) -> fmt::Result {

@@ -16,7 +16,7 @@ use caudal_broker_runtime::tls::{Acceptor, Port, Tls};
 use caudal_broker_runtime::views::Views;
 
 use super::in_sync;
-use crate::RequestContext;
+use caudal_broker_api::RequestContext;
 
 /// What a readiness probe requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,11 +30,11 @@ pub enum Probe {
 /// A broker, as the HTTP pages see it.
 pub struct Monitor {
     /// Its phase.
-    pub(super) life: Arc<Lifecycle>,
+    pub(crate) life: Arc<Lifecycle>,
     /// Its counters.
-    pub(super) meters: Arc<Meters>,
-    pub(super) clock: Clock,
-    pub(super) tls: Arc<Tls>,
+    pub(crate) meters: Arc<Meters>,
+    pub(crate) clock: Clock,
+    pub(crate) tls: Arc<Tls>,
     running: OnceLock<RunningBroker>,
     /// Never cleared: the failure of another broker must not make this one unready too.
     was_in_sync: AtomicBool,
@@ -89,7 +89,7 @@ impl Monitor {
     }
 
     /// The parts of the broker; `None` until its threads run.
-    pub(super) fn running(&self) -> Option<&RunningBroker> {
+    pub(crate) fn running(&self) -> Option<&RunningBroker> {
         self.running.get()
     }
 
@@ -97,7 +97,7 @@ impl Monitor {
     ///
     /// # Errors
     /// Why it should not, as text.
-    pub(super) fn readiness(&self) -> Result<(), String> {
+    pub(crate) fn readiness(&self) -> Result<(), String> {
         match self.life.phase() {
             Phase::Starting => Err(self.life.waits_for()),
             Phase::Stopping => {
@@ -115,7 +115,7 @@ impl Monitor {
     ///
     /// # Errors
     /// Why it does not, as text.
-    pub(super) fn probe(&self, probe: Probe) -> Result<(), String> {
+    pub(crate) fn probe(&self, probe: Probe) -> Result<(), String> {
         self.readiness()?;
         if probe == Probe::InSync && !self.was_in_sync.load(Ordering::Relaxed) {
             let running = self.running().ok_or_else(|| self.life.waits_for())?;

@@ -5,8 +5,8 @@ use std::fmt;
 use caudal_broker_runtime::meters::groups::{GroupsMeter, QueueSample};
 
 use super::{Writer, f};
-use crate::monitoring::families::Family;
-use crate::monitoring::monitor::RunningBroker;
+use crate::families::Family;
+use crate::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Writer<'_>) -> fmt::Result {
     let (survey, catalog) = (meter.newest().unwrap_or_default(), broker.views.catalog());

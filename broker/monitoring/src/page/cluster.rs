@@ -8,7 +8,7 @@ use caudal_broker_runtime::usage;
 use caudal_proto::peer::Class;
 
 use super::{Sums, Writer, f, labelled};
-use crate::monitoring::monitor::RunningBroker;
+use crate::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, stats: &[ShardStats], writer: &mut Writer<'_>) -> fmt::Result {
     let views = &broker.views;

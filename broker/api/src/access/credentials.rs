@@ -1,17 +1,12 @@
 //! Authenticates the clients of the HTTP listener: by the header `authorization`, a certificate, or the console's login form.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use caudal_broker_base::refusal::Refusal;
-use caudal_broker_base::rights::Operation;
-use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::tls::{Mode, Proof, Stream};
 use caudal_proto::secret::Secret;
 use tonic::codegen::http::HeaderValue;
 
-use super::monitor::{Monitor, Probe};
-use super::page::{self, Detail};
 use crate::RequestContext;
 use crate::access::Needs;
 use crate::access::caller::{Caller, Identity};
@@ -22,39 +17,6 @@ pub struct Credentials {
     address: IpAddr,
     proof: Proof,
     authorization: Option<HeaderValue>,
-}
-
-/// The metrics, for a client that may read them.
-pub struct Metrics<'a>(&'a Arc<Monitor>);
-
-impl Metrics<'_> {
-    /// The page in Prometheus's text format. Values that do not arrive in time are left out.
-    pub async fn page(self, detail: Detail) -> String {
-        page::make(self.0, detail).await
-    }
-}
-
-impl Monitor {
-    /// # Errors
-    /// The client may not describe the cluster. `LeaderNotReady`: the broker is starting, and knows no users yet.
-    pub async fn metrics(self: &Arc<Self>, client: &Credentials) -> Result<Metrics<'_>, Refusal> {
-        client.admit(self, Needs::Cluster(Operation::Describe)).await.map(|()| Metrics(self))
-    }
-
-    /// Why the broker should get no requests, as far as this client may know; `None` if it is ready.
-    pub async fn not_ready(&self, probe: Probe, client: &Credentials) -> Option<String> {
-        let why = self.probe(probe).err()?;
-        Some(match client.may_read_reasons(self).await {
-            true => why,
-            false => "not ready: authenticate to see the reason, or check the broker's log".to_owned(),
-        })
-    }
-
-    /// A handle without a caller, while the broker accepts clients. Before that, it has not checked whether its cluster requires
-    /// a key.
-    pub fn serving(&self) -> Option<&RequestContext> {
-        self.running().filter(|_| self.life.phase() == Phase::Serving).map(|running| &running.context)
-    }
 }
 
 impl RequestContext {
@@ -139,21 +101,14 @@ impl Credentials {
     }
 
     /// # Errors
-    /// The client lacks what a page needs. `LeaderNotReady`: the broker is starting, and knows no users yet.
-    async fn admit(&self, state: &Monitor, needs: Needs) -> Result<(), Refusal> {
-        let context = match (state.tls.mode(), state.running()) {
-            (Mode::Open, _) | (Mode::Optional, None) => return Ok(()),
-            (Mode::Required, None) => return Err(Refusal::LeaderNotReady),
-            (_, Some(running)) => &running.context,
-        };
-        let identity = self.identity(context).await?;
-        context.security.admit_call(&Caller { identity, needs, ..self.anonymous() })
+    /// The credentials are invalid, or the client lacks the permission.
+    pub async fn admit(&self, base: &RequestContext, needs: Needs) -> Result<(), Refusal> {
+        let identity = self.identity(base).await?;
+        base.security.admit_call(&Caller { identity, needs, ..self.anonymous() })
     }
 
-    /// Whether it may read why the broker is not ready, which names hosts. A probe without credentials leaves no trace.
-    async fn may_read_reasons(&self, state: &Monitor) -> bool {
-        let is_probe =
-            self.authorization.is_none() && matches!(self.proof, Proof::Plaintext | Proof::Encrypted);
-        state.tls.mode() != Mode::Required || (!is_probe && self.admit(state, Needs::Login).await.is_ok())
+    /// Whether the client has presented neither a header nor a certificate.
+    pub fn is_empty(&self) -> bool {
+        self.authorization.is_none() && matches!(self.proof, Proof::Plaintext | Proof::Encrypted)
     }
 }

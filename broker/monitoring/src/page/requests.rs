@@ -10,7 +10,7 @@ use caudal_kafka::Api;
 use caudal_proto::v1::Reason;
 
 use super::{Relaxed, Writer, expected, f};
-use crate::monitoring::writer::{NONE, Samples};
+use crate::writer::{NONE, Samples};
 
 pub(super) fn write(meters: &Meters, writer: &mut Writer<'_>) -> fmt::Result {
     let methods = meters.shards.first().map_or(&[][..], |shard| shard.requests.methods());

@@ -8,8 +8,8 @@ use caudal_broker_runtime::remote_health;
 use caudal_proto::v1::RemoteStatistics;
 
 use super::{Writer, f};
-use crate::monitoring::families::Family;
-use crate::monitoring::monitor::RunningBroker;
+use crate::families::Family;
+use crate::monitor::RunningBroker;
 
 pub(super) fn write(broker: &RunningBroker, now_ms: i64, writer: &mut Writer<'_>) -> fmt::Result {
     let mut topics = BTreeMap::<Arc<str>, RemoteStatistics>::new();
