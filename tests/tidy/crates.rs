@@ -56,7 +56,7 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "transfer" => {
             is_protocol || matches!(other, "caudal-client" | "caudal-store" | "caudal-transfer-kafka")
         }
-        "broker/tiered" | "broker/runtime" | "broker/api" if other == "caudal-store" => true,
+        "broker/tiered" | "broker/runtime" | "broker/inventory" if other == "caudal-store" => true,
         "transfer/kafka" => is_protocol,
         "lake" | "lake/decode" | "lake/table" => {
             matches!(
@@ -67,7 +67,9 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         "broker" => is_protocol || other.starts_with("caudal-broker-"),
         "tests" | "tests/harness" | "tests/model" | "tests/sim" | "benches" => true,
         "broker/listeners/kinesis" | "broker/listeners/schemas" if other == "caudal-broker-transport" => true,
-        "broker/listeners/http" if matches!(other, "caudal-broker-console" | "caudal-broker-monitoring") => true,
+        "broker/listeners/http" if matches!(other, "caudal-broker-console" | "caudal-broker-monitoring") => {
+            true
+        }
         _ if directory == "broker/console" || directory.starts_with("broker/listeners/") => {
             is_protocol || other == "caudal-broker-api" || (is_dev && other_layer.is_some())
         }

@@ -53,6 +53,7 @@ impl Monitor {
 
     /// The reasons name hosts. A probe without credentials leaves no trace in the audit log.
     async fn may_read_reasons(&self, client: &Credentials) -> bool {
-        self.tls.mode() != Mode::Required || (!client.is_empty() && self.admit(client, Needs::Login).await.is_ok())
+        self.tls.mode() != Mode::Required
+            || (!client.is_empty() && self.admit(client, Needs::Login).await.is_ok())
     }
 }

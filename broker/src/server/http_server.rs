@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::ServeError;
 use super::listeners::counted_methods;
-use crate::monitoring::Monitor;
 use crate::config::{Config, ConsoleMode};
 use crate::http::{ConsoleOptions, HttpThreads, Logins};
+use crate::monitoring::Monitor;
 use crate::runtime::clock::Clock;
 use crate::runtime::lifecycle::Lifecycle;
 use crate::runtime::listener;

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_broker_api::listener::Acceptor;
 use caudal_broker_api::access::Credentials;
-use caudal_broker_monitoring::{Monitor};
+use caudal_broker_api::listener::Acceptor;
+use caudal_broker_monitoring::Monitor;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONNECTION, HeaderValue};
 use hyper::server::conn::http1;

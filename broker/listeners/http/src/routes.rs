@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use caudal_broker_api::errors::{AccessRefusal, Refusal};
 use caudal_broker_api::access::Credentials;
+use caudal_broker_api::errors::{AccessRefusal, Refusal};
 use caudal_broker_monitoring::{Detail, Metrics, Monitor, Probe};
 use http_body::{Body, Frame, SizeHint};
 use hyper::Response;

@@ -6,9 +6,9 @@ use caudal_broker_node::ShardStats;
 use caudal_broker_state::{BalancerMode, MoveReason};
 
 use super::{Sums, Writer, f, labelled};
+use crate::monitor::RunningBroker;
 use caudal_broker_api::cluster::balancer::waits::{Severity, classify};
 use caudal_broker_api::cluster::balancer::{mode_name, reason_name, required_replicas};
-use crate::monitor::RunningBroker;
 
 /// The additional replicas of a balancing move must not count as out of sync.
 pub(super) fn omit_surplus_followers(broker: &RunningBroker, stats: &mut [ShardStats]) {

@@ -7,8 +7,8 @@ use caudal_broker_runtime::meters::Meters;
 use caudal_proto::peer::Class;
 
 use super::{Relaxed, Sums, Writer, f, labelled};
-use caudal_broker_api::limits;
 use crate::monitor::RunningBroker;
+use caudal_broker_api::limits;
 
 pub(super) fn write(
     broker: &RunningBroker,

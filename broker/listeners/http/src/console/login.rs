@@ -1,8 +1,8 @@
 //! Logging in to the console and out of it, and the cookie of a session.
 
 use caudal_broker_api::RequestContext;
-use caudal_broker_api::errors::{AccessRefusal, Refusal};
 use caudal_broker_api::access::Credentials;
+use caudal_broker_api::errors::{AccessRefusal, Refusal};
 use caudal_proto::secret::Secret;
 use hyper::body::Incoming;
 use hyper::header::{COOKIE, HeaderValue, SET_COOKIE, WWW_AUTHENTICATE};
