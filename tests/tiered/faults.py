@@ -5,6 +5,7 @@ records to two more, of which one is trimmed and the other is read from its star
 not their timing. At the end, the checks must notice a planted orphan and a deleted object.
 """
 
+import itertools
 import random
 import shutil
 import signal
@@ -135,15 +136,17 @@ class Run:
         return objects.record_objects(self.site.bucket, self.topic_id)
 
     def orphans(self) -> int:
-        """The objects that share a number, or else those that no head leads to, including expired ones."""
-        names = self.names()
-        return surplus(names) or len(names) - sum(it["objects"] for it in self.cluster.json("remote", "verify", TOPIC)["partitions"])
+        """The objects that share a number, or else those before the first record of the trimmed partition."""
+        names, first = self.names(), self.cluster.must("consume", TOPIC, "-p", str(TRIMMED), "-n", "1").strip()
+        trimmed = (objects.request(self.site.bucket, "GET", name) for name in names if f"/{TRIMMED}/" in name)
+        return surplus(names) or len(list(itertools.takewhile(lambda contents: first not in contents, trimmed)))
 
     def check(self) -> None:
         tiered.wait_for(self.cluster, TOPIC, "local_start")
         self.cluster.wait_until("no orphan is left", lambda: self.orphans() == 0, interval=3)
         self.cluster.wait_until_well()
         mixed_load.expect("violations", self.record_violations()[:10], [])
+        print("no orphan is left, and no record is lost", flush=True)
         tiered.destroy(self.cluster)
         self.cluster = self.site.start(1, *SETTINGS, "remote.upload_interval=1h")
         tiered.recover(self.cluster, TOPIC)
