@@ -163,7 +163,8 @@ impl Planner {
         placement: &mut PartitionPlacement,
         logs: &Logs<'_>,
     ) {
-        let readable = logs.iter().filter(|(_, log)| log.last_index > 0);
+        let readable =
+            logs.iter().filter(|(node, log)| log.last_index > 0 && !self.is_fenced(placement, *node, log));
         let newest =
             readable.max_by_key(|(node, log)| (log.position(), is_placed(placement, *node, log))).copied();
         let before = placement.clone();
@@ -188,6 +189,17 @@ impl Planner {
             let to = placement.wanted().iter().map(|(node, _)| *node).collect();
             self.summary.redirected.push(RedirectedMove { topic, partition, to });
         }
+    }
+
+    /// Whether this was the only voter of a tiered partition, and a recovery has given it up. It would elect itself in the
+    /// epoch of that recovery without an adoption, and delete the objects of its successor as orphans.
+    fn is_fenced(&self, placement: &PartitionPlacement, node: NodeId, log: &LogReport) -> bool {
+        let revision = Head::decode(&log.head).map(|head| head.link.object.epoch.revision);
+        placement.remote_revision > 0
+            && revision != Some(placement.remote_revision)
+            && log.replica < self.first_unknown
+            && log.voters.voters == [log.replica]
+            && !is_placed(placement, node, log)
     }
 
     /// The id that a broker's replica must have in the placement; `None` if the catalog is right about it.

@@ -181,3 +181,17 @@ fn a_tiered_group_keeps_an_epoch_that_the_metadata_has_lost() {
     assert!(topic.config.tiering.enabled);
     assert_eq!(topic.remote_epoch(&topic.partitions[0]), head.link.object.epoch);
 }
+
+#[test]
+fn a_replica_that_a_tiered_recovery_gave_up_does_not_lead_in_its_epoch() {
+    for (remote_revision, is_kept) in [(0, true), (9, false)] {
+        let mut before = catalog_with([4, 1, 2]);
+        let mut topic = Topic::clone(before.topic("t").unwrap());
+        let successor = PartitionPlacement::new(vec![(NodeId(1), before.new_replica())]);
+        topic.partitions = vec![PartitionPlacement { remote_revision, ..successor }];
+        before.put(Arc::new(topic));
+        let (catalog, summary) = plan(vec![report(4, &before, vec![log(6, 20, &[6])])]);
+        assert_eq!(replicas(&catalog.placement(PARTITION).unwrap()).contains_key(&4), is_kept);
+        assert_eq!(summary.without_quorum.is_empty(), is_kept);
+    }
+}
