@@ -36,3 +36,28 @@ fn a_deletion_outlasts_an_outage_and_a_restart_and_spares_the_recreated_topic() 
     assert_eq!(new.json(RECOVER_ALL)["topics"].as_array().unwrap().len(), 1);
     assert_eq!(new.ok("consume orders -e"), lines(5..9));
 }
+
+#[test]
+fn the_sweep_deletes_late_uploads_and_spares_those_of_a_later_epoch() {
+    let site = Site::new();
+    let mut cluster = site.start("data", 1);
+    cluster.create("orders", 0..1);
+    // The catalog records it like a tiered topic whose deletion has finished, which would take a minute.
+    let created = cluster.json("topic create gone");
+    cluster.ok("topic delete gone --yes");
+    cluster.0.brokers[0].kill().unwrap();
+    let id = created["topics"][0]["topic_id"].as_str().unwrap();
+    let write = |partition: u32, epoch: u32, name: &str| {
+        let path = site.path(&format!("store/topics/{id}/{partition}/{epoch:032x}/{name}"));
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, "").unwrap();
+        path
+    };
+    let [adopted, late] = [0, 1].map(|partition| write(partition, 0, "0000000000000/001-0000000000000007"));
+    let kept = [adopted, write(0, 1, "tombstone"), write(0, 2, "0-claim"), write(1, 1, "tombstone")];
+    cluster.0.brokers[0].restart().unwrap();
+
+    assert!(polls().any(|()| !late.exists()));
+    cluster.upload("orders", 1..2);
+    assert!(kept.iter().all(|path| path.exists()));
+}
