@@ -96,7 +96,7 @@ pub(crate) enum Command {
     #[command(alias = "topics")]
     Topic(topic::Args),
     Cluster(cluster::Args),
-    Produce(produce::Args),
+    Produce(Box<produce::Args>),
     Consume(consume::Args),
     #[command(alias = "groups")]
     Group(group::Args),

@@ -129,7 +129,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
         Command::Remote(args) => block_on(interruptible(remote::run(&context, args))),
         // These commands handle signals themselves: they report how far they got, or clean up.
         Command::Consume(args) => block_on(consume::run(&context, args)),
-        Command::Produce(args) => block_on(produce::run(&context, args)),
+        Command::Produce(args) => block_on(produce::run(&context, *args)),
         Command::Bench(args) => block_on(bench::run(&context, args)),
     }
 }

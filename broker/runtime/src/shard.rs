@@ -49,10 +49,6 @@ pub use tiering::TierTask;
 
 /// An input of a shard.
 #[derive(Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly all are the large one: a box would cost each an allocation"
-)]
 pub enum ShardInput {
     Machine(Input),
     /// A step of a repair that ran on another thread.

@@ -189,6 +189,7 @@ fn of_batch(error: &batch::Error) -> Reason {
 }
 
 /// The values behind a refusal's message, by the names that `docs/reference/errors.md` lists.
+#[expect(clippy::too_many_lines, reason = "one arm for each error")]
 pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
     match refusal {
         Refusal::InvalidArgument { field, .. } => values([("field", field)]),

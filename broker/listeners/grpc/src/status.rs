@@ -9,6 +9,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// The gRPC code of a reason.
+#[expect(clippy::too_many_lines, reason = "one line for each reason")]
 fn code(reason: Reason) -> Code {
     match reason {
         Reason::InvalidArgument

@@ -24,6 +24,7 @@ fn text() -> String {
 }
 
 /// A refusal of each kind.
+#[expect(clippy::too_many_lines, reason = "one line for each error")]
 fn samples() -> Vec<Refusal> {
     let (name, key, value, why, topic) = (text, text, text, text, text);
     let producer_id = 1;

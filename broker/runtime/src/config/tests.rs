@@ -183,6 +183,11 @@ fn every_key_reaches_its_place() {
         cluster_seeds: vec![],
         move_bytes_per_second: 1 << 20,
         budgets: Budgets::default(),
+        remote: Remote {
+            cache_bytes: 256 << 20,
+            upload_interval: std::time::Duration::from_secs(300),
+            ..Remote::default()
+        },
         scrub_bytes_per_second: 1 << 20,
         compaction_bytes_per_second: 2 << 20,
         node_host: None,

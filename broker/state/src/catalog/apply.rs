@@ -18,6 +18,7 @@ use crate::topic_config::{ConfigValue, TopicConfig, Values, check_against_replic
 impl Catalog {
     /// Applies a committed command. Deterministic. Conditions that may have changed since the command was planned are checked
     /// again. If one does not hold any more, the reply is a refusal, and nothing changes.
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub fn apply(&mut self, command: Command) -> (Reply, Vec<Delta>) {
         let mut deltas = Vec::new();
         let before = self.next_producer;
