@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_client::{Client, ErrorKind, Record};
-use caudal_schema::{Frame, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+use caudal_schema::{Format, Frame, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+use serde_json::Value;
 
 use crate::context::tell;
 use crate::failure::Failure;
@@ -77,9 +78,9 @@ impl Decoder {
                 self.bound.insert(topic.to_owned(), self.bound_ids(topic).await?);
             }
             let Some(ids) = self.bound[topic].clone() else { break };
-            for id in ids.iter() {
+            for (at, id) in ids.iter().enumerate() {
                 match self.with(SchemaId::Number(*id), Payload::bare(bytes), flush).await? {
-                    Ok(json) => return Ok(Some(Ok(json))),
+                    Ok(json) => return self.unambiguous(*id, json, &ids[at + 1..], bytes, flush).await,
                     Err(why) => error = error.or(Some(why)),
                 }
             }
@@ -87,6 +88,29 @@ impl Decoder {
         let error =
             error.or_else(|| str::from_utf8(bytes).is_err().then(|| "it has no schema id".to_owned()));
         Ok(self.framed(record, bytes, VALUE_SCHEMA_HEADER, flush).await?.or(error.map(Err)))
+    }
+
+    /// Avro has no field tags, so another version may read the same bytes into other fields.
+    async fn unambiguous(
+        &mut self,
+        id: i32,
+        json: String,
+        others: &[i32],
+        bytes: &[u8],
+        flush: Flush<'_>,
+    ) -> Result<Outcome, Failure> {
+        if !matches!(self.schemas.get(&SchemaId::Number(id)), Some(Ok(it)) if it.format() == Format::Avro) {
+            return Ok(Some(Ok(json)));
+        }
+        let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
+        for other in others {
+            let decoded = self.with(SchemaId::Number(*other), Payload::bare(bytes), flush).await?;
+            if decoded.is_ok_and(|it| it != json && disagree(&parse(&it), &parse(&json))) {
+                let why = format!("it has no schema id, and schemas {id} and {other} read it differently");
+                return Ok(Some(Err(why)));
+            }
+        }
+        Ok(Some(Ok(json)))
     }
 
     async fn bound_ids(&self, topic: &str) -> Result<Option<Arc<[i32]>>, Failure> {
@@ -138,5 +162,21 @@ impl Decoder {
         }
         let schema = self.schemas[&id].clone();
         Ok(schema.and_then(|it| it.decode(payload, JSON_BYTES_MAX).map_err(|why| format!("{id}: {why}"))))
+    }
+}
+
+/// Whether a field has different values. A renamed field does not count, nor does the wrapper of a union that has grown.
+fn disagree(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Object(one), Value::Object(other)) => {
+            one.iter().any(|(name, value)| other.get(name).is_some_and(|it| disagree(value, it)))
+        }
+        (Value::Array(one), Value::Array(other)) => {
+            one.len() != other.len() || one.iter().zip(other).any(|(one, other)| disagree(one, other))
+        }
+        (Value::Object(wrapper), bare) | (bare, Value::Object(wrapper)) => {
+            wrapper.values().all(|it| disagree(it, bare))
+        }
+        _ => one != other,
     }
 }

@@ -91,3 +91,19 @@ async fn a_record_that_cannot_be_decoded_is_named_and_never_skipped() {
     }
     assert!((printed + &outcome.stdout).ends_with("01234"));
 }
+
+#[test]
+fn a_value_that_two_versions_read_differently_is_reported() {
+    let (broker, _directory) = start();
+    let add_version = |names: [&str; 2]| {
+        let fields = names.map(|name| json!({ "name": name, "type": "long", "default": 0 }));
+        register(&broker, "s", &json!({ "type": "record", "name": "R", "fields": fields }).to_string());
+    };
+    add_version(["a", "b"]);
+    run(&broker, "topic create t -c schema.subject=s");
+    attempt(&broker, "produce t --encode", "{\"a\":1,\"b\":2}\n").success();
+    add_version(["a", "renamed"]);
+    assert_eq!(run(&broker, "consume t -e --decode"), "{\"a\":1,\"renamed\":2}\n");
+    add_version(["b", "a"]);
+    attempt(&broker, "consume t -e --decode", "").assert_fails(4, "read it differently");
+}
