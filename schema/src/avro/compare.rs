@@ -2,6 +2,7 @@
 
 use std::mem::discriminant;
 
+use super::logical::Logical;
 use super::{Avro, Encoding, Field, Type, TypeId, full_name, split_name};
 use crate::Incompatibility;
 use crate::comparison::Comparison;
@@ -28,6 +29,13 @@ impl<'a> Resolution<'a> {
     fn compare(&mut self, read_id: TypeId, written_id: TypeId) {
         let (read, written) = (&self.reader.types[read_id], &self.writer.types[written_id]);
         self.comparison.spend(read.aliases.len());
+        if let Some(Logical::Decimal { scale, .. }) = read.logical
+            && let Some(Logical::Decimal { scale: original, .. }) = written.logical
+            && scale != original
+        {
+            let problem = format!("the scale is {scale} in the reader, but {original} in the writer");
+            self.comparison.report("TYPE_MISMATCH", "", &problem);
+        }
         match (&read.encoding, &written.encoding) {
             (_, Encoding::Union(branches)) => branches.iter().for_each(|id| self.require("", read_id, *id)),
             (Encoding::Union(branches), _) => match self.branch(read, branches, written) {
