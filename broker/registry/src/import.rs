@@ -15,7 +15,8 @@ use crate::settings::{self, merged};
 use crate::state::{Guid, digest_of};
 use crate::view::{View, check_subject, check_version, shown};
 
-const ADVICE: &str = "use a cluster without such schemas, or delete them permanently";
+const ADVICE: &str =
+    "use a cluster without such schemas, or delete them permanently only if no record needs them";
 
 fn repeated(what: String) -> Refusal {
     Refusal::InvalidArgument { field: what, why: "it occurs twice in the import".to_owned() }

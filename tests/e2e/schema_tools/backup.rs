@@ -32,7 +32,7 @@ async fn a_restore_keeps_ids_and_validation_and_a_conflict_changes_nothing() {
     register(&other, "a", r#""float""#);
     register(&other, "b", r#""double""#);
     let before = contents(&other).await;
-    attempt(&other, &format!("backup restore {backup}"), "").assert_fails(1, "--no-schemas");
+    attempt(&other, &format!("backup restore {backup}"), "").assert_fails(1, "schemas (pass --no-schemas");
     assert!(!run(&other, "topic list").contains("orders"));
     attempt(&other, &format!("backup restore {backup} --no-schemas"), "")
         .assert_fails(0, "schema.validation.value=full is omitted");

@@ -26,7 +26,7 @@ pub enum Error {
     DeadLetterTopic { queue: String, topic: String },
     #[error("cannot copy users and ACLs: {cause}; pass --no-users to omit them")]
     Users { cause: caudal_client::Error },
-    #[error("cannot copy schemas: {cause}; pass --no-schemas to omit them")]
+    #[error("cannot copy schemas (pass --no-schemas to continue without them): {cause}")]
     Schemas { cause: caudal_client::Error },
     #[error("cannot export password hashes: {cause}; pass --no-credentials to omit them")]
     Credentials { cause: caudal_client::Error },
