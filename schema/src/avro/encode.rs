@@ -165,11 +165,16 @@ impl Encoder<'_> {
         let (union, branch) = (&self.schema.types[id], |at: &usize| &self.schema.types[branches[*at]]);
         let bare =
             || (0..branches.len()).filter(|at| branch(at).is_nullable() == matches!(value, Json::Null));
-        let mut candidates = Vec::new();
+        let mut candidates: Vec<(usize, &'v Json<'v>, bool)> = Vec::new();
         if self.coerce && union.is_tagged() && !matches!(value, Json::Object(_) | Json::Array(_)) {
             candidates.extend(bare().map(|at| (at, value, false)));
         }
         candidates.extend(bare().map(|at| (at, value, self.coerce)));
+        if let Some(text) = value.numeral().filter(|_| union.is_tagged() && !self.is_default) {
+            candidates.sort_by_cached_key(|(at, _, coerces)| {
+                (*coerces, rounding(&self.schema.types[branches[*at]], text))
+            });
+        }
         if let Json::Object(members) = value
             && let [(name, content)] = &members[..]
             && !self.is_default
@@ -261,5 +266,19 @@ impl Encoder<'_> {
         }
         let bytes: Result<_, _> = value.to_text(self.coerce)?.chars().map(u8::try_from).collect();
         bytes.map_err(|_| value.unexpected("a string with one character from U+0000 to U+00FF for each byte"))
+    }
+}
+
+/// Ranks a branch for a number: 2 if it is rounded to a float, 1 if an integer is rounded to a double, and otherwise 0.
+fn rounding(branch: &Type, text: &str) -> u8 {
+    if !matches!(branch.encoding, Encoding::Float | Encoding::Double) {
+        return 0;
+    }
+    let loses_digits = |it: f64| it.is_finite() && (it as f32).to_string().parse::<f64>() != Ok(it);
+    match (&branch.encoding, text.parse::<i128>()) {
+        (Encoding::Float, Ok(integer)) if integer as f32 as i128 != integer => 2,
+        (Encoding::Float, Err(_)) if text.parse::<f64>().is_ok_and(loses_digits) => 2,
+        (Encoding::Double, Ok(integer)) if integer as f64 as i128 != integer => 1,
+        _ => 0,
     }
 }

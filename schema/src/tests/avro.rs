@@ -161,3 +161,17 @@ fn faults_that_do_not_prevent_reading_are_tolerated_only_in_registered_schemas()
         crate::avro::Avro::parse_registered(&json(&text), &[]).unwrap();
     }
 }
+
+#[test]
+fn a_union_prefers_a_branch_that_does_not_round() {
+    for (union, number, branch) in [
+        ("['null','float','long']", "16777216", 1_u8),
+        ("['null','float','long']", "16777217", 2),
+        ("['null','float','long']", "0.123456789012", 1),
+        ("['double','long']", "9007199254740993", 1),
+        ("['float','double']", "0.1", 0),
+        ("['float','double']", "0.123456789012", 1),
+    ] {
+        assert_eq!(encode(&avro(union), number).unwrap()[0], 2 * branch, "{number} as {union}");
+    }
+}
