@@ -103,3 +103,17 @@ fn a_user_who_may_read_one_topic_backs_up_its_schemas_and_is_warned_of_the_other
     outcome.assert_fails(0, "omits 1 schema subject");
     assert_eq!(outcome.json()["schemas"], 1);
 }
+
+#[test]
+fn a_renamed_topic_is_bound_to_the_copy_of_its_own_subject() {
+    let (broker, directory) = start();
+    let backup = directory.path().join("backup").display().to_string();
+    register(&broker, "raw-value", ORDER);
+    run(&broker, "topic create raw other -c schema.subject=raw-value");
+    run(&broker, &format!("backup create {backup}"));
+    for (topic, schema) in [("raw", "raw2-value@1"), ("other", "raw-value@1")] {
+        run(&broker, &format!("backup restore {backup} --topic {topic} --as {topic}2"));
+        attempt(&broker, &format!("produce {topic}2 --encode --input csv"), "id,zip\nx,1\n")
+            .assert_fails(1, schema);
+    }
+}

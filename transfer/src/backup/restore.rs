@@ -166,6 +166,7 @@ impl<'a> Restore<'a> {
         let revived = if is_own { missing.warnings() } else { Vec::new() };
         warnings.extend_from_slice(&revived);
         let schemas = PlannedSchemas::new(client, backup, history, options, &mut warnings).await?;
+        schemas.rebind(&mut specs, options);
         let summary = Summary {
             topics: specs
                 .iter()

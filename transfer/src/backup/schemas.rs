@@ -13,6 +13,7 @@ use super::directory::{Backup, SCHEMAS};
 use super::error::{Error, unreadable, unwritable};
 use super::manifest::{Manifest, seal, unseal};
 use super::{History, RestoreOptions};
+use crate::import::TargetSpec;
 use crate::schemas::{is_setting, or_empty};
 
 /// Where the schemas of a run are.
@@ -100,6 +101,19 @@ impl PlannedSchemas {
         let skips_ids = client.admin().describe_cluster().await?.cluster_id != history.latest.cluster_id;
         let planned = PlannedSchemas { export: document.into_export(), skips_ids, missing: 0 };
         Ok(PlannedSchemas { missing: planned.import(client, true).await?, ..planned })
+    }
+
+    /// Points the `schema.subject` of each renamed topic to the copy of that subject, if there is one.
+    pub(super) fn rebind(&self, specs: &mut [TargetSpec], options: &RestoreOptions) {
+        for spec in specs {
+            let Some(subject) = spec.config.get_mut("schema.subject") else { continue };
+            let Some((original, suffix)) = subject.rsplit_once('-') else { continue };
+            let copy = format!("{}-{suffix}", spec.name);
+            let is_restored = |name: &str| self.export.subjects.iter().any(|it| it.name == name);
+            if options.topics.get(original) == Some(&spec.name) && is_restored(subject.as_str()) {
+                *subject = copy;
+            }
+        }
     }
 
     pub(super) async fn import(&self, client: &Client, dry_run: bool) -> Result<u32, Error> {
