@@ -17,6 +17,7 @@ use crate::table::Table;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The subject, usually TOPIC-value or TOPIC-key
+    #[arg(value_parser = parse_subject)]
     pub(super) subject: String,
     /// The file with the schema, or - for stdin
     file: PathBuf,
@@ -26,6 +27,14 @@ pub(super) struct Args {
     /// The registered schema for an Avro type, a Protobuf import or a $ref; can be repeated
     #[arg(long = "reference", value_name = "NAME=SUBJECT[@VERSION]", value_parser = parse_reference)]
     references: Vec<SchemaReference>,
+}
+
+/// The other commands would take a subject named `x@1` for a version of `x`.
+fn parse_subject(text: &str) -> Result<String, &'static str> {
+    match text.parse::<Selector>() {
+        Ok(Selector { subject, version: None }) => Ok(subject),
+        _ => Err("expected a subject without @VERSION, such as orders-value"),
+    }
 }
 
 fn parse_format(text: &str) -> Result<Format, &'static str> {

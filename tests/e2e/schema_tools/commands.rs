@@ -47,3 +47,10 @@ fn schema_files_are_read_as_editors_save_them() {
     from_file("a.proto", b"").assert_fails(1, "empty");
     from_file("a.avsc", &vec![b' '; 3 << 20]).assert_fails(1, "larger than");
 }
+
+#[test]
+fn a_subject_cannot_be_named_like_a_version() {
+    let (broker, _directory) = start();
+    attempt(&broker, "schema register x@1 -", "").assert_fails(2, "without @VERSION");
+    register(&broker, "x@home", ORDER);
+}
