@@ -100,6 +100,17 @@ impl JsonSchema {
         Ok(validate::validate(&self.graph, self.root, document.root(), &mut budget)?)
     }
 
+    /// Removes the null members of a row, and validates the rest.
+    pub(crate) fn without_nulls(&self, row: &[u8]) -> Result<Vec<u8>, Invalid> {
+        let mut row = json::parse(row)?;
+        if let json::Json::Object(members) = &mut row {
+            members.retain(|(_, value)| !matches!(value, json::Json::Null));
+        }
+        let bytes = row.to_string().into_bytes();
+        self.validate(&bytes)?;
+        Ok(bytes)
+    }
+
     /// Lists the reasons why this schema may reject values that `writer` accepts.
     pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
         compare::compare(self, writer)

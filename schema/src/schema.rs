@@ -210,6 +210,7 @@ impl Schema {
 
     /// Like [`Schema::encode`], for a document whose types were guessed, such as a row of a CSV file. Avro and Protobuf fields
     /// convert between strings and other scalars, take null for an absent value, and take UTC for a missing offset.
+    /// If a JSON schema rejects the document, it is tried again without its null members.
     pub fn encode_coercing(&self, document: &[u8], message: Option<&str>) -> Result<Encoded, Invalid> {
         self.encode_with(document, message, true)
     }
@@ -220,8 +221,11 @@ impl Schema {
             Parsed::Avro(avro) => avro.encode(document, coerce)?,
             Parsed::Json(json) => {
                 let document = document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document);
-                json.validate(document)?;
-                document.to_vec()
+                match json.validate(document) {
+                    Ok(()) => document.to_vec(),
+                    Err(_) if coerce => json.without_nulls(document)?,
+                    Err(error) => return Err(error),
+                }
             }
         };
         Ok(Encoded { message_indexes: Vec::new(), bytes })

@@ -107,3 +107,14 @@ fn a_header_takes_precedence_over_the_prefix() {
     assert_eq!(find(b"\0\0\0\x01\x02abc", Some(&[1; 17])), Some((SchemaId::Guid([1; 16]), 8)));
     assert_eq!((find(b"\0\0\0\0", None), find(b"{\"a\":1}", Some(&[1; 16]))), (None, None));
 }
+
+#[test]
+fn empty_cells_are_omitted_if_a_json_schema_rejects_null() {
+    let text = json("{'properties':{'a':{'type':'integer'},'b':{'type':'string'}},'required':['a']}");
+    let schema = Schema::parse(Format::Json, &text, &[]).unwrap();
+    let row = |text: &str| schema.encode_coercing(json(text).as_bytes(), None).map(|it| lossy(it.bytes));
+    assert_eq!(row("{'a':1,'b':null}").unwrap(), json("{'a':1}"));
+    assert_eq!(row("{'a':1,'c':null}").unwrap(), json("{'a':1,'c':null}"));
+    assert_error(row("{'a':null}"), "the required field is missing");
+    assert_error(encode(&schema, "{'a':1,'b':null}"), "expected string");
+}
