@@ -256,6 +256,13 @@ impl Reading {
                 context.note(&format!(
                     "{topic}:{partition}: {error}: waiting for node {nodes}, which may have an intact copy"
                 ));
+            } else if known.is_none()
+                && self.admin.tiered_storage(&place.0).await.is_ok_and(|it| !it.is_empty())
+            {
+                let (topic, seconds) = (&place.0, (ASK_AGAIN * ASKED_TIMES).as_secs());
+                context.note(&format!(
+                    "warning: {topic}:{partition}: {error}; the group skips them in about {seconds} s"
+                ));
             }
             let asked = if away.is_empty() { known.map_or(0, |waiting| waiting.asked) + 1 } else { 0 };
             if asked < ASKED_TIMES {

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
-use caudal_harness::broker_bin::caudal;
+use caudal_harness::broker_bin::{binary, caudal};
+use caudal_harness::wait::polls;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
@@ -140,4 +142,32 @@ async fn a_hanging_store_delays_no_local_partition_and_uses_no_delivery_attempt(
         delivered = receive(&setup, 3_600_000, 60_000).await;
     }
     assert_eq!(delivered, [(1, 1)]);
+}
+
+#[tokio::test]
+async fn a_group_warns_of_a_missing_object_and_a_queue_reports_it_in_health() {
+    let setup = with_objects(2).await;
+    let (object, address) = (setup.object_with("value-0"), setup.stage.broker.address());
+    let name = object.to_str().unwrap();
+    fs::remove_file(&object).unwrap();
+    setup.run("queue create q --topic t");
+    assert_eq!(receive(&setup, 2_000, 500).await, []);
+    eventually("a health problem that names the object", async || {
+        let health = caudal(address, &["cluster", "health", "--json"], b"").unwrap();
+        String::from_utf8_lossy(&health.stdout).contains(name)
+    })
+    .await;
+
+    let log = setup.scratch.path().join("stderr");
+    let mut member = Command::new(binary())
+        .args(["consume", "t", "-g", "g", "-e"])
+        .env("CAUDAL_BROKERS", address)
+        .stderr(fs::File::create(&log).unwrap())
+        .spawn()
+        .unwrap();
+    let printed = || fs::read_to_string(&log).unwrap();
+    let has_warned = polls().any(|()| printed().contains("the group skips them"));
+    member.kill().unwrap();
+    member.wait().unwrap();
+    assert!(has_warned && printed().contains(name), "{}", printed());
 }
