@@ -46,8 +46,9 @@ pub fn verify(
             response.damage.push(v1::RemoteDamage { message, offsets });
         }
     }
-    if !response.damage.is_empty() {
+    if let Some(damage) = response.damage.last() {
         views.probe_store().map_err(unavailable)?;
+        views.remote.note_damage(&damage.message, clock.micros() / 1000);
     }
     Ok(response)
 }

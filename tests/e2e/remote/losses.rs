@@ -46,6 +46,7 @@ fn verify_names_each_missing_or_damaged_object() {
     let document: Value = serde_json::from_str(&out).unwrap();
     let found = document["partitions"][0]["damage"].as_array().unwrap();
     assert_eq!((code, found.len()), (1, 3), "{out}");
+    cluster.until("cluster health --json", newest.to_str().unwrap());
     for (damage, (offset, path)) in found.iter().zip([(0, missing), (2, damaged), (3, newest)]) {
         assert!(damage["first_offset"] == offset && damage["last_offset"] == offset, "{out}");
         assert!(damage["message"].as_str().unwrap().contains(path.to_str().unwrap()), "{out}");
