@@ -61,3 +61,21 @@ fn the_sweep_deletes_late_uploads_and_spares_those_of_a_later_epoch() {
     cluster.upload("orders", 1..2);
     assert!(kept.iter().all(|path| path.exists()));
 }
+
+#[test]
+fn a_restore_says_that_a_topic_was_recreated_after_the_backup() {
+    let site = Site::new();
+    let (old, backup) = (site.start("old", 1), site.path("backup").display().to_string());
+    let deleted = old.create("orders", 0..5);
+    old.ok("topic create plain");
+    old.ok(&format!("backup create {backup} --no-records"));
+    old.ok("topic delete orders --yes");
+    old.create("orders", 5..8);
+    assert!(polls().any(|()| !old.ok("remote list --json").contains(&deleted)));
+    drop(old);
+
+    let new = site.start("new", 1);
+    new.ok(RECOVER_ALL);
+    new.fails(&format!("backup restore {backup}"), 1, "recreated after this backup");
+    new.ok(&format!("backup restore {backup} --exclude orders"));
+}

@@ -52,6 +52,11 @@ pub enum Error {
     )]
     NotRecovered { topic: String },
     #[error(
+        "topic {topic:?} was deleted and recreated after this backup, so its saved positions do not apply: \
+         pass --exclude {topic}"
+    )]
+    RecreatedAfterBackup { topic: String },
+    #[error(
         "the backup has no records, so --until cannot restore a point in time: pass --run for earlier positions"
     )]
     UntilWithoutRecords,

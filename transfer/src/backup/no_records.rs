@@ -38,6 +38,17 @@ pub(super) fn skip_records(state: &mut TopicState, warnings: &mut Vec<String>) {
     }
 }
 
+/// Asks the remote store, because a topic of the same name in the cluster does not prove that the original is gone.
+async fn why_missing(client: &Client, saved: &Topic) -> Error {
+    let stored = client.admin().list_remote_topics().await.map(|store| store.topics).unwrap_or_default();
+    let topic = saved.name.clone();
+    if stored.iter().any(|it| it.name == saved.name) && stored.iter().all(|it| it.id != saved.id) {
+        Error::RecreatedAfterBackup { topic }
+    } else {
+        Error::NotRecovered { topic }
+    }
+}
+
 /// The selected topics that `caudal remote recover` has created. There are none if the run has records.
 #[derive(Default)]
 pub(super) struct Recovered {
@@ -70,7 +81,7 @@ impl Recovered {
         for saved in history.latest.topics.iter().filter(|it| selected.contains_key(&it.name)) {
             let topic = match existing.remove(&saved.id) {
                 Some(topic) => topic,
-                None if saved.is_tiered() => return Err(Error::NotRecovered { topic: saved.name.clone() }),
+                None if saved.is_tiered() => return Err(why_missing(client, saved).await),
                 None => continue,
             };
             let Some(mut state) = TopicState::find(backup, history, &saved.name, &mut Vec::new()).await?
