@@ -84,3 +84,22 @@ fn topics_of_one_name_and_topics_without_a_file_are_recovered_by_id() {
     new.ok(&format!("remote recover {second} --force --yes"));
     assert_eq!(new.ok(&format!("consume recovered-{second} -e")), lines(5..9));
 }
+
+#[test]
+fn a_topic_whose_tiering_was_disabled_does_not_block_the_others() {
+    let site = Site::new();
+    let old = site.start("old", 1);
+    old.create("orders", 0..5);
+    let directory = site.path(&format!("store/topics/{}", old.create("disabled", 5..8)));
+    old.ok("topic alter disabled --set remote.storage.enable=false --set remote.log.delete.on.disable=true");
+    let is_disabled = |path: &PathBuf| {
+        serde_json::from_slice::<Value>(&fs::read(path).unwrap_or_default())
+            .is_ok_and(|file| file["settings"]["remote.storage.enable"] == "false")
+    };
+    assert!(polls().any(|()| files(&directory).iter().any(is_disabled)));
+    drop(old);
+
+    let new = site.start("new", 1);
+    new.fails(RECOVER_ALL, 4, "tiered storage is disabled");
+    assert_eq!(new.ok("consume orders -e"), lines(0..5));
+}
