@@ -52,3 +52,13 @@ fn verify_names_each_missing_or_damaged_object() {
         assert!(damage["message"].as_str().unwrap().contains(path.to_str().unwrap()), "{out}");
     }
 }
+
+#[test]
+fn a_missing_store_is_reported_once_a_topic_is_tiered() {
+    let site = Site::new();
+    fs::remove_dir(site.path("store")).unwrap();
+    let cluster = site.start("data", 1);
+    healthy(&cluster.0);
+    cluster.ok(&format!("topic create orders {TIERED}"));
+    cluster.until("cluster health --json", "remote-storage");
+}
