@@ -93,6 +93,7 @@ fn a_topic_whose_tiering_was_disabled_does_not_block_the_others() {
     old.create("orders", 0..5);
     let directory = site.path(&format!("store/topics/{}", old.create("disabled", 5..8)));
     old.ok("topic alter disabled --set remote.storage.enable=false --set remote.log.delete.on.disable=true");
+    old.fails("topic alter disabled --set cleanup.policy=compact", 1, "cannot be compacted");
     let is_disabled = |path: &PathBuf| {
         serde_json::from_slice::<Value>(&fs::read(path).unwrap_or_default())
             .is_ok_and(|file| file["settings"]["remote.storage.enable"] == "false")
