@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::histogram::{Histogram, Reading};
 
 /// Outcomes that have their own counter; reasons have smaller numbers.
-pub const OUTCOMES: usize = 128;
+pub const OUTCOMES: usize = 160;
 
 /// Success.
 pub const OK: usize = 0;
