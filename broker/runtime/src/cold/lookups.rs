@@ -70,7 +70,7 @@ impl Cold {
         }
     }
 
-    /// Fetches the headers for [`Cold::record_at`] and [`Cold::sparse_ranges`], but waits only briefly. `None` if they need none.
+    /// Fetches the headers for `record_at` and [`Cold::sparse_ranges`], but waits only briefly. `None` if they need none.
     pub fn prepare_lag(
         self: &Arc<Self>,
         reader: &Reader,
