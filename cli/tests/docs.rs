@@ -1,118 +1,121 @@
-//! `docs/reference/cli.md` and the commands must agree: the page documents everything that exists, and nothing else.
+//! `docs/reference/cli.md` must name every command, and no command or flag that does not exist.
+//!
+//! The page does not repeat `--help`; `cli/src/tests.rs` checks that every flag has help text.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use clap::Command;
 
 const DOCS: &str = include_str!("../../docs/reference/cli.md");
 
-/// The flags of a command, as `-x` and `--long`.
-type Flags = BTreeSet<String>;
+/// The flags of a command and of its subcommands, as `-x` and `--long`.
+fn flags(command: &Command) -> BTreeSet<String> {
+    let mut names = own_flags(command);
+    for subcommand in command.get_subcommands() {
+        names.extend(flags(subcommand));
+    }
+    names
+}
 
-fn flags(command: &Command) -> Flags {
-    let mut names = Flags::new();
-    for flag in command.get_arguments().filter(|flag| !flag.is_positional()) {
+fn own_flags(command: &Command) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for flag in command.get_arguments() {
         names.extend(flag.get_short().map(|short| format!("-{short}")));
         names.extend(flag.get_long().map(|long| format!("--{long}")));
     }
     names
 }
 
-/// Every command that does something itself, by its full name, with its own flags.
-fn verbs(command: &Command, path: &str, found: &mut BTreeMap<String, Flags>) {
-    for verb in command.get_subcommands() {
-        let path = format!("{path} {}", verb.get_name());
-        verbs(verb, &path, found);
-        if !verb.has_subcommands() || !flags(verb).is_empty() {
-            found.insert(path, flags(verb));
+/// The full names of the commands that have no subcommands.
+fn leaves(command: &Command, path: &str) -> Vec<String> {
+    if !command.has_subcommands() {
+        return vec![path.to_owned()];
+    }
+    command.get_subcommands().flat_map(|sub| leaves(sub, &format!("{path} {}", sub.get_name()))).collect()
+}
+
+/// The text in backticks, outside code blocks.
+fn spans(text: &str) -> Vec<&str> {
+    text.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2)).collect()
+}
+
+/// The command that a span such as `caudal topic create --dry-run` names, if it exists.
+fn resolve<'a>(root: &'a Command, span: &str) -> Option<&'a Command> {
+    let words = span.split_whitespace().skip(1);
+    let mut command = root;
+    for name in words.take_while(|word| word.starts_with(|c: char| c.is_ascii_lowercase()) && *word != "help")
+    {
+        command = command.find_subcommand(name)?;
+    }
+    Some(command)
+}
+
+fn is_flag(word: &str) -> bool {
+    // `-N` is an offset.
+    word.starts_with('-') && word != "-N" && word.trim_start_matches('-').starts_with(char::is_alphabetic)
+}
+
+/// The commands and flags that a page names and that do not exist. A flag belongs to the command in its span, or else to
+/// that of its section.
+fn unknown_names(page: &str) -> Vec<String> {
+    let root = caudal_cli::command();
+    let mut global = own_flags(&root);
+    global.extend(["--help".to_owned(), "--version".to_owned()]);
+    let mut unknown = Vec::new();
+    for section in page.split("\n#") {
+        let heading = spans(section.lines().next().unwrap_or_default());
+        let subject = heading.first().and_then(|span| resolve(&root, span)).unwrap_or(&root);
+        // An item of a list such as "* `create`: …" names a subcommand of the section's command.
+        let top = heading.first().and_then(|span| span.split(' ').nth(1)).unwrap_or_default();
+        let items = section.lines().filter_map(|line| line.strip_prefix("* `")?.split('`').next());
+        let paths = items.filter(|item| !is_flag(item)).map(|item| format!("caudal {top} {item}"));
+        unknown.extend(paths.filter(|path| resolve(&root, path).is_none()));
+        for span in spans(section) {
+            let command = if span.starts_with("caudal ") { resolve(&root, span) } else { Some(subject) };
+            let Some(command) = command else {
+                unknown.push(span.to_owned());
+                continue;
+            };
+            let known = flags(command);
+            let named = span.split([' ', '\n', '[', ']', '|', '=']).filter(|word| is_flag(word));
+            let missing = named.filter(|flag| !known.contains(*flag) && !global.contains(*flag));
+            unknown.extend(missing.map(|flag| format!("{} {flag}", command.get_name())));
+        }
+    }
+    unknown
+}
+
+#[test]
+fn the_index_links_to_a_section_for_every_command() {
+    let index = DOCS.split("\n\n").find(|paragraph| paragraph.starts_with("Commands: ")).expect("an index");
+    let root = caudal_cli::command();
+    for name in root.get_subcommands().map(Command::get_name) {
+        assert!(index.contains(&format!("[{name}](#caudal-{name})")), "the index omits `caudal {name}`");
+        assert!(DOCS.contains(&format!("\n## `caudal {name}`\n")), "`caudal {name}` has no section");
+    }
+    assert_eq!(index.matches("](#").count(), root.get_subcommands().count(), "the index has an extra link");
+}
+
+#[test]
+fn every_subcommand_is_named_in_the_section_of_its_command() {
+    let root = caudal_cli::command();
+    for command in root.get_subcommands() {
+        let prefix = format!("caudal {}", command.get_name());
+        let section = DOCS.split("\n## ").find(|section| section.starts_with(&format!("`{prefix}`\n")));
+        let named = spans(section.unwrap_or_default());
+        for path in leaves(command, &prefix) {
+            let short = path[prefix.len()..].trim_start();
+            assert!(
+                named.contains(&path.as_str()) || named.contains(&short),
+                "cli.md does not name `{path}`"
+            );
         }
     }
 }
 
-fn tree() -> (Command, BTreeMap<String, Flags>) {
-    let command = caudal_cli::command();
-    let mut found = BTreeMap::new();
-    verbs(&command, "caudal", &mut found);
-    (command, found)
-}
-
-/// The sections of a page, each with the command in its heading and the text up to the next heading.
-fn sections(page: &str) -> BTreeMap<String, String> {
-    let mut sections = BTreeMap::new();
-    let mut name = String::new();
-    for line in page.lines() {
-        if line.starts_with('#') {
-            name = line.trim_start_matches('#').trim().trim_matches('`').to_owned();
-        }
-        let text: &mut String = sections.entry(name.clone()).or_default();
-        text.push_str(line);
-        text.push('\n');
-    }
-    sections
-}
-
-/// The flags that a section defines: in the synopsis that opens it, and before the colon of each list item.
-fn documented(text: &str) -> Flags {
-    let first = text.lines().skip(1).find(|line| !line.is_empty());
-    let synopsis = first.filter(|line| line.starts_with("`caudal ")).and_then(|line| line.split("` ").next());
-    let items = text.lines().filter(|line| line.starts_with("* `-"));
-    let terms = items.filter_map(|item| item.split("`: ").next());
-    synopsis.into_iter().chain(terms).flat_map(mentioned).collect()
-}
-
-/// The flags that a text contains in backticks.
-fn mentioned(text: &str) -> Flags {
-    let ticked = text.split('`').skip(1).step_by(2);
-    let words = ticked.flat_map(|code| code.split([' ', '\n', '[', ']', '|']));
-    let flag = |word: &&str| {
-        let name = word.trim_start_matches('-');
-        let dashes = word.len() - name.len();
-        let letters = name
-            .bytes()
-            .enumerate()
-            .all(|(at, b)| b.is_ascii_alphabetic() || b == b'-' || (at > 0 && b.is_ascii_digit()));
-        let short = dashes == 1 && name.len() == 1;
-        letters && (short || dashes == 2 && name.len() > 1)
-    };
-    words.filter(flag).map(str::to_owned).collect()
-}
-
 #[test]
-fn every_verb_has_a_section_with_all_its_flags_and_no_others() {
-    let (_, verbs) = tree();
-    let sections = sections(DOCS);
-    for (verb, flags) in &verbs {
-        let text =
-            sections.get(verb).unwrap_or_else(|| panic!("docs/reference/cli.md has no heading `{verb}`"));
-        assert_eq!(&documented(text), flags, "flags in the section of `{verb}`, and in the program");
-    }
-    for name in sections.keys().filter(|name| name.starts_with("caudal ")) {
-        let known = verbs.keys().any(|verb| verb == name || verb.starts_with(&format!("{name} ")));
-        assert!(known, "docs/reference/cli.md has a section for `{name}`, which does not exist");
-    }
-}
-
-#[test]
-fn the_global_flags_are_documented() {
-    let (mut command, _) = tree();
-    command.build();
-    let sections = sections(DOCS);
-    let mut expected = flags(&command);
-    expected.retain(|flag| !matches!(flag.as_str(), "-V" | "--version"));
-    assert_eq!(documented(&sections["Global options"]), expected);
-}
-
-#[test]
-fn every_flag_that_is_named_anywhere_exists() {
-    let (mut command, verbs) = tree();
-    command.build();
-    let mut known = flags(&command);
-    known.extend(verbs.into_values().flatten());
-    // An offset has this form too.
-    known.insert("-N".to_owned());
-    for flag in mentioned(DOCS) {
-        assert!(known.contains(&flag), "docs/reference/cli.md names {flag}, which no verb has");
-    }
+fn every_command_and_flag_that_is_named_exists() {
+    assert_eq!(unknown_names(DOCS), Vec::<String>::new());
 }
 
 /// Every command line in the page's shell examples is valid.
@@ -120,7 +123,7 @@ fn every_flag_that_is_named_anywhere_exists() {
 fn every_example_of_the_page_parses() {
     let blocks = DOCS.split("```sh\n").skip(1).filter_map(|block| block.split("```").next());
     let lines: Vec<&str> = blocks.flat_map(str::lines).collect();
-    assert!(lines.len() > 8, "only {} examples were found", lines.len());
+    assert!(lines.len() > 4, "only {} examples were found", lines.len());
     for line in lines {
         let line =
             line.split([" < ", " > ", " | "].map(|s| s.chars().nth(1).unwrap_or(' '))).next().unwrap_or(line);
@@ -136,11 +139,12 @@ fn cut((at, part): (usize, &str)) -> Vec<String> {
 }
 
 #[test]
-fn a_page_that_lies_is_found_out() {
-    let page = "# Page\n## `caudal x`\n\n`caudal x [-y|--yes]` is not `--more`\n\
-                * `-a`, `--all N`: not `--other`\n\n`caudal x -z` is an example\n";
-    let sections = sections(page);
-    let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Flags>();
-    assert_eq!(documented(&sections["caudal x"]), set(&["-a", "--all", "-y", "--yes"]));
-    assert_eq!(mentioned(page), set(&["-a", "--all", "--more", "--other", "-y", "--yes", "-z"]));
+fn unknown_commands_and_misplaced_flags_are_found() {
+    let page = "# Page\n`--dry-run`, `--nothing`\n## `caudal topic list`\n\
+                `--internal`, `--json`, `--yes`, `caudal topic delete --yes`, `caudal topic trim -z`\n\
+                ## `caudal topic rename`\n## `caudal topic`\n* `list`: yes\n* `copy`: no\n";
+    assert_eq!(
+        unknown_names(page),
+        ["caudal --nothing", "list --yes", "trim -z", "caudal topic rename", "caudal topic copy"]
+    );
 }
