@@ -1,10 +1,13 @@
-//! `docs/reference/limits.md` says what holds.
+//! The values in `docs/reference/limits.md` and `docs/internals/limits.md` match the constants.
 
 use super::*;
 
 #[test]
 fn the_page_of_limits_says_what_holds() {
-    let page = include_str!("../../../docs/reference/limits.md");
+    let page = concat!(
+        include_str!("../../../docs/reference/limits.md"),
+        include_str!("../../../docs/internals/limits.md")
+    );
     let number = |number: usize| {
         let digits = number.to_string();
         let groups = digits.as_bytes().rchunks(3).rev().map(|some| String::from_utf8_lossy(some));
