@@ -1,7 +1,7 @@
 //! Backups in a directory or a bucket: [`create`] adds a run, [`verify`] checks all runs, [`prune()`] removes old ones, and
 //! [`Restore`] imports one into a cluster.
 //!
-//! `docs/guides/backup.md` defines the format. A *copy* is a sequence of data files that covers consecutive offsets of one
+//! `docs/internals/backup-format.md` defines the format. A *copy* is a sequence of data files that covers consecutive offsets of one
 //! partition. The files are the only record of progress; a run's manifest names the copy of each partition, and its end.
 
 mod access;
