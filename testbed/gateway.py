@@ -51,7 +51,8 @@ class Gateway:
 
 
 @contextmanager
-def gateway(store_port: int) -> Iterator[Gateway]:
+def gateway(store_port: int, host: str = "127.0.0.1") -> Iterator[Gateway]:
+    """Brokers in network namespaces need the address of their switch as `host`."""
     result = Gateway()
 
     class Handler(socketserver.BaseRequestHandler):
@@ -64,7 +65,7 @@ def gateway(store_port: int) -> Iterator[Gateway]:
     class Server(socketserver.ThreadingTCPServer):
         daemon_threads, request_queue_size = True, 128
 
-    with Server(("127.0.0.1", 0), Handler) as server:
+    with Server((host, 0), Handler) as server:
         result.port = server.server_address[1]
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         try:

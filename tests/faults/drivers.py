@@ -3,6 +3,7 @@
     init ID TIMEOUT_MS             creates the transactional producer
     begin, commit, abort
     send TOPIC VALUE…              returns when all are acknowledged; a value begins with its partition and a colon
+    put TOPIC KEY=VALUE…           the same with keys; an empty value is a tombstone (librdkafka only)
     read TOPIC LEVEL VALUE…        reads partitions 0 and 1 until these values have arrived, and a little longer; returns all values
     copy ID FROM TO COUNT END      joins the group ID and copies COUNT records, with their offsets, in one transaction
     offset GROUP TOPIC OFFSET      adds an offset of partition 0 to the transaction (Java and librdkafka only)

@@ -1,10 +1,13 @@
 """The Python clients behind the commands of tests/faults/drivers.py.
 
 usage: driver.py librdkafka|kafka-python|aiokafka BOOTSTRAP_SERVERS
+
+LIBRDKAFKA_SETTINGS holds further settings of librdkafka, as a JSON object.
 """
 
 import asyncio
 import importlib
+import json
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -60,13 +63,14 @@ class Commands:
 
 class Librdkafka(Commands):
     MODULE = "confluent_kafka"
+    SETTINGS = json.loads(os.environ.get("LIBRDKAFKA_SETTINGS", "{}"))
     # A consumer that never joins a group, and the name of that group.
     outsider = outsider_group = None
     thread = ThreadPoolExecutor(1)
 
     def consumer(self, group, level):
         settings = {"bootstrap.servers": self.brokers, "group.id": group or "unused", "isolation.level": level}
-        return self.library.Consumer(settings | {"auto.offset.reset": "earliest", "enable.auto.commit": False})
+        return self.library.Consumer(self.SETTINGS | settings | {"auto.offset.reset": "earliest", "enable.auto.commit": False})
 
     def poll(self, consumer, seconds):
         message = consumer.poll(seconds)
@@ -78,13 +82,19 @@ class Librdkafka(Commands):
 
     def init(self, name, timeout_ms):
         settings = {"bootstrap.servers": self.brokers, "transactional.id": name, "transaction.timeout.ms": timeout_ms, "linger.ms": 0}
-        self.producer = self.library.Producer(settings)
+        self.producer = self.library.Producer(self.SETTINGS | settings)
         self.producer.init_transactions(PATIENCE)
 
     def send(self, topic, *values):
+        self.produce(topic, [{"value": value, "partition": partition_of(value)} for value in values])
+
+    def put(self, topic, *pairs):
+        self.produce(topic, [{"key": key, "value": value or None} for key, value in (pair.split("=") for pair in pairs)])
+
+    def produce(self, topic, records):
         errors = []
-        for value in values:
-            self.producer.produce(topic, value, partition=partition_of(value), on_delivery=lambda error, _: errors.append(error))
+        for record in records:
+            self.producer.produce(topic, **record, on_delivery=lambda error, _: errors.append(error))
         if self.producer.flush(PATIENCE):
             raise TimeoutError("flush")
         if error := next((error for error in errors if error is not None), None):
