@@ -1,0 +1,176 @@
+"""A secured cluster serves every kind of client at once, while its brokers, its network and its bucket fail.
+
+usage: tests/soak/run.sh MINUTES [SEED]
+
+Every client must make progress after each fault. At the end the cluster must be healthy without a command, every view must contain
+what checks.py requires, and resource use must have levelled off. After a failure, the directory with all logs and data is kept.
+"""
+
+import math
+import os
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from collections import Counter
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+from testbed import Broken, lifeline, wait_until
+from tests.faults import clients, mixed_load, network, transaction_check
+from tests.soak import copies, log_load, planted, views
+from tests.soak.checks import Checks
+from tests.soak.cloud_load import KinesisLoad, PubsubLoad
+from tests.soak.faults import Faults
+from tests.soak.queue_load import QueueLoad
+from tests.soak.resources import Resources
+from tests.soak.schema_load import SchemaLoad
+from tests.soak.site import Site
+
+# Retention, tombstones and caches need about this long to reach their steady state.
+LEVELLING_MINUTES = 30
+
+
+class Soak:
+    def __init__(self, site, seed):
+        self.site, self.began = site, time.monotonic()
+        self.log, self.queue = log_load.LogLoad(site), QueueLoad(site)
+        self.producers = [self.log, self.queue, SchemaLoad(site), PubsubLoad(site), KinesisLoad(site)]
+        self.writes = {topic: writes for load in self.producers for topic, writes in load.writes.items()}
+        self.copies = [kind(site, list(self.writes)) for kind in (copies.Readers, copies.Lake, copies.Standby, copies.Backups)]
+        self.readers, self.lake, self.standby, _ = self.copies
+        self.faults = Faults(site, seed, [self.lake.program, self.standby.cluster.brokers[0], self.standby.program])
+
+    def say(self, text):
+        minutes, seconds = divmod(int(time.monotonic() - self.began), 60)
+        print(f"{time.strftime('%H:%M:%S', time.gmtime())} {minutes:3}:{seconds:02} {text}", flush=True)
+
+    def progress(self):
+        for broker in (*self.site.cluster.brokers, *self.standby.cluster.brokers):
+            if broker.ended():
+                raise Broken(f"broker {broker.node} exited with {broker.process.returncode}:\n{broker.tail()}")
+        for part in (*self.site.programs, *self.producers, *self.copies):
+            part.check()
+        return {name: count for load in (*self.producers, *self.copies) for name, count in load.progress().items()}
+
+    def wait_for_progress(self):
+        """Returns the counter that grew last, and after how long."""
+        began, before = time.monotonic(), self.progress()
+        stuck = list(before)
+
+        def have_all_grown():
+            now = self.progress()
+            if remaining := [name for name in stuck if now[name] <= before[name]]:
+                stuck[:] = remaining
+            return not remaining
+
+        def details():
+            return f"{stuck}\n{self.site.cluster.run('cluster', 'health')[1].decode()}"
+
+        wait_until("every client makes progress", have_all_grown, seconds=self.site.cluster.patience, interval=0.5, details=details)
+        return f"{stuck[0]} after {time.monotonic() - began:.0f} s"
+
+    def inject_faults(self, minutes):
+        """Completes at least one round. Resources are sampled after the first third of the time, and after that round."""
+        self.wait_for_progress()
+        began, resources, rounds = time.monotonic(), None, 0
+        while True:
+            for fault in self.faults.round():
+                elapsed = (time.monotonic() - began) / 60
+                if rounds and elapsed >= minutes:
+                    return resources
+                if rounds and elapsed >= minutes / 3 and not resources:
+                    resources = self.site.stack.enter_context(closing(self.watch_resources()))
+                if happened := self.faults.inject(fault):
+                    self.say(f"{happened}; last to resume: {self.wait_for_progress()}")
+            rounds += 1
+
+    def watch_resources(self):
+        self.faults.spares_survivor = True
+        survivor = self.faults.survivor
+        processes = {"broker": survivor.process, "standby broker": self.standby.cluster.brokers[0].process, "producer": self.log.producer.child}
+        processes |= {program.name: program.process for program in (self.lake.program, self.standby.program, self.readers.grpc)}
+        return Resources(processes, {"broker": survivor.data})
+
+    def healing_violations(self):
+        cluster = self.site.cluster
+        cluster.wait_until_well()
+        alive = {broker.node for broker in cluster.brokers}
+        cluster.wait_until("replaced brokers have retired", lambda: set(mixed_load.members(cluster)) == alive, 1)
+        cluster.wait_until_well()
+        for nodes in mixed_load.placements(cluster, *self.writes, log_load.TABLE, "__groups", "__schemas", "__audit"):
+            if len(alive.intersection(nodes)) < 3:
+                yield f"the cluster reports that it is healthy, but a partition has only the replicas {nodes}"
+
+    def take_views(self):
+        for load in (*self.producers, *self.copies):
+            load.finish()
+        door = self.site.door
+        door.must("cluster", "scrub", "--timeout", "60s")
+        source = views.View("cluster", views.read_topics(door, [*self.writes, log_load.TABLE]), offsets=views.read_offsets(door))
+        found = [view for copy in self.copies for view in copy.views(source)]
+        source.waiting = views.drain_queue(door)
+        tiered_topics = [topic for topic, writes in self.writes.items() if writes.retention == math.inf]
+        return [*found, source, copies.recover_from_bucket(self.site, tiered_topics)]
+
+    def history_violations(self, view):
+        """`check-history` also checks the order and the acknowledged offsets of the plain records. Without one, it must fail."""
+        plain = (record for record in view.records[log_load.TOPIC] if record.partition in log_load.PLAIN)
+        lines, written = [f"{it.partition}\t{it.offset}\t{it.value}".encode() for it in plain], self.log.history.path.read_bytes()
+        for scan, expected in ((lines, 0), (lines[1:], 1)):
+            self.log.history.path.write_bytes(written + clients.as_scan(scan))
+            done = subprocess.run([os.environ["CHECK_HISTORY"], self.log.history.path], capture_output=True, text=True)
+            if done.returncode != expected:
+                yield f"check-history exited with {done.returncode}, not {expected}: {done.stdout}"
+
+    def run(self, minutes):
+        resources = self.inject_faults(minutes)
+        violations = list(self.healing_violations())
+        self.say(f"the cluster is healthy after {dict(self.faults.counts)}")
+        if resources:
+            resources.close()
+            resources.report()
+        if resources and minutes >= LEVELLING_MINUTES:
+            violations += resources.violations()
+        else:
+            print(f"resource use is not checked in runs of less than {LEVELLING_MINUTES} minutes")
+        print(*violations, sep="\n", end="\n" if violations else "", flush=True)
+        taken = self.take_views()
+        checks = Checks(self.writes, self.log, self.queue, taken[0])
+        for view in taken:
+            violations += checks.violations(view)
+            self.say(f"{view.name}: {sum(map(len, view.records.values())):,} records")
+        violations += self.history_violations(taken[0])
+        logs = [*self.site.directory.glob("*.log"), *self.site.directory.glob("*-*/broker1.log")]
+        violations += [f"{log.name} reports a panic" for log in logs if b"panicked" in log.read_bytes()]
+        if violations:
+            raise Broken("\n".join(violations))
+        transaction_check.self_test()
+        self.say(f"the checks found all {planted.prove(checks, taken)} planted violations")
+        acknowledged = {topic: len(writes.acknowledged_at) for topic, writes in self.writes.items()}
+        self.say(f"passed: acknowledged {acknowledged}, transactions {dict(Counter(one.outcome for one in checks.transactions))}")
+
+
+def main():
+    if why := network.unusable():
+        sys.exit(f"soak: {why}")
+    binary, minutes = os.path.abspath(sys.argv[1]), int(sys.argv[2])
+    seed = int(sys.argv[3]) if len(sys.argv) > 3 else random.randrange(1 << 32)
+    directory = Path(tempfile.mkdtemp(prefix="caudal-soak-"))
+    print(f"soak: {minutes} minutes, seed {seed}, in {directory}", flush=True)
+    random.seed(seed)
+    os.chdir(directory)
+    try:
+        with ExitStack() as stack:
+            Soak(Site(stack, binary, directory), seed).run(minutes)
+    except Exception:
+        traceback.print_exc()
+        sys.exit(f"FAILED (seed {seed}); the logs are in {directory}")
+    shutil.rmtree(directory)
+
+
+if __name__ == "__main__":
+    lifeline.main(main)

@@ -1,0 +1,62 @@
+"""Shows that each check can fail: it alters the views of this very run, and demands the matching violation."""
+
+from dataclasses import replace
+
+from testbed import Broken
+from tests.soak import log_load, queue_load
+
+
+def with_records(view, topic, records):
+    return replace(view, records=view.records | {topic: records})
+
+
+def in_topic(checks, view, topic):
+    records, writes = view.records[topic], checks.writes[topic]
+    if required := writes.required(view):
+        yield "lost", with_records(view, topic, [record for record in records if record.value != required[-1]])
+    if once := next((record for record in records if writes.attempts[record.value] == 1), None):
+        yield "duplicated", with_records(view, topic, [once, *records])
+    if records:
+        yield "not written", with_records(view, topic, [records[0]._replace(value="invented"), *records[1:]])
+        yield "misplaced", with_records(view, topic, [*records[:-1], records[-1]._replace(offset=records[-1].offset + 1)])
+
+
+def in_table(checks, view, topic):
+    records = view.records[topic]
+    # The first key that was written only once, so that no other value is allowed.
+    only = next(record for record in records if record.value and len(checks.versions[record.key]) == 1)
+    yield "stale", with_records(view, topic, [record for record in records if record != only])
+    yield "duplicated", with_records(view, topic, [only, *records])
+    yield "not written", with_records(view, topic, [only._replace(value="aborted"), *records])
+
+
+def in_transactions(checks, view, _name):
+    records = view.records[log_load.TOPIC]
+    aborted = next(transaction for transaction in checks.transactions if transaction.outcome == "aborted")
+    yield "torn", with_records(view, log_load.TOPIC, records[1:])
+    yield "aborted but read", with_records(view, log_load.TOPIC, [records[0]._replace(partition=aborted.partitions[0], value=aborted.values[0]), *records])
+
+
+def in_offsets(_checks, view, _name):
+    yield "wrong offset", replace(view, offsets=view.offsets | {"series0": 1 << 30})
+
+
+def in_queue(_checks, view, _name):
+    if view.is_complete:
+        yield "skipped", replace(view, waiting=set())
+    yield "skipped", replace(with_records(view, queue_load.DEAD, []), waiting=set())
+
+
+PLANTS = {log_load.TABLE: in_table, "transactions": in_transactions, "offsets": in_offsets, "queue": in_queue}
+
+
+def prove(checks, views):
+    """Returns how many planted violations were found, which is all of them."""
+    count = 0
+    for view in views:
+        for name, check in checks.of(view).items():
+            for kind, altered in PLANTS.get(name, in_topic)(checks, view, name):
+                if not any(violation.startswith(f"{kind}:") for violation in check(altered)):
+                    raise Broken(f"the check {name} of the view {view.name} does not notice a planted violation: {kind}")
+                count += 1
+    return count

@@ -1,0 +1,69 @@
+"""Samples the memory, file descriptors and disk space of processes, and decides whether they have levelled off."""
+
+import contextlib
+import os
+import statistics
+import threading
+from collections import defaultdict
+from pathlib import Path
+
+# In the second half of its samples, the median of a series may exceed the first half's peak by a tenth, plus this much.
+SLACK = {"MiB of memory": 8, "descriptors": 10, "MiB on disk": 8}
+INTERVAL = 5
+
+
+def disk_mib(directory):
+    blocks = 0
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                blocks += os.stat(os.path.join(parent, name)).st_blocks
+    return blocks / 2048
+
+
+def memory_mib(pid):
+    return next(int(line.split()[1]) for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("RssAnon")) / 1024
+
+
+def peak(samples):
+    """The 90th percentile, so that one burst does not excuse later growth."""
+    return sorted(samples)[len(samples) * 9 // 10]
+
+
+def has_levelled_off(samples, unit):
+    half = len(samples) // 2
+    return statistics.median(samples[half:]) <= 1.1 * peak(samples[:half]) + SLACK[unit]
+
+
+class Resources:
+    """A restart would hide a leak, so `processes` and the owners of `directories`, both by name, must not be killed any more."""
+
+    def __init__(self, processes, directories):
+        self.processes, self.directories, self.series, self.stopping = processes, directories, defaultdict(list), threading.Event()
+        self.thread = threading.Thread(target=self._run, daemon=True)
+        self.thread.start()
+
+    def _run(self):
+        while not self.stopping.wait(INTERVAL):
+            for name, process in self.processes.items():
+                self.series[name, "MiB of memory"].append(memory_mib(process.pid))
+                self.series[name, "descriptors"].append(len(os.listdir(f"/proc/{process.pid}/fd")))
+            for name, directory in self.directories.items():
+                self.series[name, "MiB on disk"].append(disk_mib(directory))
+
+    def close(self):
+        self.stopping.set()
+        self.thread.join()
+
+    def report(self):
+        for (name, unit), samples in self.series.items():
+            eighths = (samples[len(samples) * at // 8 : len(samples) * (at + 1) // 8] for at in range(8))
+            print(f"{name}, {unit}:", *(f"{statistics.median(part):.0f}" for part in eighths if part), flush=True)
+
+    def violations(self):
+        for (name, unit), samples in self.series.items():
+            if not has_levelled_off(samples, unit):
+                yield f"{name}: still growing: {samples[0]:.0f} {unit} at first, and {samples[-1]:.0f} at the end"
+            leak = 2 * (peak(samples) + SLACK[unit]) / len(samples)
+            if has_levelled_off([sample + leak * at for at, sample in enumerate(samples)], unit):
+                yield f"{name}: the check of {unit} does not notice a planted leak"

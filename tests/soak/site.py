@@ -1,0 +1,110 @@
+"""The machines of a soak test: five hosts for a secured cluster, a bucket, and the credentials of one application."""
+
+import json
+import os
+import subprocess
+import tempfile
+from contextlib import closing
+
+from testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifeline
+from testbed.gateway import gateway
+from tests.faults import network
+
+HOSTS, FOUNDERS = 5, 3
+SWITCH = f"{network.NET}.254"
+PORTS = {"grpc": 7171, "peer": 7172, "http": 7173, "registry": 7174, "kafka": 9092, "kinesis": 4567}
+USER, ADMIN, PASSWORD = "billing", "standby", "a dummy password"
+DEAD_AFTER = 20
+# A dozen programs share the cores, so no broker polls.
+SETTINGS = ("shards=2", "poll_us=0", "remote.cache_bytes=33554432")
+# The options of `caudal topic create`. These topics retain everything, but only their last seconds take disk space.
+TIERED = ("-r", "3", *(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", "local.retention.ms=30s")))
+SMALL_SEGMENTS = ("--config=segment.bytes=1MiB", "--config=segment.ms=20s")
+
+
+class Program:
+    """A process that must run until it is killed. Its stdout and stderr go to files."""
+
+    def __init__(self, site, name, *command):
+        self.name, self.command = name, command
+        self.output, self.log = site.directory / f"{name}.out", site.directory / f"{name}.log"
+        self.start()
+        site.stack.callback(self.kill)
+        site.programs.append(self)
+
+    def start(self):
+        with open(self.output, "a") as output, open(self.log, "a") as log:
+            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=log, preexec_fn=lifeline.tie)
+        self.is_wanted = True
+
+    def kill(self):
+        self.is_wanted = False
+        self.process.kill()
+        self.process.wait()
+
+    def check(self):
+        if self.is_wanted and self.process.poll() is not None:
+            raise Broken(f"{self.name} exited with {self.process.returncode}:\n{self.log.read_text()[-2000:]}")
+
+
+class Site:
+    """`cluster` has the present members. `door` has the addresses of all hosts, as a client's configuration would."""
+
+    def __init__(self, stack, binary, directory):
+        self.stack, self.binary, self.directory, self.programs = stack, binary, directory, []
+        self.hosts = stack.enter_context(network.Network(HOSTS)).hosts
+        self.bucket = stack.enter_context(buckets.minio(directory / "minio"))
+        self.gateway = stack.enter_context(gateway(self.bucket.port, SWITCH))
+        self.door, self.host_of = Remote(binary, self.addresses("grpc")), {}
+        self.door.must("security", "init", "--cluster-key", str(directory / "key"))
+        os.environ.update(
+            AWS_ENDPOINT_URL=f"http://{SWITCH}:{self.gateway.port}",
+            CAUDAL_CLUSTER_KEY=(directory / "key").read_text(),
+            XDG_CONFIG_HOME=str(directory),
+            # gRPC would otherwise stop its threads whenever this process starts another one.
+            GRPC_ENABLE_FORK_SUPPORT="0",
+            no_proxy=",".join(["127.0.0.1", SWITCH, *(host.address for host in self.hosts)]),
+        )
+        self.cluster = stack.enter_context(closing(Cluster([self.new_broker(host) for host in self.hosts[: FOUNDERS + 1]])))
+        self.cluster.patience = self.door.patience = 300
+        self.cluster.start()
+        self.cluster.wait_until_well()
+        self.cluster.must("cluster", "balancer", "set", "--dead-after", f"{DEAD_AFTER}s", "--yes")
+        self._create_users()
+
+    def addresses(self, listener):
+        return ",".join(f"{host.address}:{PORTS[listener]}" for host in self.hosts)
+
+    def new_broker(self, host):
+        seeds = ",".join(self.addresses("peer").split(",")[:FOUNDERS])
+        settings = [f"{name}.listen={host.address}:{port}" for name, port in PORTS.items()]
+        settings += [*SETTINGS, f"cluster.seeds={seeds}", f"remote.url={self.bucket.url}/tiered", "remote.upload_interval=15s"]
+        data = self.directory / f"broker{len(self.host_of) + 1}"
+        broker = Broker(self.binary, data, f"{data}.log", host.enter, settings)
+        self.host_of[broker] = host
+        return broker
+
+    def other_cluster(self, name, *settings):
+        """A new secured cluster of one broker, which no fault of the network reaches."""
+        directory = tempfile.mkdtemp(prefix=f"{name}-", dir=self.directory)
+        cluster = self.stack.enter_context(closing(in_folder(self.binary, directory, 1, [*SETTINGS, *settings])))
+        cluster.patience = self.cluster.patience
+        cluster.start()
+        return cluster
+
+    def _create_users(self):
+        statuses = self.cluster.json("security", "status")["brokers"]
+        if {status["security"] for status in statuses} != {"required"}:
+            raise Broken(f"the cluster is not secured: {statuses}")
+        self.door.must("user", "create", ADMIN, "--admin", "--password-stdin", "--save", stdin=PASSWORD.encode())
+        self.door.must("user", "create", USER, "--password-stdin", "--save", stdin=PASSWORD.encode())
+        self.door.must("access", "allow", USER, "all", "*", "--group", "*", "--transactional-id", "*")
+        self.ca = self.directory / "ca.pem"
+        self.ca.write_bytes(self.door.must("security", "authority", "--pem"))
+        login = {"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": USER, "sasl.password": PASSWORD}
+        security = {"security.protocol": "SASL_SSL", "ssl.ca.location": str(self.ca), **login}
+        os.environ["LIBRDKAFKA_SETTINGS"] = json.dumps(security)
+        self.kafka_settings = {"bootstrap.servers": self.addresses("kafka"), **security}
+
+    def create_tiered(self, topic, partitions):
+        self.door.must("topic", "create", topic, "-p", str(partitions), *TIERED, *SMALL_SEGMENTS)
