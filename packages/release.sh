@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the release archive for this machine's architecture, and writes SHA256SUMS for all archives in the output directory.
+# Builds the release archive and the Debian package for this machine's architecture, and writes SHA256SUMS for all archives and
+# packages in the output directory. The package is omitted without dpkg-dev.
 # Without --binary, it compiles static binaries, which run on any Linux distribution.
 # usage: release.sh [--binary CAUDAL] [DIRECTORY]
 #   --binary CAUDAL    package this binary, and caudal-lake if that is in the same directory
@@ -47,12 +48,21 @@ if [[ $(ldd "$binary" 2>&1) == *libc.so* ]]; then
 fi
 (cd "$repository" && cp -r --parents README.md CHANGELOG.md LICENSE config docs packages/{compose.yaml,container.toml,helm} "$root")
 
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$repository" log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
 # A broker looks for its key next to its configuration, so a working tree may have one in config/. The other options make the
 # archive depend only on the contents of its files.
 tar --create --directory "$scratch" --exclude cluster.key --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX \
-    --mtime="@${SOURCE_DATE_EPOCH:-$(git -C "$repository" log -1 --format=%ct 2>/dev/null || date +%s)}" "$name" |
-    gzip --no-name >"$scratch/$name.tar.gz"
+    --mtime="@$SOURCE_DATE_EPOCH" "$name" | gzip --no-name >"$scratch/$name.tar.gz"
+if command -v dpkg-shlibdeps >/dev/null; then
+    "$repository/packages/deb.sh" "$binary" "$scratch" >/dev/null
+else
+    echo "release.sh: dpkg-dev is not installed, so there is no Debian package" >&2
+fi
 mkdir -p "$output"
-mv "$scratch/$name.tar.gz" "$output/"
-(cd "$output" && sha256sum caudal-*-linux-*.tar.gz >SHA256SUMS)
-echo "$output/$name.tar.gz"
+shopt -s nullglob
+for file in "$scratch"/*.tar.gz "$scratch"/*.deb; do
+    mv "$file" "$output/"
+    echo "$output/${file##*/}"
+done
+(cd "$output" && sha256sum caudal-*-linux-*.tar.gz caudal_*.deb >SHA256SUMS)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the Helm chart, the Compose file and the release archive. No container engine is used: the rendered commands run in
-# namespaces. Needs root, kcat, and helm and docker-compose in PATH or micromamba to install them.
+# Checks the Helm chart, the Compose file, the release files and the workflows. No container engine is used: the rendered commands
+# run in namespaces. Needs root, kcat, dpkg-dev, and helm, docker-compose and actionlint in PATH or micromamba to install them.
 # usage: run.sh [PYTEST_ARGUMENT…]
 # CAUDAL_BIN names a binary; without it, one is built.
 set -Eeuo pipefail
@@ -16,11 +16,12 @@ if [ -n "$why" ]; then
 fi
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-if ! command -v helm >/dev/null || ! command -v docker-compose >/dev/null; then
-    command -v micromamba >/dev/null || { echo "install helm and docker-compose, or micromamba" >&2; exit 1; }
-    micromamba create --quiet --yes --prefix "$scratch/tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1
+if ! command -v helm >/dev/null || ! command -v docker-compose >/dev/null || ! command -v actionlint >/dev/null; then
+    command -v micromamba >/dev/null || { echo "install helm, docker-compose and actionlint, or micromamba" >&2; exit 1; }
+    micromamba create --quiet --yes --prefix "$scratch/tools" --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 actionlint
     PATH=$PATH:$scratch/tools/bin
 fi
+actionlint "$root"/.github/workflows/*.yml
 python3 -m venv "$scratch/venv"
 "$scratch/venv/bin/pip" install --quiet --disable-pip-version-check pytest==9.2.0 kubernetes-validate==1.37.0 PyYAML==6.0.3
 

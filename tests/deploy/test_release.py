@@ -1,4 +1,4 @@
-"""The release archive has a working binary and a valid checksum, and never a cluster key."""
+"""The release archive has a working binary and never a cluster key. It and the Debian package have valid checksums."""
 
 import os
 import shutil
@@ -23,6 +23,8 @@ def test_the_archive_is_reproducible_and_its_broker_works(tmp_path):
         run(source / "packages/release.sh", "--binary", BINARY, output, env=os.environ | {"SOURCE_DATE_EPOCH": "1700000000"})
     assert (outputs[0] / "SHA256SUMS").read_text() == (outputs[1] / "SHA256SUMS").read_text()
     run("sha256sum", "--check", "SHA256SUMS", cwd=outputs[0])
+    [package] = outputs[0].glob("*.deb")
+    assert package.name in (outputs[0] / "SHA256SUMS").read_text()
 
     [archive] = outputs[0].glob("*.tar.gz")
     run("tar", "-xzf", archive, "-C", tmp_path)
@@ -43,3 +45,17 @@ def test_a_wrong_binary_is_rejected(tmp_path, output, message):
     with pytest.raises(AssertionError, match=f"exit code 1: (?s:.*){message}"):
         run(SCRIPT, "--binary", binary, tmp_path / "output")
     assert not (tmp_path / "output").exists()
+
+
+def test_release_notes_need_the_right_tag_and_a_released_section(tmp_path):
+    (tmp_path / "packages").mkdir()
+    script = shutil.copy(PACKAGES / "release-notes.sh", tmp_path / "packages")
+    (tmp_path / "Cargo.toml").write_text('version = "1.2.0"\n')
+    changelog = "# Changelog\n## 1.2.0{}\n### Fixes\n* See [Queues](docs/queues.md).\n## 1.1.0\n* Older.\n"
+    (tmp_path / "CHANGELOG.md").write_text(changelog.format(" (unreleased)"))
+    with pytest.raises(AssertionError, match="has no section"):
+        run(script, "v1.2.0")
+    (tmp_path / "CHANGELOG.md").write_text(changelog.format(""))
+    with pytest.raises(AssertionError, match="the tag is v1.1.0"):
+        run(script, "v1.1.0")
+    assert run(script, "v1.2.0", "URL/") == "### Fixes\n* See [Queues](URL/docs/queues.md).\n"
