@@ -27,6 +27,7 @@ mod replay;
 mod restore;
 mod rewind;
 mod schemas;
+mod unfinished;
 mod verify;
 mod writer;
 
@@ -38,6 +39,7 @@ pub use history::{History, Until};
 pub use manifest::{Manifest, Partition, Topic};
 pub use prune::{PruneOptions, Pruned, prune};
 pub use restore::{Queues, Restore, RestoreOptions, RestoredTopic, Summary};
+pub use unfinished::{UnfinishedRestore, unfinished_restores};
 pub use verify::{Verified, verify};
 
 #[cfg(test)]

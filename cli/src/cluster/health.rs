@@ -7,6 +7,7 @@ use caudal_client::{Admin, ClusterState, ErrorKind, FormatLevel, PartitionState,
 use caudal_display::health::{self, Problem};
 use caudal_proto::name::RESERVED;
 use caudal_proto::v1;
+use caudal_transfer::backup::{UnfinishedRestore, unfinished_restores};
 use serde::Serialize;
 
 use crate::context::Context;
@@ -51,6 +52,9 @@ pub(super) async fn run(context: &Context, _: Args) -> Result<(), Failure> {
     if cluster.nodes.iter().all(|node| node.up) {
         warnings.extend(admin.format_level().await?.and_then(inactive_level));
     }
+    if problems.is_empty() {
+        warnings.extend(restore_warnings(&admin).await);
+    }
     let count = problems.len() as u64;
     for Problem { kind, subject, text, .. } in warnings.iter().filter(|_| !context.json) {
         context.note(&format!("warning: {kind}: {subject}: {text}"));
@@ -85,6 +89,26 @@ fn inactive_level(FormatLevel { active, supported, .. }: FormatLevel) -> Option<
     );
     (active < supported && supported >= UPGRADE_LEVEL)
         .then(|| health::warning("format-level", "cluster".to_owned(), text))
+}
+
+/// Describing topics can wait for brokers that are down, so only an otherwise healthy cluster is checked.
+async fn restore_warnings(admin: &Admin) -> Vec<Problem> {
+    let warning = |UnfinishedRestore { topic, resume }| {
+        let text = format!(
+            "its restore has not finished, so consumers may miss records: if `caudal backup restore` is no longer \
+             running, repeat it with {resume}"
+        );
+        health::warning("restore-unfinished", topic, text)
+    };
+    // A warning must not change the exit code, even if it cannot be checked.
+    match unfinished_restores(admin).await {
+        Ok(found) => found.into_iter().map(warning).collect(),
+        Err(error) => vec![health::warning(
+            "unchecked",
+            "restores".to_owned(),
+            format!("cannot describe the topics: {error}"),
+        )],
+    }
 }
 
 /// Keeps only problems that were also found before. There may be thousands while a large topic gets its leaders.

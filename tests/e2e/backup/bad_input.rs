@@ -48,8 +48,18 @@ fn a_damaged_backup_is_reported_and_none_of_its_damaged_records_is_restored() {
     assert!(!site.values("copy").contains("=b"));
     assert_ne!(site.run("produce copy", "x\n").0, 0, "an unfinished topic rejects producers");
     site.fails(&format!("{restore} --run 1"), "unfinished import");
+    let unfinished = || {
+        let health = site.json("cluster health");
+        let warnings = health["warnings"].as_array().unwrap().iter();
+        warnings
+            .filter(|it| it["kind"] == "restore-unfinished")
+            .map(|it| it["subject"].clone())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(unfinished(), ["copy"]);
     fs::write(&data, intact).unwrap();
     site.ok(&restore);
+    assert!(unfinished().is_empty());
     assert_eq!(site.values("copy"), "0:k=a;1:k=b;");
 
     fs::write(&data, b"").unwrap();

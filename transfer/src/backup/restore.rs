@@ -333,7 +333,7 @@ fn source(history: &History, state: &TopicState) -> String {
 }
 
 /// How the import with this `import.source` is resumed.
-fn resume(source: &str) -> String {
+pub(super) fn resume(source: &str) -> String {
     match source.strip_prefix(SOURCE_PREFIX).and_then(|rest| rest.split_once(",run=")) {
         Some((_, flags)) => format!("--run {}", flags.replace(",until=", " --until ")),
         None => "the command that began it".to_owned(),
