@@ -42,7 +42,7 @@ pub(super) fn of_line_end(first: &Input) -> Option<&'static str> {
     let ends = texts.into_iter().flatten().any(|text| text.ends_with(b"\r"));
     ends.then_some(
         "warning: the input lines end with \\r\\n, and the \\r becomes part of each record; to remove it, end the \
-         format with \\r\\n: -f '%v\\r\\n'",
+         format with \\r\\n: -f '%v\\r\\n'; for a CSV export, pass --input csv",
     )
 }
 

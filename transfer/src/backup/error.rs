@@ -60,7 +60,7 @@ pub enum Error {
         "the backup has no records, so --until cannot restore a point in time: pass --run for earlier positions"
     )]
     UntilWithoutRecords,
-    #[error("{} is not a backup: it has no directory named manifests", path.display())]
+    #[error("{} is not a backup, because it has no manifests: use the location that `backup create` was given", path.display())]
     NotBackup { path: PathBuf },
     #[error("{} is neither empty nor a backup: choose another directory", path.display())]
     NotEmpty { path: PathBuf },
