@@ -51,11 +51,11 @@ def test_release_notes_need_the_right_tag_and_a_released_section(tmp_path):
     (tmp_path / "packages").mkdir()
     script = shutil.copy(PACKAGES / "release-notes.sh", tmp_path / "packages")
     (tmp_path / "Cargo.toml").write_text('version = "1.2.0"\n')
-    changelog = "# Changelog\n## 1.2.0{}\n### Fixes\n* See [Queues](docs/queues.md).\n## 1.1.0\n* Older.\n"
+    changelog = "# Changelog\n## 1.2.0{}\n### Fixes\n* See [the manual](docs/README.md).\n## 1.1.0\n* Older.\n"
     (tmp_path / "CHANGELOG.md").write_text(changelog.format(" (unreleased)"))
     with pytest.raises(AssertionError, match="has no section"):
         run(script, "v1.2.0")
     (tmp_path / "CHANGELOG.md").write_text(changelog.format(""))
     with pytest.raises(AssertionError, match="the tag is v1.1.0"):
         run(script, "v1.1.0")
-    assert run(script, "v1.2.0", "URL/") == "### Fixes\n* See [Queues](URL/docs/queues.md).\n"
+    assert run(script, "v1.2.0", "URL/") == "### Fixes\n* See [the manual](URL/docs/README.md).\n"
