@@ -54,7 +54,7 @@ pub const BUDGET_REJECTION_TICKS: u64 = 600 * SECOND_TICKS;
 /// For this long after its start, a broker announces its address and level with every tick, because requests may wait for them.
 pub const EAGER_ANNOUNCEMENT_TICKS: u64 = 5 * SECOND_TICKS;
 
-/// Bytes of applied entries that a leader keeps in memory for each partition, for followers that are slightly behind.
+/// The most bytes of applied entries that a leader keeps in memory for each partition, while a follower lacks them.
 pub const RECENT_ENTRIES_BYTES: usize = 2 * 1024 * 1024;
 
 /// Election events that are kept until they are logged.

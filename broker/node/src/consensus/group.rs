@@ -178,6 +178,11 @@ impl Replica {
         Index(self.raw().raft.prs().get(replica.0).map_or(0, |progress| progress.matched))
     }
 
+    /// The last entry that is known to be synced on every replica; only a leader knows.
+    pub(super) fn least_matched(&self) -> Index {
+        Index(self.raw().raft.prs().iter().map(|(_, progress)| progress.matched).min().unwrap_or(0))
+    }
+
     /// The last entry that a majority of the voters has; `has` returns the last one of each. A joint configuration needs a
     /// majority of both halves.
     pub fn by_majority(&self, has: impl Fn(ReplicaId) -> Index) -> Index {

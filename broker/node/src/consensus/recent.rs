@@ -7,6 +7,9 @@ use caudal_broker_log::Entry;
 
 use crate::limits::RECENT_ENTRIES_BYTES;
 
+/// Space for this many entries is kept, so that a busy partition does not allocate it again and again.
+const CAPACITY_KEPT: usize = 64;
+
 /// The last applied entries, up to a limit of bytes. Batches that are only in the log are not included.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
@@ -19,9 +22,24 @@ impl Recent {
     pub(super) fn push(&mut self, entry: &Entry, chain: Option<u32>) {
         self.bytes += size_of::<Entry>() + entry.payload.len();
         self.entries.push_back((entry.clone(), chain));
-        while self.bytes > RECENT_ENTRIES_BYTES
-            && let Some((oldest, _)) = self.entries.pop_front()
-        {
+        while self.bytes > RECENT_ENTRIES_BYTES {
+            self.drop_oldest();
+        }
+    }
+
+    /// Drops the entries before `index`, and returns the memory that a follower's earlier lag has taken.
+    pub(super) fn drop_before(&mut self, index: Index) {
+        while self.entries.front().is_some_and(|(entry, _)| entry.index < index) {
+            self.drop_oldest();
+        }
+        let needed = self.entries.len().max(CAPACITY_KEPT);
+        if self.entries.capacity() > 4 * needed {
+            self.entries.shrink_to(2 * needed);
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        if let Some((oldest, _)) = self.entries.pop_front() {
             self.bytes -= size_of::<Entry>() + oldest.payload.len();
         }
     }

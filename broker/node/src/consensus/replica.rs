@@ -441,8 +441,9 @@ impl Replica {
             self.raw.on_persist_ready(number);
         }
         if let Some(to) = committed_to {
-            let keep = self.is_leader() && !self.is_alone();
-            out.committed = self.raw.mut_store().mark_applied(to, keep);
+            // The last entry that a follower has is kept too, because the next message to it carries that entry's chain value.
+            let keep_from = (self.is_leader() && !self.is_alone()).then(|| self.least_matched());
+            out.committed = self.raw.mut_store().mark_applied(to, keep_from);
             out.committed_to = committed_to;
             out.unmarked = self.guard.unmark(&out.committed);
             self.raw.advance_apply_to(to.0);

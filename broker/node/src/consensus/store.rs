@@ -173,14 +173,15 @@ impl Store {
         self.tail.retain(|entry| entry.kind != Kind::Batch || entry.index > written);
     }
 
-    /// The entries up to `to` are applied: returns those that are in memory. `keep` means that followers may need them.
-    pub(super) fn mark_applied(&mut self, to: Index, keep: bool) -> Vec<Entry> {
+    /// The entries up to `to` are applied: returns those that are in memory. Followers may need those from `keep_from` on.
+    pub(super) fn mark_applied(&mut self, to: Index, keep_from: Option<Index>) -> Vec<Entry> {
         let count = self.tail.partition_point(|entry| entry.index <= to);
         let applied: Vec<Entry> = self.tail.drain(..count).collect();
-        if keep {
+        if let Some(keep_from) = keep_from {
             for entry in &applied {
                 self.recent.push(entry, self.entry_ends.chain(entry.index));
             }
+            self.recent.drop_before(keep_from);
         } else {
             self.recent.clear();
         }

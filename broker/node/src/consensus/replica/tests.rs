@@ -335,6 +335,36 @@ fn a_follower_fed_from_the_disk_is_told_the_chain_value_before() {
 }
 
 #[test]
+fn a_leader_keeps_applied_entries_in_memory_only_while_a_follower_lacks_them() {
+    let mut group = Group::new(3);
+    group.tick(40);
+    let leader = group.leader();
+    let append = |group: &mut Group| {
+        let proposed = [(); 3].map(|()| {
+            let index = group.replicas.get_mut(&leader).unwrap().propose(batch(1), 1).unwrap().index;
+            group.settle();
+            index
+        });
+        proposed[0]
+    };
+    let is_in_memory = |group: &Group, index| {
+        let term = group.logs[&leader][&index].term;
+        group.replicas[&leader].raw.store().chain(index, term).is_some()
+    };
+    let replicated = append(&mut group);
+    assert!(!is_in_memory(&group, replicated));
+
+    let follower = leader % 3 + 1;
+    let absent = group.replicas.remove(&follower).unwrap();
+    let missed = append(&mut group);
+    assert!(is_in_memory(&group, missed) && is_in_memory(&group, missed.prev()));
+    group.replicas.insert(follower, absent);
+    group.tick(10);
+    append(&mut group);
+    assert!(!is_in_memory(&group, missed));
+}
+
+#[test]
 fn a_follower_that_lags_is_fed_apart_from_those_in_step_and_in_order() {
     let mut group = Group::new(3);
     group.tick(40);
