@@ -116,7 +116,8 @@ impl Objects<'_> {
             Err(Error::Object { defect, .. }) => {
                 return Ok(Chunk { start, payloads: vec![Err(defect); blocks.len()] });
             }
-            bytes => bytes?,
+            // A response can be a small part of its connection's buffer, which a cached chunk would keep without counting it.
+            bytes => Bytes::copy_from_slice(&bytes?),
         };
         let verified = |block: &Block| {
             let payload = bytes.split_to(bytes.len().min(block.length as usize));

@@ -117,3 +117,16 @@ fn names_sort_by_epoch_and_number() {
         assert_eq!((Name::parse(&name.to_string()), Name::parse(&format!("{name}.bak"))), (Some(name), None));
     }
 }
+
+#[test]
+fn a_chunk_does_not_keep_the_buffer_of_its_response() {
+    let mut history = History::default();
+    history.append(5);
+    history.commit();
+    let (objects, head) = (history.objects(), history.head());
+    let header = objects.header(&head.link).unwrap();
+    let chunk = objects.download(&header, 0..header.blocks.len()).unwrap();
+    assert!(chunk.bytes() > 0);
+    // This store responds with slices of its objects.
+    assert!(history.store.0.lock()[&history.path(&head)].is_unique());
+}
