@@ -142,7 +142,8 @@ class Soak:
         checks = Checks(self.writes, self.log, self.queue, taken[0])
         for view in taken:
             violations += checks.violations(view)
-            self.say(f"{view.name}: {sum(map(len, view.records.values())):,} records")
+        sizes = (f"{view.name} {sum(map(len, view.records.values())):,}" for view in taken if view not in self.readers.scans)
+        self.say(f"checked {len(self.readers.scans)} cold reads, and the records of: {', '.join(sizes)}")
         violations += self.history_violations(taken[0])
         logs = [*self.site.directory.glob("*.log"), *self.site.directory.glob("*-*/broker1.log")]
         violations += [f"{log.name} reports a panic" for log in logs if b"panicked" in log.read_bytes()]

@@ -7,8 +7,8 @@ import threading
 from collections import defaultdict
 from pathlib import Path
 
-# In the second half of its samples, the median of a series may exceed the first half's peak by a tenth, plus this much.
-SLACK = {"MiB of memory": 8, "descriptors": 10, "MiB on disk": 8}
+# In the last quarter of its samples, the median of a series may exceed the first half's peak by a tenth, plus this much.
+SLACK = {"MiB of memory": 6, "descriptors": 10, "MiB on disk": 8}
 INTERVAL = 5
 
 
@@ -31,8 +31,8 @@ def peak(samples):
 
 
 def has_levelled_off(samples, unit):
-    half = len(samples) // 2
-    return statistics.median(samples[half:]) <= 1.1 * peak(samples[:half]) + SLACK[unit]
+    quarter = len(samples) // 4
+    return statistics.median(samples[-quarter:]) <= 1.1 * peak(samples[: 2 * quarter]) + SLACK[unit]
 
 
 class Resources:
@@ -64,6 +64,6 @@ class Resources:
         for (name, unit), samples in self.series.items():
             if not has_levelled_off(samples, unit):
                 yield f"{name}: still growing: {samples[0]:.0f} {unit} at first, and {samples[-1]:.0f} at the end"
-            leak = 2 * (peak(samples) + SLACK[unit]) / len(samples)
+            leak = 4 * (peak(samples) + SLACK[unit]) / len(samples)
             if has_levelled_off([sample + leak * at for at, sample in enumerate(samples)], unit):
                 yield f"{name}: the check of {unit} does not notice a planted leak"
