@@ -99,12 +99,15 @@ fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
     assert_eq!(code, 1, "{error}");
     assert!(error.contains("intact"), "{error}");
 
+    // If the third broker kept running, it would lead for a moment longer, and a lost replica could be replaced meanwhile.
+    cluster.brokers[0].terminate().expect("it can be told to stop");
+    assert!(cluster.brokers[0].wait().expect("it ends").success());
     lose(&mut cluster, &[1, 2]);
+    cluster.brokers[0].restart().expect("it starts again");
     let (code, ..) = run(&cluster, &["cluster", "recover", &place, "--yes"], "");
     assert_eq!(code, 2, "without the word it is wrong usage");
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
     for () in polls() {
-        // The one that is left goes on leading until it misses the others.
         let (code, planned, _) = run(&cluster, &[&dry[..], &["--json"]].concat(), "");
         if code == 0 && planned.matches("\"lost-log\"").count() == 2 {
             break;
