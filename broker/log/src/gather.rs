@@ -1,5 +1,6 @@
 //! Collects frames for one `pwritev`. Payloads of 4 KiB or more are not copied.
 
+use std::cell::Cell;
 use std::io::IoSlice;
 use std::ops::Range;
 
@@ -29,6 +30,16 @@ enum Piece {
 }
 
 impl Gather {
+    /// Lends the thread's buffers for one write. If each log had its own, each would keep the memory of its largest write.
+    pub(crate) fn shared<T>(write: impl FnOnce(&mut Gather) -> T) -> T {
+        thread_local!(static SHARED: Cell<Gather> = Cell::default());
+        let mut gather = SHARED.take();
+        let result = write(&mut gather);
+        gather.clear();
+        SHARED.set(gather);
+        result
+    }
+
     /// Removes all frames, and releases all payloads.
     pub fn clear(&mut self) {
         self.scratch.clear();

@@ -361,7 +361,6 @@ fn assemble(
         small_syncs: Default::default(),
         uses_journal: false,
         journaled: Default::default(),
-        gather: Default::default(),
         lost_end: fold.lost_end,
         future_dated: Default::default(),
     };

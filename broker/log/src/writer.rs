@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 
 use self::cut::Cut;
@@ -86,7 +87,6 @@ pub struct Log {
     pub(super) small_syncs: SmallSyncs,
     pub(super) uses_journal: bool,
     pub(super) journaled: Journaled,
-    pub(super) gather: Gather,
     pub(super) lost_end: bool,
     pub(super) future_dated: FutureDated,
 }
@@ -256,6 +256,7 @@ impl Log {
             for entry in self.waiting.drain(..written) {
                 self.waiting_bytes -= frame_bytes(&entry);
             }
+            self.waiting.free_excess();
             let Some(next) = self.waiting.front() else { continue };
             if self.active.fits(frame_bytes(next), self.limit()) && !self.roll {
                 return Ok(()); // no room on the disk
@@ -300,8 +301,8 @@ impl Log {
         // Entries of elections use the room that is kept for them on a full disk. While the disk is not full, more is reserved.
         let spare = (end + self.room_for_elections()).min(limit).max(end);
         let room = self.active.reserve(spare, limit).or_else(|_| self.active.reserve(end, limit));
-        let written = room.and_then(|()| self.active.write(&mut self.gather, &entries[..count]));
-        self.gather.clear();
+        let written =
+            room.and_then(|()| Gather::shared(|gather| self.active.write(gather, &entries[..count])));
         self.active.full = match written {
             Ok(()) => false,
             // Nothing was reserved, or the file system copies on write and has no space in spite of that. The entries wait in

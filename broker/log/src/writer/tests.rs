@@ -272,6 +272,17 @@ fn waiting_entries_are_cut_in_memory() {
 }
 
 #[test]
+fn waiting_entries_leave_no_capacity_once_they_are_written() {
+    let mut rig = Rig::new(LogConfig { segment_bytes: 128 << 10, ..BIG });
+    let entries = Script::start().batches(1_000);
+    rig.append(&entries);
+    assert!(rig.log.waiting.len() > 500);
+    rig.settle();
+    assert_eq!(rig.log.written(), entries[999].index);
+    assert!(rig.log.waiting.capacity() < 250);
+}
+
+#[test]
 fn a_cut_into_a_sealed_segment_removes_those_behind_it_first_the_newest_first() {
     let mut rig = Rig::new(SMALL);
     let mut script = Script::start();

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::Index;
 use caudal_broker_log::EntryEnd;
 
@@ -44,6 +45,7 @@ impl EntryEnds {
         {
             (self.base, self.applied) = (self.base.next(), end);
         }
+        self.above.free_excess();
     }
 
     /// The chain value of the entry at `index`, which must not be before the last applied one.
@@ -74,6 +76,14 @@ mod tests {
 
     fn after(entry_ends: &EntryEnds, index: u64) -> i64 {
         entry_ends.after(Index(index)).next_offset.0
+    }
+
+    #[test]
+    fn applied_entries_leave_no_capacity() {
+        let mut entry_ends = EntryEnds::new(Index(0), &(0..10_000).map(end).collect::<Vec<_>>());
+        entry_ends.mark_applied(Index(9_998));
+        assert_eq!(after(&entry_ends, 9_999), 9_999);
+        assert!(entry_ends.above.capacity() < 1_000);
     }
 
     #[test]

@@ -2,13 +2,11 @@
 
 use std::collections::VecDeque;
 
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::Index;
 use caudal_broker_log::Entry;
 
 use crate::limits::RECENT_ENTRIES_BYTES;
-
-/// Space for this many entries is kept, so that a busy partition does not allocate it again and again.
-const CAPACITY_KEPT: usize = 64;
 
 /// The last applied entries, up to a limit of bytes. Batches that are only in the log are not included.
 #[derive(Debug, Default)]
@@ -32,10 +30,7 @@ impl Recent {
         while self.entries.front().is_some_and(|(entry, _)| entry.index < index) {
             self.drop_oldest();
         }
-        let needed = self.entries.len().max(CAPACITY_KEPT);
-        if self.entries.capacity() > 4 * needed {
-            self.entries.shrink_to(2 * needed);
-        }
+        self.entries.free_excess();
     }
 
     fn drop_oldest(&mut self) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use caudal_broker_log::{Entry, Kind, Voters};
 use caudal_proto::peer;
@@ -419,6 +420,7 @@ impl Replica {
         let committed_to = ready.committed_entries().last().map(|entry| Index(entry.index));
         let must_write = ready.must_sync() || out.guarded;
         self.raw.advance_append_async(ready);
+        self.raw.raft.raft_log.unstable.entries.free_excess();
 
         if changes_term_or_vote {
             self.term_ready = number;

@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{BATCH_HEADER_BYTES, Entry, EntryEnd, Kind, LogStart, Voters};
 use raft::eraftpb::{self, HardState};
@@ -177,6 +178,7 @@ impl Store {
     pub(super) fn mark_applied(&mut self, to: Index, keep_from: Option<Index>) -> Vec<Entry> {
         let count = self.tail.partition_point(|entry| entry.index <= to);
         let applied: Vec<Entry> = self.tail.drain(..count).collect();
+        self.tail.free_excess();
         if let Some(keep_from) = keep_from {
             for entry in &applied {
                 self.recent.push(entry, self.entry_ends.chain(entry.index));
@@ -247,6 +249,11 @@ impl Store {
 
     pub(super) fn forget_fetched(&mut self) {
         self.fetched = Vec::new();
+    }
+
+    #[cfg(test)]
+    pub(super) fn capacity(&self) -> usize {
+        self.tail.capacity()
     }
 
     fn find(&self, index: u64) -> Option<&Entry> {

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::ids::Index;
 
 #[derive(Debug, Default)]
@@ -23,6 +24,7 @@ impl Uncommitted {
         while let Some((_, bytes)) = self.sizes.pop_front_if(|(index, _)| *index <= to) {
             self.bytes -= bytes;
         }
+        self.sizes.free_excess();
         before - self.bytes
     }
 

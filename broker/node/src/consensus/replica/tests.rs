@@ -1,6 +1,7 @@
 //! Three replicas with disks that sync when a test says so.
 
 mod guarded;
+mod memory;
 
 use std::collections::BTreeMap;
 
@@ -332,36 +333,6 @@ fn a_follower_fed_from_the_disk_is_told_the_chain_value_before() {
     store.forget_chains();
     assert_eq!(store.chain(Index(10), FOUNDING_TERM), None);
     assert!(group.replicas[&follower].commit() > Index(10));
-}
-
-#[test]
-fn a_leader_keeps_applied_entries_in_memory_only_while_a_follower_lacks_them() {
-    let mut group = Group::new(3);
-    group.tick(40);
-    let leader = group.leader();
-    let append = |group: &mut Group| {
-        let proposed = [(); 3].map(|()| {
-            let index = group.replicas.get_mut(&leader).unwrap().propose(batch(1), 1).unwrap().index;
-            group.settle();
-            index
-        });
-        proposed[0]
-    };
-    let is_in_memory = |group: &Group, index| {
-        let term = group.logs[&leader][&index].term;
-        group.replicas[&leader].raw.store().chain(index, term).is_some()
-    };
-    let replicated = append(&mut group);
-    assert!(!is_in_memory(&group, replicated));
-
-    let follower = leader % 3 + 1;
-    let absent = group.replicas.remove(&follower).unwrap();
-    let missed = append(&mut group);
-    assert!(is_in_memory(&group, missed) && is_in_memory(&group, missed.prev()));
-    group.replicas.insert(follower, absent);
-    group.tick(10);
-    append(&mut group);
-    assert!(!is_in_memory(&group, missed));
 }
 
 #[test]
