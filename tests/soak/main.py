@@ -93,7 +93,7 @@ class Soak:
         survivor = self.faults.survivor
         processes = {"broker": survivor.process, "standby broker": self.standby.cluster.brokers[0].process, "producer": self.log.producer.child}
         processes |= {program.name: program.process for program in (self.lake.program, self.standby.program, self.readers.grpc)}
-        return Resources(processes, {"broker": survivor.data})
+        return Resources(processes, {"broker": survivor.data}, {"broker": lambda: self.site.cached_mib(survivor)})
 
     def healing_violations(self):
         cluster = self.site.cluster

@@ -1,10 +1,14 @@
 """The machines of a soak test: five hosts for a secured cluster, a bucket, and the credentials of one application."""
 
+import base64
 import json
 import os
+import ssl
 import subprocess
 import tempfile
+import urllib.request
 from contextlib import closing
+from http.client import HTTPException
 
 from testbed import Broken, Broker, Cluster, Remote, buckets, in_folder, lifeline
 from testbed.gateway import gateway
@@ -14,9 +18,9 @@ HOSTS, FOUNDERS = 5, 3
 SWITCH = f"{network.NET}.254"
 PORTS = {"grpc": 7171, "peer": 7172, "http": 7173, "registry": 7174, "kafka": 9092, "kinesis": 4567}
 USER, ADMIN, PASSWORD = "billing", "standby", "a dummy password"
-DEAD_AFTER = 20
+DEAD_AFTER, CACHE_MIB = 20, 32
 # A dozen programs share the cores, so no broker polls.
-SETTINGS = ("shards=2", "poll_us=0", "remote.cache_bytes=33554432")
+SETTINGS = ("shards=2", "poll_us=0", f"remote.cache_bytes={CACHE_MIB << 20}")
 # The options of `caudal topic create`. These topics retain everything, but only their last seconds take disk space.
 TIERED = ("-r", "3", *(f"--config={it}" for it in ("remote.storage.enable=true", "retention.ms=-1", "local.retention.ms=30s")))
 SMALL_SEGMENTS = ("--config=segment.bytes=1MiB", "--config=segment.ms=20s")
@@ -105,6 +109,17 @@ class Site:
         security = {"security.protocol": "SASL_SSL", "ssl.ca.location": str(self.ca), **login}
         os.environ["LIBRDKAFKA_SETTINGS"] = json.dumps(security)
         self.kafka_settings = {"bootstrap.servers": self.addresses("kafka"), **security}
+
+    def cached_mib(self, broker):
+        """The size of a broker's remote cache, or None while it is paused or cut off."""
+        login = {"Authorization": "Basic " + base64.b64encode(f"{ADMIN}:{PASSWORD}".encode()).decode()}
+        request = urllib.request.Request(f"https://{self.host_of[broker].address}:{PORTS['http']}/metrics", headers=login)
+        try:
+            with urllib.request.urlopen(request, timeout=3, context=ssl.create_default_context(cafile=self.ca)) as response:
+                lines = response.read().decode().splitlines()
+        except (OSError, HTTPException):
+            return None
+        return next(float(line.split()[-1]) for line in lines if line.startswith("caudal_remote_cache_bytes")) / 2**20
 
     def create_tiered(self, topic, partitions):
         self.door.must("topic", "create", topic, "-p", str(partitions), *TIERED, *SMALL_SEGMENTS)
