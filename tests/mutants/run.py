@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Plants known bugs, one at a time, and demands that the tests find each.
+"""Plants known bugs, and demands that the tests find each.
 
 Each bug of bugs.json is a small change of production code. It is made in a copy of the tree (target/mutants), never here.
 A bug that names a test must be found by that one; any other by the simulator and the models. The test must pass without the bug,
 and fail with it, in its short form or else in its full one. A bug that says what masks it may go unfound, and is listed as such.
+
+Most bugs share one build, in which each has a switch (switches.py). The others, and any that the short form misses there, get their own.
 
 Results are saved, so the same command continues an interrupted run. A bug that was found is planted again only if its entry, its
 file or the file of its test has changed, or with --again.
@@ -13,6 +15,7 @@ The exit code is 0 if all bugs were found or masked, 1 if one was not, and 3 if 
 
 import argparse
 import hashlib
+import itertools
 import json
 import math
 import os
@@ -20,7 +23,12 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import threading
 import time
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+
+import switches
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUGS = "tests/mutants/bugs.json"
@@ -48,35 +56,37 @@ def target_and_name(bug):
     return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
 
 
-def cargo(target, name, *words, is_long=False):
+def cargo(target, name, *words, is_long=False, switch=""):
     command = ["cargo", "test", "-q", *words, *target, "--", *name]
     if target == LAKE:
         command = ["cargo", "build", "-q", *LAKE] if "--no-run" in words else ["lake/tests/run.sh", *name]
     # These variables would select binaries without the bug, or put binaries with it into the user's target directory.
     inherited = {name: value for name, value in os.environ.items() if name not in ("CAUDAL_LAKE_BIN", "CAUDAL_LONG", "CARGO_TARGET_DIR")}
-    environment = inherited | {"CARGO_INCREMENTAL": "1"} | ({"CAUDAL_LONG": "1"} if is_long else {})
+    environment = inherited | {"CARGO_INCREMENTAL": "1", switches.VARIABLE: switch} | ({"CAUDAL_LONG": "1"} if is_long else {})
     return subprocess.run(command, cwd=COPY, env=environment, capture_output=True, text=True)
 
 
-def copy_tree():
-    """This also removes a bug that a killed run has left in the copy."""
-    COPY.mkdir(parents=True, exist_ok=True)
+def copy_tree(altered):
+    """`altered` has other contents for some files. This also removes a bug that a killed run has left in the copy."""
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=True).stdout
     for name in filter(None, listed.decode().split("\0")):
         source, target = ROOT / name, COPY / name
         if not source.is_file():
             continue
-        if not target.exists() or target.read_bytes() != source.read_bytes():
+        contents = altered[name].encode() if name in altered else source.read_bytes()
+        if not target.exists() or target.read_bytes() != contents:
             target.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(source, target)
+            target.write_bytes(contents)
+            shutil.copymode(source, target)
 
 
-def plant(text, bug):
-    for change in filter(None, [bug, bug.get("also")]):
-        if text.count(change["from"]) != 1:
-            sys.exit(f"{bug['bug']}: the change does not fit {bug['file']} any more")
-        text = text.replace(change["from"], change["to"])
-    return text
+def first_failure(done):
+    lines = [line.strip() for line in done.stdout.splitlines() if line.startswith(("seed ", "FAILED ")) or "panicked" in line]
+    return (lines or [f"exit code {done.returncode}"])[0] if done.returncode else None
+
+
+def switch_of(bug):
+    return hashlib.sha256(bug["bug"].encode()).hexdigest()[:16]
 
 
 def fingerprint(bug):
@@ -84,38 +94,99 @@ def fingerprint(bug):
     return hashlib.sha256(json.dumps([bug, *((ROOT / name).read_text() for name in files if name)]).encode()).hexdigest()
 
 
+class Results:
+    """The saved results that still hold."""
+
+    def __init__(self, bugs, again):
+        self.bugs, self.lock = bugs, threading.Lock()
+        self.saved = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
+        for bug in bugs:
+            saved = self.saved.get(bug["bug"])
+            if saved and (again or saved["result"] == "MISSED" or saved["fingerprint"] != fingerprint(bug)):
+                del self.saved[bug["bug"]]
+        self.save()
+
+    def save(self):
+        RESULTS.parent.mkdir(parents=True, exist_ok=True)
+        unfinished = RESULTS.with_suffix(".new")
+        unfinished.write_text(json.dumps(self.saved, indent=1))
+        unfinished.replace(RESULTS)
+
+    def add(self, bug, result, detail):
+        with self.lock:
+            self.saved[bug["bug"]] = {"result": result, "fingerprint": fingerprint(bug)}
+            self.save()
+            print(f"{result:6}  {bug['bug']}  {detail}", flush=True)
+
+    def outcome(self, bug):
+        return self.saved.get(bug["bug"], {"result": "not tried"})["result"]
+
+    def pending(self, *outcomes):
+        pending = [bug for bug in self.bugs if self.outcome(bug) in outcomes]
+        return sorted(pending, key=lambda bug: (target_and_name(bug)[0], bug["file"]))
+
+
 class Runner:
-    def __init__(self):
-        self.passing = set()
+    def __init__(self, results, minutes):
+        self.results, self.deadline, self.passing = results, time.monotonic() + minutes * 60, set()
+
+    def has_time(self):
+        return time.monotonic() < self.deadline
 
     def require_pass(self, bug, is_long):
         test = target_and_name(bug)
         if (key := (repr(test), is_long)) not in self.passing:
             done = cargo(*test, is_long=is_long)
             if done.returncode:
-                sys.exit(f"{' '.join(sum(test, []))}: fails without a planted bug\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+                sys.exit(f"{' '.join(sum(test, []))}: fails without a planted bug\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
             self.passing.add(key)
+
+    def run_shared_build(self):
+        """The build has all selected bugs, so that a continued run need not compile it again."""
+        by_file = defaultdict(dict)
+        for bug in self.results.bugs:
+            if switches.body_of((ROOT / bug["file"]).read_text(), bug):
+                by_file[bug["file"]][switch_of(bug)] = bug
+        by_test = defaultdict(list)
+        for bug in self.results.pending("not tried"):
+            if switch_of(bug) in by_file.get(bug["file"], ()):
+                by_test[repr(target_and_name(bug))].append(bug)
+        if by_test:
+            copy_tree({name: switches.with_switches((ROOT / name).read_text(), bugs) for name, bugs in by_file.items()})
+            with ThreadPoolExecutor(os.cpu_count()) as pool:
+                list(pool.map(self.try_switches, by_test.values()))
+
+    def try_switches(self, bugs):
+        for bug in itertools.takewhile(lambda _: self.has_time(), bugs):
+            self.require_pass(bug, is_long=False)
+            failure = first_failure(cargo(*target_and_name(bug), "--no-fail-fast", switch=switch_of(bug)))
+            self.results.add(bug, "found" if failure else "retry", failure or "in a build of its own")
+
+    def run_own_builds(self):
+        pending = self.results.pending("not tried", "retry")
+        for at, bug in enumerate(itertools.takewhile(lambda _: self.has_time(), pending)):
+            if at % TOGETHER == 0:
+                copy_tree({})
+                for upcoming in pending[at : at + TOGETHER]:
+                    self.require_pass(upcoming, is_long=False)
+            if failure := self.failure(bug, is_long=False) or self.failure(bug, is_long=True):
+                self.results.add(bug, "found", failure)
+            else:
+                self.results.add(bug, "masked" if "masked" in bug else "MISSED", bug.get("masked", ""))
 
     def failure(self, bug, is_long):
         """How the test fails with the bug, or None if it passes."""
         self.require_pass(bug, is_long)
         test, path = target_and_name(bug), COPY / bug["file"]
         original = path.read_text()
-        path.write_text(plant(original, bug))
+        path.write_text(switches.planted(original, bug))
         try:
             built = cargo(*test, "--no-run")
             if built.returncode != 0:
                 sys.exit(f"{bug['bug']}: does not compile\n{built.stderr}")
-            done = cargo(*test, "--no-fail-fast", is_long=is_long)
+            return first_failure(cargo(*test, "--no-fail-fast", is_long=is_long))
         finally:
             path.write_text(original)
-        lines = [line.strip() for line in done.stdout.splitlines() if line.startswith(("seed ", "FAILED ")) or "panicked" in line]
-        return (lines or [f"exit code {done.returncode}"])[0] if done.returncode else None
-
-    def result(self, bug):
-        if failure := self.failure(bug, is_long=False) or self.failure(bug, is_long=True):
-            return "found", failure
-        return ("masked", bug["masked"]) if "masked" in bug else ("MISSED", "")
 
 
 def names_at(commit):
@@ -139,42 +210,25 @@ def select(options):
     if options.added:
         added = names_at(options.added[1]) - names_at(options.added[0])
         bugs = [bug for bug in bugs if bug["bug"] in added]
+    for bug in bugs:
+        if any((ROOT / bug["file"]).read_text().count(change["from"]) != 1 for change in switches.changes(bug)):
+            sys.exit(f"{bug['bug']}: the change does not fit {bug['file']} any more")
     return bugs or sys.exit(f"no bug in {BUGS} matches")
 
 
-def save(results):
-    unfinished = RESULTS.with_suffix(".new")
-    unfinished.write_text(json.dumps(results, indent=1))
-    unfinished.replace(RESULTS)
-
-
 def main():
-    options, runner = parse(), Runner()
-    bugs, deadline = select(options), time.monotonic() + options.minutes * 60
-    copy_tree()
-    results = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
-    for bug in bugs:
-        saved = results.get(bug["bug"])
-        if saved and (options.again or saved["result"] == "MISSED" or saved["fingerprint"] != fingerprint(bug)):
-            del results[bug["bug"]]
-    save(results)
-    pending = [bug for bug in bugs if bug["bug"] not in results]
-    print(f"{len(bugs) - len(pending)} of {len(bugs)} bugs have saved results", flush=True)
-    pending.sort(key=lambda bug: (target_and_name(bug)[0], bug["file"]))
-    for at, bug in enumerate(pending):
-        if time.monotonic() > deadline:
-            break
-        for upcoming in pending[at : at + TOGETHER] if at % TOGETHER == 0 else ():
-            runner.require_pass(upcoming, is_long=False)
-        result, detail = runner.result(bug)
-        results[bug["bug"]] = {"result": result, "fingerprint": fingerprint(bug)}
-        save(results)
-        print(f"{result:6}  {bug['bug']}  {detail}", flush=True)
-    outcomes = [results.get(bug["bug"], {"result": "not tried"})["result"] for bug in bugs]
-    print(", ".join(f"{outcomes.count(outcome)} {outcome}" for outcome in ("found", "masked", "MISSED", "not tried")))
-    if "not tried" in outcomes:
+    options = parse()
+    bugs = select(options)
+    results = Results(bugs, options.again)
+    print(f"{len(bugs) - len(results.pending('not tried', 'retry'))} of {len(bugs)} bugs have saved results", flush=True)
+    runner = Runner(results, options.minutes)
+    runner.run_shared_build()
+    runner.run_own_builds()
+    outcomes, left = [results.outcome(bug) for bug in bugs], len(results.pending("not tried", "retry"))
+    print(", ".join(f"{outcomes.count(outcome)} {outcome}" for outcome in ("found", "masked", "MISSED")) + f", {left} left")
+    if left:
         print("run the same command again to continue")
-    sys.exit(1 if "MISSED" in outcomes else 3 if "not tried" in outcomes else 0)
+    sys.exit(1 if "MISSED" in outcomes else 3 if left else 0)
 
 
 if __name__ == "__main__":
