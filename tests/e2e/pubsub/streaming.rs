@@ -55,6 +55,22 @@ async fn a_stream_responds_to_keepalives_and_confirms_acknowledgements() {
 }
 
 #[tokio::test]
+async fn python_without_tls_gets_no_more_messages_in_a_response_than_an_error_can_list() {
+    let (stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
+    let sent: Vec<String> = (0..120).map(|number| number.to_string()).collect();
+    client.publish(sent.iter().map(|text| keyed("key", text)).collect()).await.unwrap();
+    let endpoint = Channel::from_shared(stage.broker.uri()).unwrap().user_agent("grpc-python/1.0").unwrap();
+    let mut stream = Client::over(endpoint.connect_lazy()).stream(Default::default()).await.unwrap();
+    let mut received = Vec::new();
+    while received.len() < sent.len() {
+        let messages = stream.next().await.unwrap().received_messages;
+        assert!(messages.len() <= 50, "{}", messages.len());
+        received.extend(messages);
+    }
+    assert_eq!(texts(&received), sent);
+}
+
+#[tokio::test]
 async fn a_stream_has_its_own_deadline_and_a_shutdown_is_unavailable() {
     let (stage, client) = start(subscription()).await;
     client.send(&["a"]).await;

@@ -52,17 +52,16 @@ pub(crate) fn serve(
     request: http::Request<Body>,
 ) -> Task<http::Response<Body>> {
     let mut grpc = Grpc::new(AnyCodec(Ok)).max_decoding_message_size(PUBLISH_BYTES_MAX);
-    let uri = request.uri().clone();
+    let (uri, listed_max) = (request.uri().clone(), listed_ack_ids_max(&request));
     if uri.path().strip_prefix(PACKAGE) == Some("Subscriber/StreamingPull") {
         let handler = move |request: Request<Streaming<Bytes>>| -> Task<Result<Response<Responses>, Status>> {
-            let opening = streaming_pull::open(context.clone(), request.into_inner());
+            let opening = streaming_pull::open(context.clone(), request.into_inner(), listed_max);
             Box::pin(async move { opening.await.map(Response::new) })
         };
         return Box::pin(async move { grpc.streaming(service_fn(handler), request).await });
     }
     let timeout = request.headers().get("grpc-timeout").and_then(|value| value.to_str().ok());
     let patience = timeout.and_then(patience).unwrap_or(Duration::MAX);
-    let listed_max = listed_ack_ids_max(&request);
     let handler = move |request: Request<Bytes>| -> Task<Result<Response<Payload>, Status>> {
         let (context, push, uri, message) =
             (context.clone(), push.clone(), uri.clone(), request.into_inner());

@@ -57,6 +57,7 @@ struct Session {
 pub(crate) async fn open(
     context: RequestContext,
     mut requests: Streaming<Bytes>,
+    listed_max: usize,
 ) -> Result<Responses, Status> {
     let first: StreamingPullRequest = decode(requests.message().await?.unwrap_or_default())?;
     let poll = v1::ReceiveRequest {
@@ -75,7 +76,7 @@ pub(crate) async fn open(
             biased;
             () = session.context.stopping() => Err(failed(Refusal::ShuttingDown)),
             ended = session.read(first, requests) => ended,
-            ended = session.deliver() => ended,
+            ended = session.deliver(listed_max) => ended,
         };
         if let Err(status) = ended {
             drop(session.responses.send(Err(status)).await);
@@ -85,7 +86,9 @@ pub(crate) async fn open(
 }
 
 impl Session {
-    async fn deliver(&self) -> Result<(), Status> {
+    /// With exactly-once delivery, a client extends the leases of each response, and drops the messages whose IDs the error lists.
+    /// It would pass an expired message that is not listed to the application, so a response has at most `listed_max`.
+    async fn deliver(&self, listed_max: usize) -> Result<(), Status> {
         // A long poll is a task of its own, so that it does not keep shared resources while the stream is paused.
         let mut polling = JoinSet::new();
         while self.responses.reserve().await.is_ok() {
@@ -94,12 +97,12 @@ impl Session {
             let finished = polling.join_next().await.and_then(Result::ok);
             let delivery = finished.ok_or_else(|| failed(Refusal::ShuttingDown))??;
             *self.properties.lock() = delivery.properties;
-            if !delivery.messages.is_empty() {
-                self.send(StreamingPullResponse {
-                    received_messages: delivery.messages,
-                    ..Default::default()
-                })
-                .await;
+            let count =
+                if delivery.properties.exactly_once_delivery_enabled { listed_max } else { usize::MAX };
+            let mut messages = delivery.messages.into_iter();
+            while messages.len() > 0 {
+                let received_messages = messages.by_ref().take(count).collect();
+                self.send(StreamingPullResponse { received_messages, ..Default::default() }).await;
             }
         }
         Ok(())
