@@ -56,7 +56,9 @@ class QueueLoad(Workload):
             if error:
                 raise Broken(f"the task {task} failed: {error}")
             self.writes[TOPIC].acknowledge(task)
-            self.report("published", TOPIC, f"{message.partition()}-{message.offset()}", task)
+            # librdkafka has no offset for a batch whose success it infers from that of a later one.
+            if message.offset() is not None:
+                self.report("published", TOPIC, f"{message.partition()}-{message.offset()}", task)
 
         self.writes[TOPIC].send(task)
         self.producer.produce(TOPIC, task, key, on_delivery=delivered)
@@ -124,7 +126,7 @@ class QueueLoad(Workload):
         door.wait_until("the queue is drained", lambda: self.check() or door.json("queue", "describe", QUEUE)["lag"] == 0, 1)
         self.drained.set()
         super().finish()
-        if missing := self.history.missing(GUARANTEES):
+        if missing := sorted(self.writes[TOPIC].acknowledged_at.keys() - self.handled_at.keys()):
             raise Broken(f"the queue never delivered {len(missing)} tasks, such as {missing[:5]}")
         for task in self.writes[DEAD].attempts:
             self.writes[DEAD].acknowledge(task)
