@@ -89,6 +89,23 @@ fn lose(cluster: &mut Cluster, which: &[usize]) {
     }
 }
 
+/// A broker that kept running would lead for a moment longer, and one of the lost replicas could be replaced meanwhile.
+fn lose_while_all_are_stopped(cluster: &mut Cluster, which: &[usize]) {
+    for (at, broker) in cluster.brokers.iter_mut().enumerate() {
+        broker.terminate().expect("it can be told to stop");
+        assert!(broker.wait().expect("it ends").success());
+        if which.contains(&at) {
+            std::fs::remove_dir_all(home(broker.data(), "value-0007")).expect("it can be removed");
+        }
+    }
+    // A broker is ready only with a quorum.
+    std::thread::scope(|scope| {
+        for broker in &mut cluster.brokers {
+            scope.spawn(|| broker.restart().expect("it starts again"));
+        }
+    });
+}
+
 #[test]
 fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
     let folder = tempfile::tempdir().unwrap();
@@ -99,11 +116,7 @@ fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
     assert_eq!(code, 1, "{error}");
     assert!(error.contains("intact"), "{error}");
 
-    // If the third broker kept running, it would lead for a moment longer, and a lost replica could be replaced meanwhile.
-    cluster.brokers[0].terminate().expect("it can be told to stop");
-    assert!(cluster.brokers[0].wait().expect("it ends").success());
-    lose(&mut cluster, &[1, 2]);
-    cluster.brokers[0].restart().expect("it starts again");
+    lose_while_all_are_stopped(&mut cluster, &[1, 2]);
     let (code, ..) = run(&cluster, &["cluster", "recover", &place, "--yes"], "");
     assert_eq!(code, 2, "without the word it is wrong usage");
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
