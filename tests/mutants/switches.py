@@ -31,7 +31,7 @@ def body_of(text, bug):
 
 def branch(key, body):
     is_on = f'std::sync::LazyLock::new(|| std::env::var("{VARIABLE}").is_ok_and(|key| key == "{key}"))'
-    return f"#[allow(warnings)]\nif *({{ static IS_ON: std::sync::LazyLock<bool> = {is_on}; &IS_ON }}) {{\nreturn {{\n{body}}};\n}}\n"
+    return f"#[allow(warnings)]\nif ({{ static IS_ON: std::sync::LazyLock<bool> = {is_on}; *IS_ON }}) {{\nreturn {{\n{body}}};\n}}\n"
 
 
 def with_switches(text, bugs):
