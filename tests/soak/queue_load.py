@@ -126,7 +126,7 @@ class QueueLoad(Workload):
         door.wait_until("the queue is drained", lambda: self.check() or door.json("queue", "describe", QUEUE)["lag"] == 0, 1)
         self.drained.set()
         super().finish()
-        if missing := sorted(self.writes[TOPIC].acknowledged_at.keys() - self.handled_at.keys()):
+        if missing := self.history.missing(GUARANTEES) or sorted(self.writes[TOPIC].acknowledged_at.keys() - self.handled_at.keys()):
             raise Broken(f"the queue never delivered {len(missing)} tasks, such as {missing[:5]}")
         for task in self.writes[DEAD].attempts:
             self.writes[DEAD].acknowledge(task)
