@@ -18,6 +18,10 @@ const TAKEN_ALONE_BYTES: libc::c_int = 2 << 20;
 #[cfg(target_env = "gnu")]
 const HEAP_END_BYTES: libc::c_int = 4 << 20;
 
+/// The limit of heaps (arenas) for each core. glibc's own limit is 8.
+#[cfg(target_env = "gnu")]
+const HEAPS_PER_CORE: usize = 2;
+
 /// The time between two checks for free memory that was not returned.
 const LOOK: Duration = Duration::from_secs(5);
 
@@ -35,6 +39,21 @@ pub fn give_back_large_blocks() {
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, TAKEN_ALONE_BYTES);
         libc::mallopt(libc::M_TRIM_THRESHOLD, HEAP_END_BYTES);
+    }
+}
+
+/// Makes the broker's many helper threads share heaps, unless `MALLOC_ARENA_MAX` is set. Call it before any thread starts.
+///
+/// [`watch`] cannot return the free memory at the end of a thread's heap. With a heap for each thread, a broker would grow for
+/// hours, as one thread after another handles a large batch.
+pub fn limit_heaps() {
+    #[cfg(target_env = "gnu")]
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none()
+        && let Ok(cores) = std::thread::available_parallelism()
+        && let Ok(heaps) = libc::c_int::try_from(HEAPS_PER_CORE * cores.get())
+    {
+        // SAFETY: it sets a number, and any positive value is allowed.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, heaps) };
     }
 }
 
@@ -90,5 +109,39 @@ mod tests {
         // Out of 252 MiB: other tests allocate some at the same time.
         assert!(left + (100 << 20) < before, "{before} bytes became {left}");
         assert_eq!(blocks.iter().flatten().count(), 4096);
+    }
+
+    #[test]
+    fn idle_threads_do_not_each_keep_free_memory() {
+        // The limit applies to a whole process, and only until it has many threads.
+        if std::env::var_os("CAUDAL_TEST_ALONE").is_none() {
+            let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+            alone.args(["--exact", std::thread::current().name().unwrap()]);
+            let output = alone.env("CAUDAL_TEST_ALONE", "1").env_remove("MALLOC_ARENA_MAX").output().unwrap();
+            let report = String::from_utf8_lossy(&output.stdout);
+            return assert!(report.contains(" 1 passed"), "{report}");
+        }
+        give_back_large_blocks();
+        limit_heaps();
+        let threads = 8 * std::thread::available_parallelism().unwrap().get();
+        let (turn, idle) = (std::sync::Mutex::new(()), std::sync::Barrier::new(threads + 1));
+        let before = process::anonymous_bytes();
+        let kept = std::thread::scope(|scope| {
+            for _ in 0..threads {
+                scope.spawn(|| {
+                    let turn = turn.lock();
+                    drop(std::hint::black_box([1u8, 2, 3].map(|byte| vec![byte; 1 << 20])));
+                    drop(turn);
+                    idle.wait();
+                    idle.wait();
+                });
+            }
+            idle.wait();
+            look();
+            let kept = process::anonymous_bytes().saturating_sub(before);
+            idle.wait();
+            kept
+        });
+        assert!(kept < threads as u64 * (3 << 20) / 2, "{threads} threads keep {kept} bytes");
     }
 }

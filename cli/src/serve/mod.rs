@@ -72,6 +72,7 @@ pub(crate) fn run(context: &Context, args: Args, build: String) -> Result<(), Fa
     // Records and users are for no other user of the machine to read.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     memory::give_back_large_blocks();
+    memory::limit_heaps();
     let log = logging::start(config.log_level, args.log_format.unwrap_or_else(|| config.log_format.into()))?;
     let _flushed = FlushAtEnd(log.clone());
     let stop = signals::listen(log)?;
