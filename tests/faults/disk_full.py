@@ -57,7 +57,7 @@ def alive(broker):
         raise Broken(f"the broker ended with {broker.process.returncode}:\n{broker.tail()}")
 
 
-def write_until_full(broker, history, meanwhile=lambda: None):
+def write_until_full(broker, history, meanwhile=lambda: None, reasons=("space on the disk",)):
     soon = ("--delivery-timeout", DELIVERY_TIMEOUT)
     producers = clients.load(broker, history, PARTITIONS, per_second=5_000, options=soon)
     clients.wait_for_acks(broker, producers, 100)
@@ -67,7 +67,7 @@ def write_until_full(broker, history, meanwhile=lambda: None):
     if not all(codes) or not all(producer.acked for producer in producers):
         raise Broken(f"producers on a full disk ended with {codes}")
     for producer in producers:
-        if "space on the disk" not in producer.errors:
+        if not any(reason in producer.errors for reason in reasons):
             raise Broken(f"a producer was not told why: {producer.errors}")
     print(f"full after {sum(p.acked for p in producers)} records: {producers[0].errors.strip().splitlines()[-1]}")
     print(f"reads go on: {clients.scan(broker, history)} read")
@@ -153,7 +153,14 @@ def run_without_room_in_place(broker, disk, history):
     broker.must("topic", "create", clients.TOPIC, "-p", str(PARTITIONS))
     filler = fill(disk, LEFT)
     snapshot = os.path.join(disk.mount, "snapshot")
-    write_until_full(broker, history, lambda: image.run("btrfs", "subvolume", "snapshot", "-r", broker.data, snapshot))
+
+    def share_and_fill():
+        image.run("btrfs", "subvolume", "snapshot", "-r", broker.data, snapshot)
+        fill_last_blocks(fill(disk, 0))
+
+    # A batch that was accepted before the disk filled up stalls, and its producer cannot be told that it was rejected.
+    write_until_full(broker, history, share_and_fill, reasons=("space on the disk", "may or may not have been written"))
+    wait_until("the broker reports the full disk", lambda: "the disk is full" in why_not_ready(broker))
     os.remove(filler)
     after(broker, history, "room again on btrfs")
     broker.stop()
