@@ -2,9 +2,11 @@
 
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from google.api_core import exceptions, retry
 from google.cloud import pubsub_v1 as pubsub
+from google.cloud.pubsub_v1.subscriber.scheduler import ThreadScheduler
 
 NAME, ENDPOINT = sys.argv[1:]
 # Shorter than the defaults, with which a kill can delay a message by a minute.
@@ -53,7 +55,9 @@ def subscribe(name):
             report("ack", *fields)
             message.ack_with_response().add_done_callback(lambda future: future.exception() or report("confirmed", *fields[:2]))
 
-    subscriber.subscribe(name, receive, LEASES).add_done_callback(lambda future: report("failed", name, repr(future.exception())))
+    # After it drops an expired lease, the library runs two callbacks of an ordering key at once. One thread keeps the broker's order.
+    scheduler = ThreadScheduler(ThreadPoolExecutor(1))
+    subscriber.subscribe(name, receive, LEASES, scheduler).add_done_callback(lambda future: report("failed", name, repr(future.exception())))
 
 
 COMMANDS = {command.__name__: command for command in (topic, subscription, publish, subscribe)}
