@@ -14,6 +14,7 @@ mod clean_fetches;
 mod cleaning;
 mod leftovers;
 mod log_restarts;
+mod opening;
 mod outputs;
 mod paced;
 mod reading;

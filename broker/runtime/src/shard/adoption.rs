@@ -11,7 +11,7 @@ use caudal_broker_node::{AWAITS_ADOPTION, LogEvent, Now};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
 use caudal_broker_tiered::Adopted;
 
-use super::outputs::ReplicaToOpen;
+use super::opening::ReplicaToOpen;
 use super::{Shard, ShardEffect};
 
 /// A request to call `Objects::adopt` on another thread.

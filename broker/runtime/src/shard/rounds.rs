@@ -6,7 +6,8 @@ use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_log::{Fatal, Job, JobDone, MetaField, Round, RoundDone, paths};
 use caudal_broker_node::{LogEvent, NO_ROOM_FOR_LOG, Now};
 
-use super::outputs::{created_field, note};
+use super::opening::created_field;
+use super::outputs::note;
 use super::paced::Stage;
 use super::{InFlight, Owner, Shard};
 use crate::limits::{LOGS_MADE_AT_ONCE, LOGS_REMOVED_AT_ONCE};

@@ -15,7 +15,7 @@ use caudal_broker_node::{LogEvent, Now};
 use caudal_broker_state::{SuccessorReplica, TopicConfig};
 use caudal_broker_tiered::Adopted;
 
-use super::outputs::{ReplicaToOpen, log_config_of};
+use super::opening::{ReplicaToOpen, log_config_of};
 use super::{Shard, adoption, recovered_groups};
 
 /// A log that is being taken over.
