@@ -53,11 +53,14 @@ def test_the_endpoint_is_the_only_setting(sdk, start, spawn):
         iterator = call("GetShardIterator", StreamARN=arn, ShardId=first["ShardId"], ShardIteratorType=kind, **position)["ShardIterator"]
         return call("GetRecords", ShardIterator=iterator, Limit=1)
 
-    oldest, *_, newest = timestamps(brokers)
+    oldest, middle, newest = timestamps(brokers)
     [record] = read("AT_SEQUENCE_NUMBER", StartingSequenceNumber=first["SequenceNumber"])["Records"]
     assert (record["Data"], round(record["ApproximateArrivalTimestamp"] * 1000)) == ("first", oldest)
     assert contents(read("AT_TIMESTAMP", Timestamp=oldest // 1000)) == [("a", "first")]
-    assert contents(read("AT_TIMESTAMP", Timestamp=newest / 1000)) == [("2", "native")]
+    # The AWS CLI sends whole seconds.
+    sent = newest - newest % 1000 if sdk == "cli" else newest
+    expected = ("a", "first") if oldest >= sent else ("b", LARGE) if middle >= sent else ("2", "native")
+    assert contents(read("AT_TIMESTAMP", Timestamp=newest / 1000)) == [expected]
     latest = read("LATEST")
     assert (latest["Records"], latest["MillisBehindLatest"]) == ([], 0)
 
