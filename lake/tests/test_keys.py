@@ -3,7 +3,6 @@
 import json
 import os
 import random
-from pathlib import Path
 from time import time_ns
 
 import pytest
@@ -29,10 +28,12 @@ def produce(lake, *records):
 
 
 def forget_key_state(lake):
-    for path in Path(lake.location).glob("metadata/*.metadata.json"):
-        metadata = json.loads(path.read_text())
-        metadata["properties"].pop("caudal.keys", None)
-        path.write_text(json.dumps(metadata))
+    table = lake.table()
+    with table.io.new_input(table.metadata_location).open() as file:
+        metadata = json.loads(file.read())
+    metadata["properties"].pop("caudal.keys", None)
+    with table.io.new_output(table.metadata_location).create(overwrite=True) as file:
+        file.write(json.dumps(metadata).encode())
 
 
 @pytest.mark.skipif(not os.environ.get("CAUDAL_LONG"), reason="waits for rebalances; set CAUDAL_LONG")
