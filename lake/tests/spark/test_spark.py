@@ -23,7 +23,11 @@ def session(tmp_path_factory):
         "spark.sql.warehouse.dir": str(tmp_path_factory.mktemp("warehouse")),
     }
     with SparkSession.builder.config(map=settings).getOrCreate() as session:
+        jvm = session.sparkContext._gateway.proc
         yield session
+    # It would outlive this process by a moment.
+    jvm.kill()
+    jvm.wait()
 
 
 class Catalog:
