@@ -43,8 +43,15 @@ class Readers(Workload):
         self.repeat(self.scan, SCAN_INTERVAL)
 
     def scan(self):
-        records = views.read_topics(self.site.door, [log_load.TOPIC], "-p", str(random.randrange(log_load.PLAIN[0])))
-        self.scans.append(View(f"cold read {len(self.scans) + 1}", records, began=-math.inf))
+        partition = str(random.randrange(log_load.PLAIN[0]))
+        code, out, error = self.site.door.run("consume", log_load.TOPIC, "-p", partition, "-e", *views.FORMAT, "--timeout", "60s")
+        # A command that starts while all brokers are down fails at once. One that has begun to read must finish.
+        if code == tiered.UNAVAILABLE and not out:
+            print(f"a cold read did not start: {error.strip()}", flush=True)
+        elif code:
+            raise Broken(f"a cold read exited with {code}: {error}")
+        else:
+            self.scans.append(View(f"cold read {len(self.scans) + 1}", views.parse(out.decode(), [log_load.TOPIC]), began=-math.inf))
 
     def progress(self):
         return {f"bytes of the {program.name}": program.output.stat().st_size for program in (self.grpc, self.kafka)}
