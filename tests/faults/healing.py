@@ -132,12 +132,14 @@ def new_address(binary, checker):
 
 
 def long_absence(binary, checker):
-    """A broker returns to a secured cluster in which all the others have been replaced."""
+    """A broker returns to a secured cluster in which all the others have been replaced. Its only seed is not the controller."""
     with running(binary, 3, secured=True) as cluster, Load(cluster) as load:
         load.start()
         wait_for_probe(cluster, add_broker(cluster))
         (absent := cluster.brokers.pop()).stop()
         wipe_all(cluster, [None])
+        seed = cluster.brokers[0]
+        cluster.wait_until("another broker is the controller", lambda: cluster.control_leader() is not seed or restart(seed))
         cluster.brokers.append(absent)
         absent.start()
         wait_for_probe(cluster, absent)

@@ -121,6 +121,7 @@ impl ClusterQuestions {
     fn me(&self) -> answer::Kind {
         let (me, home) = (self.directory.me(), self.home.get());
         let founders = home.into_iter().flat_map(|home| &home.founders);
+        let known = self.directory.membership();
         answer::Kind::Me(MeAnswer {
             node_uuid: me.uuid.as_bytes().to_vec().into(),
             cluster_id: home.map_or_else(Vec::new, |home| home.cluster_id.as_bytes().to_vec()).into(),
@@ -133,6 +134,11 @@ impl ClusterQuestions {
                 })
                 .collect(),
             peer_address: me.peer_address.clone(),
+            contacts: known
+                .nodes
+                .iter()
+                .map(|(node, it)| ContactAnswer { node_id: node.0, peer_address: it.address.clone() })
+                .collect(),
         })
     }
 

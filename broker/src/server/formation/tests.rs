@@ -11,6 +11,7 @@ fn me(uuid: Uuid, seeds: &[String], home: Option<&Home>) -> SeedAnswer {
         cluster_id: home.map_or_else(Vec::new, |home| home.cluster_id.as_bytes().to_vec()).into(),
         node_id: home.map_or(0, |home| home.node_id.0),
         seeds: seeds.to_vec(),
+        contacts: Vec::new(),
         founders: founders
             .map(|(uuid, address)| Founder {
                 node_uuid: uuid.as_bytes().to_vec().into(),
