@@ -46,7 +46,7 @@ class Readers(Workload):
         partition = str(random.randrange(log_load.PLAIN[0]))
         code, out, error = self.site.door.run("consume", log_load.TOPIC, "-p", partition, "-e", *views.FORMAT, "--timeout", "60s")
         # A command that starts while all brokers are down fails at once. One that has begun to read must finish.
-        if code == tiered.UNAVAILABLE and not out:
+        if code == tiered.UNAVAILABLE and not out and "cannot connect to any of" in error:
             print(f"a cold read did not start: {error.strip()}", flush=True)
         elif code:
             raise Broken(f"a cold read exited with {code}: {error}")
@@ -73,6 +73,8 @@ class Readers(Workload):
             records = self.site.door.wait_until(f"the {program.name} reaches the end", lambda at=(program, parse): caught_up(*at), 3)
             program.kill()
             found.append(View(program.name, records, ended=-math.inf))
+        if not self.scans:
+            raise Broken("no cold read succeeded")
         return found + self.scans
 
 

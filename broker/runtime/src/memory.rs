@@ -44,8 +44,8 @@ pub fn give_back_large_blocks() {
 
 /// Makes the broker's many helper threads share heaps, unless `MALLOC_ARENA_MAX` is set. Call it before any thread starts.
 ///
-/// [`watch`] cannot return the free memory at the end of a thread's heap. With a heap for each thread, a broker would grow for
-/// hours, as one thread after another handles a large batch.
+/// [`watch`] cannot return the free memory at the end of a thread's heap. With a heap for each thread, a broker would keep
+/// growing, as one thread after another handles a large batch.
 pub fn limit_heaps() {
     #[cfg(target_env = "gnu")]
     if std::env::var_os("MALLOC_ARENA_MAX").is_none()
