@@ -42,13 +42,13 @@ pub fn give_back_large_blocks() {
     }
 }
 
-/// Makes the broker's many helper threads share heaps, unless `MALLOC_ARENA_MAX` is set. Call it before any thread starts.
+/// Makes the broker's many helper threads share heaps, unless `MALLOC_ARENA_MAX` is a limit. Call it before any thread starts.
 ///
 /// [`watch`] cannot return the free memory at the end of a thread's heap. With a heap for each thread, a broker would keep
 /// growing, as one thread after another handles a large batch.
 pub fn limit_heaps() {
     #[cfg(target_env = "gnu")]
-    if std::env::var_os("MALLOC_ARENA_MAX").is_none()
+    if !std::env::var("MALLOC_ARENA_MAX").is_ok_and(|limit| limit.parse::<std::num::NonZeroU32>().is_ok())
         && let Ok(cores) = std::thread::available_parallelism()
         && let Ok(heaps) = libc::c_int::try_from(HEAPS_PER_CORE * cores.get())
     {
@@ -117,9 +117,14 @@ mod tests {
         if std::env::var_os("CAUDAL_TEST_ALONE").is_none() {
             let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
             alone.args(["--exact", std::thread::current().name().unwrap()]);
-            let output = alone.env("CAUDAL_TEST_ALONE", "1").env_remove("MALLOC_ARENA_MAX").output().unwrap();
-            let report = String::from_utf8_lossy(&output.stdout);
-            return assert!(report.contains(" 1 passed"), "{report}");
+            alone.env("CAUDAL_TEST_ALONE", "1");
+            let unset = alone.env_remove("MALLOC_ARENA_MAX").output();
+            let invalid = alone.env("MALLOC_ARENA_MAX", "many").output();
+            for output in [unset, invalid] {
+                let report = String::from_utf8(output.unwrap().stdout).unwrap();
+                assert!(report.contains(" 1 passed"), "{report}");
+            }
+            return;
         }
         give_back_large_blocks();
         limit_heaps();
