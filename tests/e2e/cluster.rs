@@ -12,7 +12,8 @@ use caudal_harness::suite::size;
 use caudal_harness::wait::polls;
 
 use crate::load::{
-    PARTITIONS, TOPIC, judge, more_acked, next, pause, pauses, rounds, scan, seed, standstill, writers,
+    PARTITIONS, TOPIC, is_scanned, judge, more_acked, next, pause, pauses, rounds, scan, seed, standstill,
+    writers,
 };
 
 fn create(cluster: &Cluster, name: &str, partitions: u32) {
@@ -36,11 +37,11 @@ fn under_load(durability: &str, rounds: u64, mut hurt: impl FnMut(&mut Cluster, 
     let history = Arc::new(Mutex::new(Vec::new()));
     let addresses = cluster.addresses();
     let mut writers = writers(&addresses, &history);
-    for _ in 0..rounds {
+    for round in 1..=rounds {
         more_acked(&mut writers, 50);
         pause(next(&mut random) % 300);
         hurt(&mut cluster, &mut random);
-        if next(&mut random).is_multiple_of(2) {
+        if is_scanned(round) {
             scan(&addresses, &history);
         }
     }

@@ -11,7 +11,9 @@ use caudal_harness::broker_bin::caudal;
 use caudal_harness::suite::size;
 
 use crate::api::start;
-use crate::load::{PARTITIONS, TOPIC, judge, more_acked, next, pause, rounds, scan, seed, writers};
+use crate::load::{
+    PARTITIONS, TOPIC, is_scanned, judge, more_acked, next, pause, rounds, scan, seed, writers,
+};
 
 fn kill_rounds(data: &Path, durability: &str) {
     let mut broker = start(data, &[]);
@@ -27,7 +29,7 @@ fn kill_rounds(data: &Path, durability: &str) {
     eprintln!("seed {random}");
     let history = Arc::new(Mutex::new(Vec::new()));
     let mut writers = writers(broker.address(), &history);
-    for _ in 0..rounds(size(3, 10)) {
+    for round in 1..=rounds(size(3, 10)) {
         more_acked(&mut writers, 50);
         pause(next(&mut random) % 300);
         broker.kill().expect("a broker can be killed");
@@ -37,7 +39,7 @@ fn kill_rounds(data: &Path, durability: &str) {
                 .expect("it can be started");
         }
         broker.restart().expect("the broker starts again");
-        if next(&mut random).is_multiple_of(2) {
+        if is_scanned(round) {
             scan(broker.address(), &history);
         }
     }

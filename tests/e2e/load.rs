@@ -132,6 +132,12 @@ pub(crate) fn scan(address: &str, history: &Mutex<Vec<String>>) {
     history.push("end".to_owned());
 }
 
+/// Whether a scan follows this round, counted from 1. Each scan reads the whole topic while the writers continue, so scans at fixed
+/// intervals would make each round longer than the one before.
+pub(crate) fn is_scanned(round: u64) -> bool {
+    round.is_power_of_two()
+}
+
 /// How many rounds, where not `CAUDAL_KILL_ROUNDS` says so.
 pub(crate) fn rounds(default: u64) -> u64 {
     std::env::var("CAUDAL_KILL_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(default)
