@@ -50,10 +50,10 @@ def speed_bar(speed: float, y: float, system: str) -> Iterator[str]:
 
 
 def title_and_metric(row: Row, result: Result) -> tuple[str, str]:
-    """A system that met the latency limit at no rate leaves no ratio, so the row then compares the rates at full speed."""
+    """If another system met the latency limit at no rate, the row compares the rates at full speed. If only Caudal did not, it says so."""
     if not row.limit_ms:
         return row.title, row.metrics[0]
-    if all(value(result, system, row.metrics[0]) for system in result["samples"]):
+    if all(value(result, system, row.metrics[0]) for system in result["samples"] if system not in OURS):
         return f"{row.title}, p99 under {row.limit_ms} ms", row.metrics[0]
     return f"{row.title}, no latency limit", "full speed"
 
@@ -74,6 +74,8 @@ def draw_row(row: Row, result: Result, y: int) -> Iterator[str]:
             speed = ratio(ours, theirs) if higher else ratio(theirs, ours)
             if 0 < speed < math.inf:
                 yield from speed_bar(speed, top, system)
+            elif row.limit_ms and not ours:
+                yield text(PARITY_X - 6, top + 10, "no rate met the limit", "small", "end")
 
 
 def draw(measured: Measured) -> str:
