@@ -78,7 +78,14 @@ impl Stalls {
     ) -> Arc<Progress> {
         let (sweeps, bytes) = (AtomicU32::new(TAKEN), AtomicUsize::new(0));
         let progress = Arc::new(Progress { sweeps, bytes, connection, client, is_bulk, closer });
-        self.watched.lock().push(Arc::downgrade(&progress));
+        let mut watched = self.watched.lock();
+        if watched.len() == watched.capacity() {
+            // A finished entry keeps its allocation, so it must not wait for the next sweep.
+            watched.retain(|entry| entry.strong_count() > 0);
+            let live = watched.len();
+            watched.reserve(live);
+        }
+        watched.push(Arc::downgrade(&progress));
         progress
     }
 
@@ -245,6 +252,17 @@ mod tests {
         drop(quiet);
         stalls.sweep();
         assert!(stalls.watched.lock().is_empty());
+    }
+
+    #[test]
+    fn finished_responses_do_not_accumulate_between_sweeps() {
+        let stalls = Stalls::default();
+        let watch = || stalls.watch(outstanding(), true, Arc::default());
+        let open: Vec<_> = (0..10).map(|_| watch()).collect();
+        open.iter().for_each(|response| response.handed_out(1));
+        (0..10_000).for_each(|_| drop(watch()));
+        assert!(stalls.watched.lock().len() <= 4 * open.len());
+        assert_eq!(stalls.outstanding_bytes(), open.len());
     }
 
     #[tokio::test(start_paused = true)]
