@@ -13,10 +13,13 @@ pub fn control_voters(
     down_ms: impl Fn(NodeId) -> Option<u64>,
 ) -> Vec<ReplicaId> {
     let is_leaving = |it: &Member| it.removing || (it.replaced_by.is_some() && down_ms(it.id).is_some());
+    // With a voter that is down, a changed set would have no majority without its newest member.
+    let is_changing = catalog.members().any(|it| is_leaving(it) && current.contains(&it.control.0));
+    let grace_ms = if is_changing { 0 } else { STABLE_MS };
     let rank = |member: &Member| match (current.contains(&member.control.0), down_ms(member.id)) {
         (false, _) if is_leaving(member) => None,
         (true, down) if is_leaving(member) => Some(if down.is_none() { 3 } else { 4 }),
-        (true, down) if down.is_none_or(|ms| ms < STABLE_MS) => Some(0),
+        (true, down) if down.is_none_or(|ms| ms < grace_ms) => Some(0),
         (false, None) => Some(1),
         (true, _) => Some(2),
         // Learners are promoted together, so one that is down would hold up the others.

@@ -168,3 +168,14 @@ fn a_failed_control_voter_gives_way_only_to_a_live_broker_preferably_in_its_rack
         assert_eq!(voters, [1, 2, third].map(ReplicaId));
     }
 }
+
+#[test]
+fn the_removal_of_a_control_voter_also_replaces_one_that_has_just_failed() {
+    let mut world = World::new(LEVEL, &[""; 5], 0);
+    world.remove(1);
+    for (down, expected) in [(&[3][..], [2, 4, 5]), (&[3, 5], [2, 3, 4])] {
+        let voters =
+            control_voters(&world.catalog, &[1, 2, 3], 3, |node| down.contains(&node.0).then_some(0));
+        assert_eq!(voters, expected.map(ReplicaId));
+    }
+}
