@@ -134,7 +134,8 @@ impl Cluster {
 
     /// Activates level 4 without the brokers that are down, as a blocked `caudal cluster remove` does.
     pub(super) fn activate_level(&mut self) {
-        for _ in 0..12 {
+        // The wait of a minute can happen twice: a draining controller hands over to the broker that gets the dead one's vote.
+        for _ in 0..15 {
             let older = self.catalog.members().filter(|it| it.level < LEVEL).map(|it| it.id).collect();
             if self.try_request(&Request::Balancer(BalancerRequest::UseLevelWithout(older))).is_ok() {
                 return;
