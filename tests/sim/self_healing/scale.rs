@@ -25,16 +25,7 @@ fn the_loss_of_a_rack_moves_nothing_and_that_of_a_tenth_of_the_brokers_is_repair
         cluster.expect_no_moves(outage + DEAD_AFTER);
         cluster.converge(30);
 
-        let mut victims = Vec::new();
-        while victims.len() < brokers / 10 {
-            let at = cluster.rng.below(brokers as u64) as usize;
-            if !victims.contains(&at) {
-                victims.push(at);
-                if !cluster.keeps_quorums_without(&victims) {
-                    victims.pop();
-                }
-            }
-        }
+        let victims = cluster.choose_victims(brokers / 10);
         victims.iter().for_each(|at| cluster.kill(*at));
         cluster.load.interval = 5;
         cluster.run(DEAD_AFTER + 5);
@@ -47,6 +38,22 @@ fn the_loss_of_a_rack_moves_nothing_and_that_of_a_tenth_of_the_brokers_is_repair
 }
 
 impl Cluster {
+    /// Hosts that share no partition. The first choices can exclude all other hosts, so it may have to start again.
+    fn choose_victims(&mut self, count: usize) -> Vec<usize> {
+        for _ in 0..100 {
+            let (mut victims, mut others) = (Vec::new(), Vec::from_iter(0..self.hosts.len()));
+            while !others.is_empty() {
+                victims.push(others.swap_remove(self.rng.below(others.len() as u64) as usize));
+                if !self.keeps_quorums_without(&victims) {
+                    victims.pop();
+                } else if victims.len() == count {
+                    return victims;
+                }
+            }
+        }
+        self.fail("no choice of victims leaves every partition a quorum")
+    }
+
     fn keeps_quorums_without(&self, hosts: &[usize]) -> bool {
         let mut partitions = self.placements().map(|(id, _)| id).chain([PartitionId::CONTROL]);
         partitions.all(|id| {
