@@ -51,6 +51,23 @@ fn a_broker_that_lost_its_records_is_whole_again_and_nothing_is_missing() {
     cluster.stop().expect("all stop in order");
 }
 
+/// An empty replica under the old id would vote as if it had never acknowledged anything.
+#[test]
+fn a_replica_that_is_lost_with_the_meta_log_is_not_created_again_under_its_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = stage(directory.path());
+    stop(&mut cluster, 1);
+    let data = cluster.brokers[1].data().to_owned();
+    ["meta.a", "meta.b"].iter().for_each(|name| cut(&data.join(name)));
+    std::fs::remove_dir_all(data.join("topics")).unwrap();
+    cluster.brokers[1].restart().expect("it starts again");
+    healthy(&cluster);
+    let log = cluster.brokers[1].log();
+    assert!(log.contains("lost its data, including all of this replica"), "{log}");
+    stop(&mut cluster, 0);
+    assert_eq!(done(&cluster, &["consume", TOPIC, "-e"], ""), lines(0..30));
+}
+
 #[test]
 fn a_broker_alone_that_lost_its_records_goes_on_with_what_its_logs_hold() {
     let folder = tempfile::tempdir().unwrap();
