@@ -328,6 +328,9 @@ async fn partitions_move_and_are_led_by_their_first_replicas_again() {
         }
     };
     new_partitions_are_where_they_were_assigned(&mut client).await;
+    // The retriable error lasts until the controller's first status report reaches this broker.
+    let is_reported = async || quorum(&mut client).await.error_code != ErrorCode::LEADER_NOT_AVAILABLE;
+    until("the controller reports its status", is_reported).await;
     let quorum = quorum(&mut client).await;
     assert_eq!((quorum.error_code, quorum.current_voters.len()), (ErrorCode::NONE, 3));
     assert!((1..=3).contains(&quorum.leader_id) && quorum.leader_epoch > 0);
