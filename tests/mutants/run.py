@@ -20,6 +20,7 @@ import json
 import math
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -35,6 +36,9 @@ BUGS = "tests/mutants/bugs.json"
 COPY = ROOT / "target" / "mutants" / "tree"
 RESULTS = COPY.with_name("results.json")
 LAKE = ["--manifest-path", "lake/Cargo.toml", "--workspace"]
+SIMULATOR = ["--workspace", "--test", "sim", "--test", "model"]
+# Stops at the first failed test. The option is unstable; in cargo's own environment, RUSTC_BOOTSTRAP would rerun build scripts.
+FAIL_FAST = ["--config", """target.'cfg(all())'.runner=['sh', '-c', 'RUSTC_BOOTSTRAP=1 exec "$0" -Zunstable-options --fail-fast "$@"']"""]
 # How many bugs have their tests checked together, which saves compiling the unchanged code between them.
 TOGETHER = 15
 
@@ -42,7 +46,7 @@ TOGETHER = 15
 def target_and_name(bug):
     """What cargo builds for the tests that find a bug, and the name of the one that does."""
     if "test" not in bug:
-        return ["-p", "caudal-sim", "-p", "caudal-model"], []
+        return SIMULATOR, []
     path, name = bug["test"].split("::")
     if path.startswith("broker/") and "/src/" in path:
         layer = path.split("/src/")[0].split("/")[1:][-1:]
@@ -57,7 +61,7 @@ def target_and_name(bug):
 
 
 def cargo(target, name, *words, is_long=False, switch=""):
-    command = ["cargo", "test", "-q", *words, *target, "--", *name]
+    command = ["cargo", "test", "-q", *FAIL_FAST, *words, *target, "--", *name]
     if target == LAKE:
         command = ["cargo", "build", "-q", *LAKE] if "--no-run" in words else ["lake/tests/run.sh", *name]
     # These variables would select binaries without the bug, or put binaries with it into the user's target directory.
@@ -66,11 +70,11 @@ def cargo(target, name, *words, is_long=False, switch=""):
     return subprocess.run(command, cwd=COPY, env=environment, capture_output=True, text=True)
 
 
-def copy_tree(altered):
+def copy_tree(altered, copy=COPY):
     """`altered` has other contents for some files. This also removes a bug that a killed run has left in the copy."""
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=True).stdout
     for name in filter(None, listed.decode().split("\0")):
-        source, target = ROOT / name, COPY / name
+        source, target = ROOT / name, copy / name
         if not source.is_file():
             continue
         contents = altered[name].encode() if name in altered else source.read_bytes()
@@ -81,12 +85,44 @@ def copy_tree(altered):
 
 
 def first_failure(done):
-    lines = [line.strip() for line in done.stdout.splitlines() if line.startswith(("seed ", "FAILED ")) or "panicked" in line]
-    return (lines or [f"exit code {done.returncode}"])[0] if done.returncode else None
+    """How the first test failed, or None if all passed. A run that fails for another reason proves nothing, and ends the script."""
+    if not done.returncode:
+        return None
+    failed = re.search(r"^(?:---- (\S+) stdout ----$|FAILED (\S+))", done.stdout, re.MULTILINE)
+    if not failed:
+        sys.exit(f"{' '.join(done.args)}: exit code {done.returncode}, but no test failed\n{done.stdout[-2000:]}{done.stderr[-4000:]}")
+    reason = re.search(r"^seed .*|(?<=:\n).+", done.stdout[failed.end() :], re.MULTILINE)
+    return f"{failed[1] or failed[2]}: {reason[0][:200] if reason else ''}"
 
 
 def switch_of(bug):
     return hashlib.sha256(bug["bug"].encode()).hexdigest()[:16]
+
+
+def has_switch(bug):
+    return switches.body_of((ROOT / bug["file"]).read_text(), bug) is not None
+
+
+def files_with_switches(bugs):
+    by_file = defaultdict(dict)
+    for bug in filter(has_switch, bugs):
+        by_file[bug["file"]][switch_of(bug)] = bug
+    return {name: switches.with_switches((ROOT / name).read_text(), bugs) for name, bugs in by_file.items()}
+
+
+def type_check(bugs):
+    """Checks all bugs outside lake/ at once, in a copy of its own, and returns cargo's exit code."""
+    altered, copy = files_with_switches(bugs), COPY.with_name("check")
+    for bug in itertools.filterfalse(has_switch, bugs):
+        altered[bug["file"]] = switches.planted(altered.get(bug["file"]) or (ROOT / bug["file"]).read_text(), bug)
+    copy_tree(altered, copy)
+    command = ["cargo", "check", "-q", "--locked", "--workspace", "--keep-going", "--manifest-path", copy / "Cargo.toml"]
+    # Dependencies are shared with clippy. A wrapper gives the altered crates other file names than the real ones have.
+    environment = {"CARGO_TARGET_DIR": str(ROOT / "target"), **os.environ} | {"RUSTC_WORKSPACE_WRAPPER": shutil.which("env")}
+    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
+    if done.returncode:
+        print(f"{done.stderr}\na bug of {BUGS} does not compile any more: adapt it to the code; the paths above are in {copy}", file=sys.stderr)
+    return done.returncode
 
 
 def fingerprint(bug):
@@ -143,23 +179,19 @@ class Runner:
 
     def run_shared_build(self):
         """The build has all selected bugs, so that a continued run need not compile it again."""
-        by_file = defaultdict(dict)
-        for bug in self.results.bugs:
-            if switches.body_of((ROOT / bug["file"]).read_text(), bug):
-                by_file[bug["file"]][switch_of(bug)] = bug
         by_test = defaultdict(list)
         for bug in self.results.pending("not tried"):
-            if switch_of(bug) in by_file.get(bug["file"], ()):
+            if has_switch(bug):
                 by_test[repr(target_and_name(bug))].append(bug)
         if by_test:
-            copy_tree({name: switches.with_switches((ROOT / name).read_text(), bugs) for name, bugs in by_file.items()})
+            copy_tree(files_with_switches(self.results.bugs))
             with ThreadPoolExecutor(os.cpu_count()) as pool:
                 list(pool.map(self.try_switches, by_test.values()))
 
     def try_switches(self, bugs):
         for bug in itertools.takewhile(lambda _: self.has_time(), bugs):
             self.require_pass(bug, is_long=False)
-            failure = first_failure(cargo(*target_and_name(bug), "--no-fail-fast", switch=switch_of(bug)))
+            failure = first_failure(cargo(*target_and_name(bug), switch=switch_of(bug)))
             self.results.add(bug, "found" if failure else "retry", failure or "in a build of its own")
 
     def run_own_builds(self):
@@ -184,7 +216,7 @@ class Runner:
             built = cargo(*test, "--no-run")
             if built.returncode != 0:
                 sys.exit(f"{bug['bug']}: does not compile\n{built.stderr}")
-            return first_failure(cargo(*test, "--no-fail-fast", is_long=is_long))
+            return first_failure(cargo(*test, is_long=is_long))
         finally:
             path.write_text(original)
 
@@ -202,6 +234,7 @@ def parse():
     parser.add_argument("--added", nargs=2, metavar=("OLD", "NEW"), help="only the bugs that the commit NEW has and OLD lacks")
     parser.add_argument("--minutes", type=float, default=math.inf, help="plant no further bug after this time")
     parser.add_argument("--again", action="store_true", help="discard the saved results of the selected bugs")
+    parser.add_argument("--check", action="store_true", help="run no test; only check that the bugs outside lake/ still compile")
     return parser.parse_args()
 
 
@@ -219,6 +252,8 @@ def select(options):
 def main():
     options = parse()
     bugs = select(options)
+    if options.check:
+        sys.exit(type_check(bugs))
     results = Results(bugs, options.again)
     print(f"{len(bugs) - len(results.pending('not tried', 'retry'))} of {len(bugs)} bugs have saved results", flush=True)
     runner = Runner(results, options.minutes)
