@@ -38,13 +38,16 @@ impl Ledger {
 
     /// Waits until so many different records are handled.
     async fn until(&mut self, records: usize) {
+        let mut places = self.places();
         let all = async {
-            while self.places().len() < records {
-                self.all.push(self.told.recv().await.expect("somebody works"));
+            while places.len() < records {
+                let (who, partition, offset) = self.told.recv().await.expect("somebody works");
+                self.all.push((who, partition, offset));
+                places.insert((partition, offset));
             }
         };
         if tokio::time::timeout(PATIENCE, all).await.is_err() {
-            panic!("{} of {records} records are handled within {PATIENCE:?}", self.places().len());
+            panic!("{} of {records} records are handled within {PATIENCE:?}", places.len());
         }
     }
 
