@@ -14,9 +14,12 @@ pub(crate) struct Client<Io = TcpStream> {
 }
 
 impl Client {
+    /// Begins with `ApiVersions`, as real clients do: the broker closes a connection whose first request is late.
     pub(crate) async fn connect(broker: &Broker) -> Client {
         let address = broker.ready("kafka").expect("the broker speaks Kafka's protocol");
-        Client::connect_to(address).await
+        let mut client = Client::connect_to(address).await;
+        client.versions().await;
+        client
     }
 
     pub(crate) async fn connect_to(address: &str) -> Client {
