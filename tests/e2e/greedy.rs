@@ -176,7 +176,8 @@ fn silent_streams(stage: &Stage, count: u32) -> TcpStream {
     said.to(stage.broker.address())
 }
 
-#[tokio::test]
+// Opening the streams blocks this thread, and the healthy client must still answer pings.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_that_are_opened_and_never_used_take_nobodys_place() {
     let stage = stage().await;
     let beside = Beside::begin(&stage).await;
