@@ -188,8 +188,11 @@ fn nothing_stays_of_a_write_that_found_no_room() {
     for seed in 0..50 {
         for then in [Step::Overwrite { back: 4, count: 1 }, Step::Roll] {
             let mut world = World::new(seed);
-            world.run(&Step::Append { count: 3, bytes: 300 });
+            // The next segment is ready only if the first one is half full.
+            world.run(&Step::Append { count: 3 + seed as usize % 8, bytes: 300 });
             world.settle();
+            // An append repeats its failed write at once.
+            world.run(&Step::NoRoom { after: 0 });
             world.run(&Step::NoRoom { after: 0 });
             world.run(&Step::Append { count: 4, bytes: 300 });
             world.run(&then);
