@@ -48,16 +48,13 @@ def target_and_name(bug):
     if "test" not in bug:
         return SIMULATOR, []
     path, name = bug["test"].split("::")
-    if path.startswith("broker/") and "/src/" in path:
-        layer = path.split("/src/")[0].split("/")[1:][-1:]
-        return ["-p", "-".join(["caudal-broker", *layer]), "--lib"], [name]
-    if path.startswith("transfer/src/"):
-        return ["-p", "caudal-transfer", "--lib"], [name]
     if path.startswith("lake/tests/"):
         return LAKE, [bug["test"].removeprefix("lake/tests/")]
     if path.startswith("lake/"):
         return [*LAKE, "--lib", "--bins"], [name]
-    return ["--workspace", "--test", path.split("/")[1].removesuffix(".rs")], [name]
+    if "/src/" in path:
+        return ["--workspace", "--lib"], [name]
+    return ["--workspace", "--test", path.partition("tests/")[2].split("/")[0].removesuffix(".rs")], [name]
 
 
 def cargo(target, name, *words, is_long=False, switch=""):

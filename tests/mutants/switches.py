@@ -6,7 +6,8 @@ This relies on rustfmt's layout to find a function's body.
 import re
 from collections import defaultdict
 
-VARIABLE = "CAUDAL_PLANTED_BUG"
+# Not CAUDAL_…: the tests of the CLI remove all such variables.
+VARIABLE = "PLANTED_BUG"
 FUNCTION = re.compile(r"^(?P<indent> *)(?:pub(?:\([^)]*\))? )?(?:async )?fn [^;{]*\{\n(?P<body>(?:.*\n)*?)(?P=indent)\}$", re.MULTILINE)
 
 
