@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use caudal_broker::ids::{Index, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker::log::meta::Error;
+use caudal_broker::log::snapshot::{self, Snapshot};
 use caudal_broker::log::{
     Fs, LogStart, MetaChange, MetaField, MetaLog, OpenMode, PartitionMeta, Voters, paths,
 };
@@ -366,6 +367,31 @@ fn what_a_cut_rewrite_left_is_not_met_again() {
         world.sync();
         world.crash(Crash::PowerDies);
         assert_eq!(world.possible[0].values().filter(|meta| meta.removed).count(), 19);
+    }
+}
+
+#[test]
+fn a_snapshot_that_a_rebuilt_meta_log_names_survives_a_power_failure() {
+    let (root, partition, index) = (Path::new(ROOT), partition(0), Index(9));
+    let home = paths::partition_home(root, partition);
+    for seed in 0..20 {
+        let fs = LyingFs::new(seed);
+        let log = paths::partition_dir(root, partition, 1);
+        fs.create_dir_all(&log).unwrap();
+        log.ancestors().take_while(|path| path.starts_with(root)).for_each(|path| fs.sync_dir(path).unwrap());
+        snapshot::write(&fs, root, partition, &Snapshot { index, term: Term(5), data: "state".into() })
+            .unwrap();
+        // The process died between the rename of the snapshot and the sync of its directory.
+        let path = paths::snapshot_path(&home, index);
+        fs.rename(&path, &paths::unfinished(&path)).unwrap();
+        fs.sync_dir(&home).unwrap();
+        fs.rename(&paths::unfinished(&path), &path).unwrap();
+        fs.crash(Crash::ProcessDies);
+
+        let rebuilt = MetaLog::begin_anew(Arc::new(fs.clone()), root, true).unwrap();
+        assert_eq!(rebuilt.partitions()[&partition].snapshot_index, index.0);
+        fs.crash(Crash::PowerDies);
+        assert_eq!(snapshot::read(&fs, root, partition, index).unwrap().data, "state");
     }
 }
 

@@ -6,7 +6,7 @@ use super::*;
 use crate::agreement::partitions;
 use caudal_broker::ids::{NodeId, TopicId};
 use caudal_broker::log::{Fs, OpenMode, paths};
-use caudal_broker::node::Input;
+use caudal_broker::node::{Input, LogEvent};
 use caudal_broker::state::{NewTopic, Request};
 
 impl World {
@@ -150,6 +150,50 @@ fn who_is_to_stay_alone_is_waited_for_before_the_others_go() {
     assert!(world.is_acknowledged(partition));
     assert_eq!(world.leader(partition), Some(away));
     assert_eq!(world.agreement.disagreement(&world.hosts), None);
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
+
+#[test]
+fn a_voter_is_not_removed_while_the_remaining_ones_have_no_majority() {
+    let mut world = World::new(7, 5);
+    world.found();
+    world.network.faulty = false;
+    let partition = partition_id(0);
+    world.move_to(partition, &[0, 1, 2, 3, 4]);
+    world.pulses(200);
+    let replicas = |world: &World| (0..5).filter(|at| world.probe(*at, partition).is_some()).count();
+    assert_eq!(replicas(&world), 5);
+    let leader = world.leader(partition).expect("a leader");
+    let down = [(leader + 1) % 5, (leader + 2) % 5];
+    down.iter().for_each(|at| world.crash_as(*at, Crash::PowerDies));
+    world.pulses(30);
+    world.move_to(partition, &[leader, down[0], down[1]]);
+    world.pulses(100);
+    assert!(world.is_acknowledged(partition), "the leaving replicas are still part of the majority");
+    down.iter().for_each(|at| world.start(*at));
+    world.pulses(200);
+    assert!(world.is_acknowledged(partition));
+    assert_eq!(replicas(&world), 3, "the move has finished");
+    assert!(world.wrong.is_empty(), "{:?}", world.wrong);
+}
+
+#[test]
+fn a_sync_that_another_incarnation_of_a_replica_requested_acknowledges_nothing() {
+    let mut world = three(false);
+    let partition = partition_id(0);
+    let leader = world.leader(partition).expect("a leader");
+    let stalled = (leader + 1) % 3;
+    world.crash_as((leader + 2) % 3, Crash::PowerDies);
+    world.pulses(30);
+    world.hosts[stalled].slow_until = u64::MAX;
+    assert!(!world.is_acknowledged(partition));
+    let synced = LogEvent::Persisted { incarnation: u64::MAX, ready: u64::MAX };
+    world.input(stalled, partition, ShardInput::Machine(Input::Log(partition, synced)));
+    world.pulses(3);
+    assert!(receipt(&world.answers).is_none(), "only the leader has synced the record");
+    world.hosts[stalled].slow_until = 0;
+    world.pulses(3);
+    assert!(receipt(&world.answers).is_some());
     assert!(world.wrong.is_empty(), "{:?}", world.wrong);
 }
 

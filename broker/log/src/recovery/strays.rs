@@ -163,6 +163,16 @@ mod tests {
     }
 
     #[test]
+    fn a_renamed_last_segment_is_found_by_the_durable_mark() {
+        let (mut rig, entries) = crashed(SMALL, 10, 0);
+        let last = rig.log.segments_len() as u64;
+        // The prepared segment would show that one is missing before it.
+        std::fs::remove_file(rig.segment(last + 1)).unwrap();
+        std::fs::rename(rig.segment(last), rig.folder().join("old.log")).unwrap();
+        whole(&mut rig, &entries);
+    }
+
+    #[test]
     fn a_copy_takes_nobodys_place_and_is_kept() {
         let (mut rig, entries) = crashed(SMALL, 8, 2);
         let copy = rig.folder().join("0000000002.log.bak");
