@@ -2,15 +2,14 @@
 """Plants known bugs, and demands that the tests find each.
 
 Each bug of bugs.json is a small change of production code. It is made in a copy of the tree (target/mutants), never here.
-A bug that names a test must be found by that one; any other by the simulator and the models. The test must pass without the bug,
-and fail with it, in its short form or else in its full one. A bug that says what masks it may go unfound, and is listed as such.
+The test that a bug names must pass without the bug, and fail with it, in its short form or else in its full one.
 
 Most bugs share one build, in which each has a switch (switches.py). The others, and any that the short form misses there, get their own.
 
 Results are saved, so the same command continues an interrupted run. A bug that was found is planted again only if its entry, its
 file or the file of its test has changed, or with --again.
 
-The exit code is 0 if all bugs were found or masked, 1 if one was not, and 3 if some have not been tried yet.
+The exit code is 0 if all bugs were found, 1 if one was not, and 3 if some have not been tried yet.
 """
 
 import argparse
@@ -36,17 +35,12 @@ BUGS = "tests/mutants/bugs.json"
 COPY = ROOT / "target" / "mutants" / "tree"
 RESULTS = COPY.with_name("results.json")
 LAKE = ["--manifest-path", "lake/Cargo.toml", "--workspace"]
-SIMULATOR = ["--workspace", "--test", "sim", "--test", "model"]
-# Stops at the first failed test. The option is unstable; in cargo's own environment, RUSTC_BOOTSTRAP would rerun build scripts.
-FAIL_FAST = ["--config", """target.'cfg(all())'.runner=['sh', '-c', 'RUSTC_BOOTSTRAP=1 exec "$0" -Zunstable-options --fail-fast "$@"']"""]
 # How many bugs have their tests checked together, which saves compiling the unchanged code between them.
 TOGETHER = 15
 
 
 def target_and_name(bug):
-    """What cargo builds for the tests that find a bug, and the name of the one that does."""
-    if "test" not in bug:
-        return SIMULATOR, []
+    """What cargo builds for the test that finds a bug, and its name."""
     path, name = bug["test"].split("::")
     if path.startswith("lake/tests/"):
         return LAKE, [bug["test"].removeprefix("lake/tests/")]
@@ -58,7 +52,7 @@ def target_and_name(bug):
 
 
 def cargo(target, name, *words, is_long=False, switch=""):
-    command = ["cargo", "test", "-q", *FAIL_FAST, *words, *target, "--", *name]
+    command = ["cargo", "test", "-q", *words, *target, "--", *name]
     if target == LAKE:
         command = ["cargo", "build", "-q", *LAKE] if "--no-run" in words else ["lake/tests/run.sh", *name]
     # These variables would select binaries without the bug, or put binaries with it into the user's target directory.
@@ -123,8 +117,8 @@ def type_check(bugs):
 
 
 def fingerprint(bug):
-    files = [bug["file"], *bug.get("test", "").split("::")[:1]]
-    return hashlib.sha256(json.dumps([bug, *((ROOT / name).read_text() for name in files if name)]).encode()).hexdigest()
+    files = [bug["file"], bug["test"].split("::")[0]]
+    return hashlib.sha256(json.dumps([bug, *((ROOT / name).read_text() for name in files)]).encode()).hexdigest()
 
 
 class Results:
@@ -201,7 +195,7 @@ class Runner:
             if failure := self.failure(bug, is_long=False) or self.failure(bug, is_long=True):
                 self.results.add(bug, "found", failure)
             else:
-                self.results.add(bug, "masked" if "masked" in bug else "MISSED", bug.get("masked", ""))
+                self.results.add(bug, "MISSED", bug["test"])
 
     def failure(self, bug, is_long):
         """How the test fails with the bug, or None if it passes."""
@@ -257,7 +251,7 @@ def main():
     runner.run_shared_build()
     runner.run_own_builds()
     outcomes, left = [results.outcome(bug) for bug in bugs], len(results.pending("not tried", "retry"))
-    print(", ".join(f"{outcomes.count(outcome)} {outcome}" for outcome in ("found", "masked", "MISSED")) + f", {left} left")
+    print(", ".join(f"{outcomes.count(outcome)} {outcome}" for outcome in ("found", "MISSED")) + f", {left} left")
     if left:
         print("run the same command again to continue")
     sys.exit(1 if "MISSED" in outcomes else 3 if left else 0)

@@ -1,5 +1,5 @@
 //! The planted bugs of `tests/mutants/`: each must fit the code, or the long run that plants them ends before it begins; and the
-//! test must be there that finds it, where it names one.
+//! test must be there that finds it.
 //! Whether all that they name exists only a compiler knows; variables with another name are found here.
 
 use std::collections::BTreeSet;
@@ -21,10 +21,10 @@ pub(crate) fn that_fit_no_more(tree: &[Source]) -> Vec<String> {
     for bug in list.as_array().expect("a list") {
         let word = |of: &Value, field: &str| of[field].as_str().unwrap_or_default().to_owned();
         let (name, file) = (word(bug, "bug"), word(bug, "file"));
-        if let Some((path, test)) = bug["test"].as_str().and_then(|test| test.split_once("::"))
-            && !tree.iter().any(|source| source.path == path && is_test(source, test))
-        {
-            breaches.push(format!("{BUGS}: {name:?} is found by {path}::{test}, which is not there"));
+        let named = word(bug, "test");
+        let (path, test) = named.split_once("::").unwrap_or_default();
+        if !tree.iter().any(|source| source.path == path && is_test(source, test)) {
+            breaches.push(format!("{BUGS}: {name:?} needs a \"test\" that exists, not {named:?}"));
         }
         for change in [Some(bug), bug.get("also")].into_iter().flatten() {
             let text = text_of(&file).unwrap_or_default();
