@@ -167,12 +167,12 @@ async fn a_batch_above_the_topics_limit_is_refused_with_both_sizes() {
 
 #[tokio::test]
 async fn a_bomb_is_refused_and_never_inflated_in_memory() {
-    let stage = Stage::new().await;
-    stage.api.create(TOPIC, 1, &[]).await;
     // 256 MiB of zeros in a few hundred kilobytes.
     let zeros = vec![0; 16 << 20];
     let bomb = batch(&[zeros.as_slice(); 16], Codec::Gzip);
     assert!(bomb.len() < 1 << 20, "{}", bomb.len());
+    let stage = Stage::new().await;
+    stage.api.create(TOPIC, 1, &[]).await;
     let before = stage.broker.memory();
     let refused = stage.api.send_batch(TOPIC, 0, bomb).await.unwrap_err();
     assert_eq!(refused.reason, Reason::BatchInflatesTooLarge, "{}", refused.message);
