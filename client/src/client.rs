@@ -319,6 +319,8 @@ impl Client {
                     continue;
                 }
             };
+            // No other broker will get a request that cannot be repeated, so this one has all the remaining time.
+            let until = if call.is_repeatable { until } else { deadline };
             let (error, sent) = match tokio::time::timeout_at(until.into(), request).await {
                 Ok(Ok(answer)) => {
                     self.known().answered(address);

@@ -116,6 +116,16 @@ async fn a_change_that_may_have_happened_is_not_made_again() {
 }
 
 #[tokio::test]
+async fn a_slow_change_has_the_whole_request_timeout_in_a_large_cluster() {
+    // Each broker's share of the 30 s would be 1 s.
+    let cluster = Cluster::start(30).await;
+    let admin = cluster.client().await.admin();
+    cluster.lock().create_delay = Duration::from_secs(2);
+    admin.create_topic(NewTopic::new("t")).await.unwrap();
+    assert_eq!(cluster.lock().topic_calls, ["create"]);
+}
+
+#[tokio::test]
 async fn any_broker_of_the_list_is_enough() {
     let cluster = Cluster::start(2).await;
     let (_reserved, dead) = crate::fake::closed_port();

@@ -88,6 +88,8 @@ pub(crate) struct State {
     pub(crate) held: Vec<produce::Held>,
     pub(crate) topic_calls: Vec<String>,
     pub(crate) refuse_calls: VecDeque<tonic::Status>,
+    /// How long the creation of topics takes.
+    pub(crate) create_delay: Duration,
     /// Admin requests about groups, as text.
     pub(crate) group_requests: Vec<String>,
     /// The node that coordinates all groups.
@@ -136,6 +138,7 @@ impl Cluster {
             held: Vec::new(),
             topic_calls: Vec::new(),
             refuse_calls: VecDeque::new(),
+            create_delay: Duration::ZERO,
             group_requests: Vec::new(),
             coordinator: 0,
             groups: BTreeMap::new(),

@@ -106,6 +106,8 @@ impl TopicService for Broker {
         request: Request<wire::CreateTopicsRequest>,
     ) -> Result<Response<wire::CreateTopicsResponse>, Status> {
         self.call("create")?;
+        let delay = self.cluster.lock().create_delay;
+        tokio::time::sleep(delay).await;
         let request = request.into_inner();
         let mut results = Vec::new();
         for topic in request.topics {
