@@ -6,7 +6,9 @@ The addresses are those of `kafka.listen`.
 """
 
 import sys
+import time
 import uuid
+from collections.abc import Callable
 
 from confluent_kafka import ElectionType, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, OffsetSpec
@@ -18,19 +20,26 @@ from kafka.admin import NewTopic
 PATIENCE_S = 60
 
 
+def wait_for(expected: object, read: Callable[[], object]) -> None:
+    """As in Kafka, the next request may go to a broker that has not applied a change yet."""
+    deadline = time.monotonic() + PATIENCE_S
+    while (found := read()) != expected:
+        assert time.monotonic() < deadline, f"expected {expected}, found {found}"
+        time.sleep(0.05)
+
+
 def by_confluent(brokers: str, topic: str) -> None:
     """Configurations, offsets, records, leaders."""
     admin = AdminClient({"bootstrap.servers": brokers})
     told = admin.describe_cluster().result(PATIENCE_S)
     assert len(told.nodes) == len(brokers.split(",")) and told.controller, told
-    assert topic in admin.list_topics(timeout=PATIENCE_S).topics
+    wait_for(True, lambda: topic in admin.list_topics(timeout=PATIENCE_S).topics)
 
     of_topic = ConfigResource("topic", topic)
     change = ConfigEntry("retention.ms", "86400000", incremental_operation=AlterConfigOpType.SET)
     changed = ConfigResource("topic", topic, incremental_configs=[change])
     admin.incremental_alter_configs([changed])[changed].result(PATIENCE_S)
-    configs = admin.describe_configs([of_topic])[of_topic].result(PATIENCE_S)
-    assert configs["retention.ms"].value == "86400000", configs["retention.ms"]
+    wait_for("86400000", lambda: admin.describe_configs([of_topic])[of_topic].result(PATIENCE_S)["retention.ms"].value)
     of_broker = ConfigResource("broker", str(told.nodes[0].id))
     assert "log.retention.ms" in admin.describe_configs([of_broker])[of_broker].result(PATIENCE_S)
 
@@ -49,11 +58,10 @@ def by_kafka_python(brokers: str, topic: str) -> None:
     """Partitions, folders, moves, the quorum."""
     admin = KafkaAdminClient(bootstrap_servers=brokers.split(","))
     admin.create_partitions({topic: 4})
-    assert len(admin.describe_topics([topic])[0]["partitions"]) == 4
+    wait_for(4, lambda: len(admin.describe_topics([topic])[0]["partitions"]))
 
     admin.alter_configs([Resource("TOPIC", topic, {"segment.ms": "3600000"})])
-    modified = admin.describe_configs([Resource("TOPIC", topic, None)])["topic"][topic]
-    assert set(modified) == {"retention.ms", "segment.ms"}, modified
+    wait_for({"retention.ms", "segment.ms"}, lambda: set(admin.describe_configs([Resource("TOPIC", topic, None)])["topic"][topic]))
 
     folders = admin.describe_log_dirs()
     assert len(folders) == len(brokers.split(",")), folders
