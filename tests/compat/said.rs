@@ -57,14 +57,12 @@ fn scripts_see_what_a_release_said() {
         });
         release.write("said.txt", &lines.collect::<Vec<_>>());
     }
-    let runs = releases::all().into_iter().map(|release| {
-        std::thread::spawn(move || {
-            let kept = read(&release.lines("said.txt"));
-            (release, differences(&kept, &all(&kept)))
-        })
-    });
-    let results: Vec<_> = runs.collect::<Vec<_>>().into_iter().map(|run| run.join()).collect();
-    for (release, broken) in results.into_iter().map(Result::unwrap) {
+    let scripts = releases::all().into_iter().map(|release| (read(&release.lines("said.txt")), release));
+    let scripts: Vec<_> = scripts.collect();
+    // Each release appends to the commands of the one before it, so one run serves all of them.
+    let now = all(scripts.iter().map(|(kept, _)| kept).max_by_key(|kept| kept.len()).unwrap());
+    for (kept, release) in &scripts {
+        let broken = differences(kept, &now);
         assert!(
             broken.is_empty(),
             "scripts written for `caudal` of release {} and the dashboards around it see something else: whoever upgrades \
@@ -74,10 +72,13 @@ fn scripts_see_what_a_release_said() {
     }
 }
 
-/// What is missing, below its command.
+/// What is missing, below its command. `now` has the same commands in the same order, and may have others between them.
 fn differences(kept: &[Said], now: &[Said]) -> String {
-    let mut text = String::new();
-    for (kept, now) in kept.iter().zip(now) {
+    let (mut text, mut rest) = (String::new(), now.iter());
+    for kept in kept {
+        let Some(now) = rest.find(|now| now.command == kept.command) else {
+            panic!("the newest release's said.txt lacks the command: {}", kept.command);
+        };
         let missing: Vec<&str> =
             kept.lines.iter().filter(|line| !fits(line, &now.lines)).map(String::as_str).collect();
         if !missing.is_empty() {
