@@ -17,7 +17,8 @@ fn start(directory: &Path, name: &str) -> Site {
     Site::start(&directory.join(name), Some(dummy_key(directory.parent().unwrap())))
 }
 
-fn backup(site: &Site, directory: &Path, arguments: &str) -> Value {
+/// Runs `caudal backup` on the directory `runs` below `directory`.
+pub(crate) fn backup(site: &Site, directory: &Path, arguments: &str) -> Value {
     let runs = directory.join("runs");
     let output = site.try_run(&format!("backup {arguments} --json"), &[runs.to_str().unwrap()], "");
     serde_json::from_str(&output.unwrap()).unwrap()

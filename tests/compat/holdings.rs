@@ -5,7 +5,7 @@
 //! ```text
 //! batch TOPIC:PARTITION OFFSETS …     a record batch as it travels, by its checksum: stays
 //! record TOPIC:PARTITION OFFSET …     what is in it, for people: stays
-//! topic TOPIC …                       identity, replicas, each value of its configuration: stays
+//! topic TOPIC …                       identity, replicas, pins, each value of its configuration: stays
 //! offsets TOPIC:PARTITION …           where the log begins and ends, and whether offsets are skipped after that
 //! producer TOPIC:PARTITION …          the last batch of an idempotent producer, which the broker knows when it comes again
 //! group GROUP TOPIC:PARTITION …       a committed offset
@@ -16,7 +16,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
-use caudal_client::{Admin, Client, GroupSummary, TopicDescription};
+use caudal_client::{Admin, Client, GroupSummary, PartitionState, TopicDescription};
 use caudal_proto::batch::{self, Header};
 
 use crate::brokers::Brokers;
@@ -44,6 +44,10 @@ pub(crate) async fn of(brokers: &Brokers) -> Vec<String> {
     let admin = client.admin();
     let mut lines = Vec::new();
     groups(&admin, &mut lines).await;
+    for placement in admin.partition_placements(None, false).await.unwrap() {
+        let PartitionState { topic, partition, .. } = &placement.state;
+        lines.extend(placement.pin.iter().map(|pin| format!("topic {topic}:{partition} pin={pin}")));
+    }
     for summary in admin.list_topics(false).await.unwrap() {
         let (_, topic) = admin.describe_topics(&[&summary.name]).await.unwrap().remove(0);
         let topic = topic.unwrap();

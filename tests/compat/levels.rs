@@ -16,6 +16,9 @@ use serde_json::{Value, json};
 use crate::brokers::{Brokers, Kind};
 use crate::releases;
 
+/// The releases whose clusters need `caudal cluster upgrade`.
+const BELOW_LEVEL_4: [&str; 3] = ["3830496", "aeaf50a", "304e1a6"];
+
 fn cluster_command(broker: &Broker, words: &[&str]) -> Value {
     let output = caudal(broker.address(), &[&["cluster", "--output", "json"], words].concat(), b"").unwrap();
     assert!(output.status.success(), "{words:?}: {output:?}");
@@ -61,7 +64,7 @@ async fn a_new_cluster_starts_at_the_newest_level_and_its_first_request_succeeds
 
 #[tokio::test]
 async fn an_upgraded_cluster_activates_the_newest_level_only_by_command() {
-    for release in releases::all() {
+    for release in releases::all().into_iter().filter(|release| BELOW_LEVEL_4.contains(&&*release.commit)) {
         let directory = tempfile::tempdir().unwrap();
         release.unpack(directory.path(), Kind::Alone.name());
         let mut brokers = Brokers::start(directory.path(), Kind::Alone, &[]);

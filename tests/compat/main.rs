@@ -7,15 +7,20 @@
 
 mod archives;
 mod backup;
+mod balancer;
 mod brokers;
 mod data;
 mod features;
 mod holdings;
+mod journal;
 mod kafka_groups;
 mod levels;
 mod migration;
+mod pruned_backup;
 mod raw;
 mod releases;
+mod schemas;
 mod secured;
 mod site;
+mod tiered;
 mod written;

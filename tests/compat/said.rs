@@ -125,7 +125,12 @@ const METRICS: &str = "# metrics";
 fn all(kept: &[Said]) -> Vec<Said> {
     let folder = tempfile::tempdir().unwrap();
     symlink(binary(), folder.path().join("caudal")).unwrap();
-    let settings = ["shards=1", "kafka.listen=127.0.0.1:0"];
+    let settings = [
+        "shards=1",
+        "kafka.listen=127.0.0.1:0",
+        "registry.listen=127.0.0.1:0",
+        "remote.upload_interval=100ms",
+    ];
     let broker = Broker::start(&folder.path().join("data"), &settings).unwrap();
     // Not in the working directory, where every command would find the key.
     let key = KeyFile::create(&folder.path().join("secured")).unwrap();
@@ -142,6 +147,7 @@ fn all(kept: &[Said]) -> Vec<Said> {
         shell.env("DATA", broker.data()).env("NODE", broker.ready("node").unwrap());
         shell.env("SECURED", format!("--brokers {} --cluster-key {}", secured.address(), key.path.display()));
         shell.env("KAFKA", broker.ready("kafka").unwrap());
+        shell.env("REGISTRY", format!("http://{}", broker.ready("registry").unwrap()));
         shell.env("NOBODY", nobody.local_addr().unwrap().to_string());
         shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path().join("config"));
         shell.output().unwrap()
@@ -149,7 +155,7 @@ fn all(kept: &[Said]) -> Vec<Said> {
     let says = |said: &Said| {
         let lines = match said.command.as_str() {
             FLAGS => flags(&binary(), &[]),
-            READY => ["grpc", "peer", "http", "kafka", "node", "cluster", "console"]
+            READY => ["grpc", "peer", "http", "kafka", "node", "cluster", "console", "registry"]
                 .into_iter()
                 .filter(|field| broker.ready(field).is_some_and(|value| !value.is_empty()))
                 .map(str::to_owned)

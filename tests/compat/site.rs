@@ -21,10 +21,16 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) fn start(data: &Path, key: Option<KeyFile>) -> Site {
+        Site::start_with(data, key, &[])
+    }
+
+    /// Starts the broker with `more` settings, each in the form `KEY=VALUE`.
+    pub(crate) fn start_with(data: &Path, key: Option<KeyFile>, more: &[&str]) -> Site {
         std::fs::create_dir_all(data.parent().unwrap()).unwrap();
         let key_setting = key.as_ref().map(KeyFile::setting);
         let mut settings = vec!["shards=1", "kafka.listen=127.0.0.1:0", "kinesis.listen=127.0.0.1:0"];
         settings.extend(key_setting.as_deref());
+        settings.extend(more);
         Site { broker: Broker::start(data, &settings).unwrap(), key }
     }
 

@@ -3,6 +3,7 @@
 `CAUDAL_FROM` selects one release by its commit. `CAUDAL_RELEASED` names a prebuilt binary of that release.
 """
 
+import math
 import os
 import subprocess
 import sys
@@ -13,14 +14,14 @@ from testbed import lifeline
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 
 # The highest format level of each release.
-LEVELS = {"3830496": 1, "aeaf50a": 2, "304e1a6": 3}
+LEVELS = {"3830496": 1, "aeaf50a": 2, "304e1a6": 3, "b747525": 4}
 
 
-def releases(since_level=1):
-    """The commits of the selected release, or of all that support a format level."""
+def releases(since_level=1, until_level=math.inf):
+    """The commits of the selected release, or of all whose highest format level is in this range."""
     if missing := set(os.listdir(os.path.join(ROOT, "tests", "compat", "releases"))) - LEVELS.keys():
         sys.exit(f"add the format level of {', '.join(missing)} to LEVELS in {__file__}")
-    known = [commit for commit, level in LEVELS.items() if level >= since_level]
+    known = [commit for commit, level in LEVELS.items() if since_level <= level <= until_level]
     selected = os.environ.get("CAUDAL_FROM")
     if selected and selected not in known:
         sys.exit(f"CAUDAL_FROM={selected} is not a release that this script covers: use one of {', '.join(known)}")

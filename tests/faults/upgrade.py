@@ -7,11 +7,11 @@ both releases, and live through all rounds. In a round each broker is stopped, o
 binary, until all are new, and then until all are old. Between two of them topics are made, changed and removed, and a member
 is killed. Nobody gets an error, and nothing is lost. Needs no root.
 
-The release founds the cluster, because one that only today's brokers found starts at a format level that no release supports.
+The release founds the cluster, because one that only today's brokers found starts at a format level that the release may not support.
 
 For releases before 0.3.0, another cluster rejects compaction while a broker of the release remains, and that attempt does not prevent
 a downgrade. After compaction was used, the release rejects the data directory and leaves it unchanged.
-Every release does the same after `caudal cluster upgrade` and a crash that leaves records in the journal.
+Releases before 0.4.0 do the same after `caudal cluster upgrade` and a crash that leaves records in the journal.
 
 Releases are built from the history of this clone. `CAUDAL_FROM=COMMIT` selects one of them, and `CAUDAL_RELEASED` names a
 prebuilt binary of it.
@@ -35,8 +35,8 @@ from tests.faults.group import Group, Sheet
 PARTITIONS, MEMBERS = 6, 3
 
 # The settings of new topics at each format level. One above the release's level would prevent the downgrade.
-TOPIC_SETTINGS = {1: "durability=synced", 2: "durability=memory", 3: "cleanup.policy=compact"}
-COMPACTION_LEVEL = 3
+TOPIC_SETTINGS = {1: "durability=synced", 2: "durability=memory", 3: "cleanup.policy=compact", 4: "schema.encoding=json"}
+COMPACTION_LEVEL, JOURNAL_LEVEL = 3, 4
 
 unusable = released.unusable
 
@@ -250,7 +250,8 @@ def main():
         # Each alone can be repeated.
         random.seed(seed)
         upgrade(commit, binary, checker, count)
-        journal_after_upgrade(commit, binary, checker)
+        if released.LEVELS[commit] < JOURNAL_LEVEL:
+            journal_after_upgrade(commit, binary, checker)
         if released.LEVELS[commit] < COMPACTION_LEVEL:
             compact_after_upgrade(commit, binary)
 

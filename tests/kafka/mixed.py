@@ -2,7 +2,7 @@
 
 usage: python3 -m tests.kafka.mixed KAFKA_JARS CAUDAL
 
-For each release since 0.2.0, the controller of one cluster runs that release, and a follower of another. In the end every broker
+For releases 0.2.0 and 0.3.0, the controller of one cluster runs the release, and a follower of another. In the end every broker
 restarts with it.
 """
 
@@ -106,7 +106,7 @@ def run(codec, directory, old, new, controller_is_old):
 def main():
     jars, new = sys.argv[1], os.path.abspath(sys.argv[2])
     with contextlib.closing(Codec(jars)) as codec:
-        for commit, role in itertools.product(released.releases(since_level=2), ("controller", "follower")):
+        for commit, role in itertools.product(released.releases(since_level=2, until_level=3), ("controller", "follower")):
             with tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
                 run(codec, directory, released.binary(commit), new, role == "controller")
             print(f"{commit} as the {role}: ok", flush=True)

@@ -2,7 +2,7 @@
 
 usage: python3 -m tests.kafka.mixed_groups KAFKA_JARS CAUDAL
 
-For each release since 0.2.0, the coordinator runs the current code, and its two followers run that release. They found the cluster
+For releases 0.2.0 and 0.3.0, the coordinator runs the current code, and its two followers run the release. They found the cluster
 together, so it starts at a format level that all support. One follower takes over. In the end all three restart with the release,
 from their snapshots.
 """
@@ -125,7 +125,7 @@ def run(codec, directory, old, new):
 
 def main():
     jars, new = sys.argv[1], os.path.abspath(sys.argv[2])
-    for commit_id in released.releases(since_level=2):
+    for commit_id in released.releases(since_level=2, until_level=3):
         with contextlib.closing(Codec(jars)) as codec, tempfile.TemporaryDirectory(prefix="caudal-mixed-") as directory:
             run(codec, directory, released.binary(commit_id), new)
         print(f"{commit_id} takes over groups: ok", flush=True)

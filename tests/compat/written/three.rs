@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use caudal_client::{Client, Codec, NewRecord, NewTopic};
+use caudal_client::{BalancerChange, BalancerMode, Client, Codec, NewRecord, NewTopic};
 
 use super::member;
 use crate::brokers::{Brokers, Kind};
@@ -13,6 +13,10 @@ pub(crate) async fn write(folder: &Path) {
     brokers.wait_until_well();
     let client = Client::connect(&brokers.addresses()).await.unwrap();
     let admin = client.admin();
+    // Automatic balancing would move replicas while the tests compare them.
+    let mut change = BalancerChange::default();
+    change.mode = Some(BalancerMode::Repair);
+    admin.configure_balancer(&change, false).await.unwrap();
     for (name, partitions, replicas) in [("shared", 3, 3), ("single", 3, 1), ("moved", 2, 3)] {
         let topic =
             NewTopic::new(name).partitions(partitions).replicas(replicas).config("retention.ms", "-1");
@@ -25,6 +29,12 @@ pub(crate) async fn write(folder: &Path) {
     brokers.wait_until_well();
     fill(&client, &["shared", "single", "moved"], Codec::Snappy).await;
     admin.move_partition("moved", 0, &[3, 2, 1], false).await.unwrap();
+    brokers.wait_until_well();
+    // A move that only changes the order pins the leader.
+    let mut replicas =
+        admin.describe_topics(&["shared"]).await.unwrap().remove(0).1.unwrap().partitions.remove(0).replicas;
+    replicas.rotate_left(1);
+    admin.move_partition("shared", 0, &replicas, false).await.unwrap();
     brokers.wait_until_well();
     // Whoever decides, and leads some of the partitions.
     let decides = admin.cluster_state().await.unwrap().control_leader.unwrap().to_string();
