@@ -55,6 +55,10 @@ impl Member {
         Member { connection, protocol, group, id, epoch }
     }
 
+    pub(crate) async fn with_new_connection(&self, brokers: &Brokers) -> Member {
+        Member::connect(brokers, self.protocol, self.group.clone(), self.id.clone(), self.epoch).await
+    }
+
     /// Joins a new group, whose name ends with `suffix`, and gets all `partitions` of the topic.
     pub(crate) async fn join(
         brokers: &Brokers,

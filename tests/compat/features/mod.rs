@@ -10,13 +10,12 @@ mod transactions;
 
 use std::path::Path;
 
-use caudal_client::{SeekTo, TopicPartitions};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::archives;
 use crate::site::Site;
-use crate::written::{COMMANDS_TO_A_SNAPSHOT, snapshot_control_partition};
+use crate::written::{snapshot_control_partition, snapshot_group_partition};
 
 const ARCHIVE: &str = "features";
 
@@ -61,10 +60,7 @@ async fn force_snapshots(site: &Site) {
     site.create_topic("filler");
     let (admin, group) = (site.client().await.admin(), colocated("filler"));
     snapshot_control_partition(admin.clone(), "filler").await;
-    for _ in 0..COMMANDS_TO_A_SNAPSHOT {
-        let all = vec![TopicPartitions { topic: "filler".to_owned(), partitions: Vec::new() }];
-        admin.seek_group(&group, SeekTo::Offset(0), all, false).await.unwrap();
-    }
+    snapshot_group_partition(admin, &group, "filler").await;
 }
 
 /// Calls `test` for each release and stage, with today's broker on the release's data and with what `feature` has saved.

@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use caudal_client::{
-    Admin, Client, Codec, NewHeader, NewRecord, NewTopic, SeekTo, TopicAlteration, TopicPartitions,
-    TrimBefore,
-};
+use caudal_client::{Admin, Client, Codec, NewHeader, NewRecord, NewTopic, TopicAlteration, TrimBefore};
 use caudal_proto::batch::{Builder, Producer};
 
-use super::{COMMANDS_TO_A_SNAPSHOT, GROUP, member, snapshot_control_partition};
+use super::{
+    COMMANDS_PER_WORKER, GROUP, WORKERS, member, snapshot_control_partition, snapshot_group_partition,
+};
 use crate::brokers::{Brokers, Kind};
 use crate::kafka_groups::{Member, Protocol};
 use crate::raw::{self, Place};
@@ -153,12 +152,19 @@ async fn producers(client: &Client, address: &str) {
 
 /// Groups of both of Kafka's protocols, each with a member: some in a snapshot, and some only in the log.
 async fn kafka_groups(brokers: &Brokers) {
-    for (stored, commits) in [("snapshot", COMMANDS_TO_A_SNAPSHOT), ("log", 3)] {
+    for (stored, workers, commits) in [("snapshot", WORKERS, COMMANDS_PER_WORKER), ("log", 1, 3)] {
         for protocol in [Protocol::Classic, Protocol::Consumer] {
-            let mut member = Member::join(brokers, protocol, stored, "once", &[0, 1]).await;
-            for number in 0..commits as i64 {
-                member.commit("once", 0, number % 10).await;
+            let member = Member::join(brokers, protocol, stored, "once", &[0, 1]).await;
+            let mut working = tokio::task::JoinSet::new();
+            for _ in 0..workers {
+                let mut member = member.with_new_connection(brokers).await;
+                working.spawn(async move {
+                    for number in 0..commits as i64 {
+                        member.commit("once", 0, number % 10).await;
+                    }
+                });
             }
+            working.join_all().await;
         }
     }
 }
@@ -167,9 +173,6 @@ async fn kafka_groups(brokers: &Brokers) {
 async fn snapshots(client: &Client) {
     let admin = client.admin();
     let altering = tokio::spawn(snapshot_control_partition(admin.clone(), "memory"));
-    for number in 0..COMMANDS_TO_A_SNAPSHOT as i64 {
-        let all = vec![TopicPartitions { topic: "codecs".to_owned(), partitions: Vec::new() }];
-        admin.seek_group(GROUP, SeekTo::Offset(number % 10), all, false).await.unwrap();
-    }
+    snapshot_group_partition(admin, GROUP, "codecs").await;
     altering.await.unwrap();
 }

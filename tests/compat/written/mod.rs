@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use caudal_client::{Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord, TopicAlteration};
+use caudal_client::{
+    Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord, SeekTo, TopicAlteration, TopicPartitions,
+};
 
 use crate::site::{FOREVER_MS, Site};
 
@@ -15,18 +17,38 @@ pub(crate) mod three;
 pub(crate) const GROUP: &str = "handlers";
 
 /// Commands of a partition that holds state, after which its log begins with a snapshot.
-pub(crate) const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
+const COMMANDS_TO_A_SNAPSHOT: usize = 10_100;
+
+/// Concurrent clients share their syncs, which shortens the recording.
+const WORKERS: usize = 64;
+
+const COMMANDS_PER_WORKER: usize = COMMANDS_TO_A_SNAPSHOT.div_ceil(WORKERS);
 
 /// Alters a topic until the control partition has a snapshot.
 pub(crate) async fn snapshot_control_partition(admin: Admin, topic: &'static str) {
     let mut working = tokio::task::JoinSet::new();
-    for worker in 0..64 {
+    for worker in 0..WORKERS {
         let admin = admin.clone();
         working.spawn(async move {
-            for number in 0..COMMANDS_TO_A_SNAPSHOT / 64 + 1 {
+            for number in 0..COMMANDS_PER_WORKER {
                 let set = [("flush.ms".to_owned(), (worker * 1000 + number).to_string())].into();
                 let alteration = TopicAlteration { name: topic.to_owned(), set, unset: Vec::new() };
                 admin.alter_topics(vec![alteration], false).await.unwrap().remove(0).1.unwrap();
+            }
+        });
+    }
+    working.join_all().await;
+}
+
+/// Seeks a group until its partition of `__groups` has a snapshot.
+pub(crate) async fn snapshot_group_partition(admin: Admin, group: &str, topic: &'static str) {
+    let mut working = tokio::task::JoinSet::new();
+    for _ in 0..WORKERS {
+        let (admin, group) = (admin.clone(), group.to_owned());
+        working.spawn(async move {
+            for number in 0..COMMANDS_PER_WORKER as i64 {
+                let all = vec![TopicPartitions { topic: topic.to_owned(), partitions: Vec::new() }];
+                admin.seek_group(&group, SeekTo::Offset(number % 10), all, false).await.unwrap();
             }
         });
     }
