@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Records the Iceberg tables of a release: one of each mode, written by its binaries to a MinIO server on the loopback interface.
-# Iceberg's paths are absolute, so lake/table/src/tests/releases.rs opens the tables under the same URLs.
+# Records the Iceberg tables of a release: one of each mode, and one with sibling columns. Its binaries write them to a MinIO server on
+# the loopback interface. Iceberg's paths are absolute, so lake/table/src/tests/releases.rs opens the tables under the same URLs.
 #
 #   RELEASE=COMMIT CAUDAL_BIN=FILE CAUDAL_LAKE_BIN=FILE record_tables.sh      needs minio and curl
 set -Eeuo pipefail
@@ -30,7 +30,8 @@ put() {
     echo "$value" | "$CAUDAL_BIN" --quiet produce t -p "$1" -k "$key" -H trace=7 --tombstone
 }
 
-load() { "$CAUDAL_LAKE_BIN" run t --mode "$mode" --to "s3://tables/$mode" --exit-at-end; }
+# load NAME [FLAG…]: loads the topic into a table in the current mode.
+load() { "$CAUDAL_LAKE_BIN" run t --mode "$mode" --to "s3://tables/$1" --exit-at-end "${@:2}"; }
 
 start broker "" 127.0.0.1:0
 CAUDAL_BROKERS=$(address grpc broker "${brokers[0]}")
@@ -49,13 +50,23 @@ for mode in append upsert debezium; do
     for key in {1..9}; do put 0 "$key" '{"padding": true}'; done
     put 1 d '{"n": 4}'
     put 1 e '{'
-    load
+    load "$mode"
     put 0 a '{"n": 5, "added": true}'
     put 0 b
     put 1 f '{"n": "many"}'
-    load
+    load "$mode"
     "$CAUDAL_BIN" --quiet topic delete t --yes
 done
+
+# `code` and `user.id` change their types. The table must also remember its declared type and its partitioning.
+mode=append
+"$CAUDAL_BIN" --quiet topic create t
+put 0 a '{"at": "2026-01-05T00:00:00Z", "code": 1, "user": {"id": 7}, "total": "1.50"}'
+load siblings --column 'total=decimal(12,2)' --partition-by 'month(at)'
+put 0 b '{"at": "2026-02-05T00:00:00Z", "code": true, "user": {"id": "seven"}, "total": "free"}'
+load siblings
+put 0 c '{"at": "2026-02-06T00:00:00Z", "code": "x"}'
+load siblings
 
 s3 "" | grep -oP '(?<=<Key>)[^<]+' | while read -r key; do
     s3 "/$key" --create-dirs --output "$scratch/tables/$key"

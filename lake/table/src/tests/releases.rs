@@ -22,9 +22,18 @@ fn archives() -> Vec<PathBuf> {
     archives
 }
 
-/// A store in memory with the archive's tables of one mode, under the URL that they were written to.
+/// Release 0.3.0 kept a value of another type in `_rest`.
+fn has_siblings(archive: &Path) -> bool {
+    !archive.ends_with("304e1a6/tables.tar.gz")
+}
+
 async fn open(archive: &Path, mode: Mode) -> World {
-    let (directory, prefix) = (tempfile::tempdir().unwrap(), format!("tables/{mode:?}").to_lowercase());
+    open_named(archive, &format!("{mode:?}").to_lowercase(), mode).await
+}
+
+/// A store in memory with one of the archive's tables, under the URL that it was written to.
+async fn open_named(archive: &Path, name: &str, mode: Mode) -> World {
+    let (directory, prefix) = (tempfile::tempdir().unwrap(), format!("tables/{name}"));
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
     assert!(unpacked.unwrap().success());
     let files = LocalFileSystem::new_with_prefix(directory.path().join(&prefix)).unwrap();
@@ -52,14 +61,16 @@ async fn assert_rows(world: &World, current: &[&str], superseded: &[&str]) {
     let superseded = superseded.iter().filter(|_| world.mode == Mode::Append);
     expected.extend(current.iter().chain(superseded).map(|row| (*row).to_owned()));
     expected.sort();
-    let columns = ["_src_partition", "_src_offset", "n", "N_2", "tags", "user", "padding", "added", "_rest"];
+    let columns =
+        ["_src_partition", "_src_offset", "n", "n_3", "N_2", "tags", "user", "padding", "added", "_rest"];
     let rows = world.select("t", &columns).await;
     let without_nulls: Vec<String> = rows.iter().map(|row| row.replace(" -", "")).collect();
     assert_eq!(without_nulls, expected, "{:?}", world.mode);
 }
 
-async fn continue_table(world: World) {
-    let (nested, mismatched) = ("0 2 3 renamed [x, y] {id: 7}", r#"1 2 {"n":"many"}"#);
+async fn continue_table(archive: &Path, world: World) {
+    let nested = "0 2 3 renamed [x, y] {id: 7}";
+    let mismatched = if has_siblings(archive) { "1 2 many" } else { r#"1 2 {"n":"many"}"# };
     assert_rows(&world, &[nested, "0 12 5 true", "1 0 4", mismatched], &["0 0 1", "0 1 2", "0 13"]).await;
     assert_eq!(world.version("t").await.totals().delete_files > 0, world.mode != Mode::Append);
 
@@ -97,7 +108,8 @@ async fn columns_of_a_release_keep_their_names_and_types_until_a_type_is_declare
         }
         let rows = world.select("t", &["n_3", "N_2", "tags_2", "user_2"]).await;
         assert!(rows.contains(&"few 1984 true 7".to_owned()), "{rows:?}");
-        assert_eq!(version.unfit(), Some([("n".to_owned(), 1)].into()));
+        let only_in_rest = (!has_siblings(&archive)).then(|| ("n".to_owned(), 1));
+        assert_eq!(version.unfit(), Some(only_in_rest.into_iter().collect()));
 
         world.member(&[0]).await.declare(&["n=string"]).await;
         let mut rows = world.select("t", &["n", "_rest"]).await;
@@ -107,10 +119,38 @@ async fn columns_of_a_release_keep_their_names_and_types_until_a_type_is_declare
 }
 
 #[tokio::test]
+async fn sibling_columns_of_a_release_are_continued_and_merged() {
+    let archives: Vec<PathBuf> = archives().into_iter().filter(|archive| has_siblings(archive)).collect();
+    assert!(!archives.is_empty(), "no release has sibling columns");
+    for archive in archives {
+        let world = open_named(&archive, "siblings", Mode::Append).await;
+        let old = world.version("t").await;
+        assert_eq!(old.unfit(), Some([("total".to_owned(), 1)].into()));
+
+        let row = r#"{"at": "2026-03-05T00:00:00Z", "code": "y", "user": {"id": "eight"}, "total": "2.25"}"#;
+        world.member(&[0]).await.put("d", row).await;
+        let new = world.version("t").await.metadata;
+        assert_eq!(new.current_schema(), old.metadata.current_schema(), "the existing siblings are used");
+        assert_eq!(new.default_partition_spec(), old.metadata.default_partition_spec());
+        let columns = ["_src_offset", "code", "code_2", "code_3", "user", "total"];
+        let expected = [
+            "0 1 - - {id: 7, id_2: } 1.50",
+            "1 - true - {id: , id_2: seven} -",
+            "2 - - x - -",
+            "3 - - y {id: , id_2: eight} 2.25",
+        ];
+        assert_eq!(world.select("t", &columns).await, expected);
+
+        world.member(&[0]).await.declare(&["code=string"]).await;
+        assert_eq!(world.select("t", &columns[..4]).await, ["0 1 - -", "1 true - -", "2 x - -", "3 y - -"]);
+    }
+}
+
+#[tokio::test]
 async fn tables_of_a_release_are_read_continued_and_maintained() {
     for archive in archives() {
         for mode in [Mode::Append, Mode::Upsert, Mode::Debezium] {
-            continue_table(open(&archive, mode).await).await;
+            continue_table(&archive, open(&archive, mode).await).await;
         }
     }
 }
@@ -120,7 +160,7 @@ async fn tables_of_a_release_move_into_a_catalog() {
     for archive in archives() {
         let world = open(&archive, Mode::Upsert).await.in_catalog();
         world.connect().0.register("t").await.unwrap();
-        continue_table(world).await;
+        continue_table(&archive, world).await;
     }
 }
 
