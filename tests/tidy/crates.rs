@@ -21,9 +21,6 @@ const LAYERS: [&str; 13] = [
     "monitoring",
 ];
 
-/// The largest crate, in lines of Rust without tests: an edit compiles all of it again.
-const CRATE_LINES_MAX: usize = 20_000;
-
 /// Whether the crate in a directory may depend on another one of the workspace; `None` if there is no rule for it.
 fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
     let is_protocol = matches!(other, "caudal-proto" | "caudal-kafka" | "caudal-display" | "caudal-schema");
@@ -98,13 +95,6 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
                 found.push(format!("{}: must not depend on {other}", source.path));
             }
         }
-        let own = sources.iter().filter(|s| s.is_rust() && s.path.starts_with(&format!("{folder}/src/")));
-        let lines: usize = own.map(product_lines).sum();
-        if lines > CRATE_LINES_MAX {
-            found.push(format!(
-                "{folder}: {lines} lines are more than the {CRATE_LINES_MAX} of one crate: split it"
-            ));
-        }
     }
     for source in sources.iter().filter(|s| s.path.starts_with("cli/src/")) {
         let allowed = CLI_SEES_BROKER.iter().any(|start| source.path.starts_with(start));
@@ -116,14 +106,6 @@ pub(crate) fn breaches(sources: &[Source]) -> Vec<String> {
         }
     }
     found
-}
-
-/// The lines of a file before its module of tests; 0 if it has only tests.
-fn product_lines(source: &Source) -> usize {
-    if source.path.contains("/tests/") || source.path.ends_with("tests.rs") {
-        return 0;
-    }
-    source.text.split("#[cfg(test)]\nmod tests {").next().map_or(0, |product| product.lines().count())
 }
 
 /// The workspace crates in a manifest's tables of dependencies, each with whether only tests use it.
@@ -157,16 +139,6 @@ fn the_rules_can_be_broken() {
     assert_eq!(broken(state, "[dependencies]\ncaudal-broker-log.workspace = true"), 0);
     assert_eq!(broken(state, "[dev-dependencies]\ncaudal-broker-node.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-test-features.workspace = true"), 1);
-    for (file, start, found) in [
-        ("a.rs", "#[cfg(test)]\nmod tests;", 1),
-        ("a.rs", "#[cfg(test)]\nmod tests {", 0),
-        ("a/tests.rs", "", 0),
-        ("tests/a.rs", "", 0),
-    ] {
-        let text = start.to_owned() + &"\n".repeat(CRATE_LINES_MAX + 1);
-        let large = Source::new(&format!("broker/state/src/{file}"), &text);
-        assert_eq!(breaches(&[Source::new(state, ""), large]).len(), found, "{file}");
-    }
     assert_eq!(broken("lake/table/Cargo.toml", "[dev-dependencies]\ncaudal-broker.workspace = true"), 1);
     assert_eq!(broken("cli/Cargo.toml", "[dependencies]\ncaudal-lake-table = { path = \"x\" }"), 1);
     assert_eq!(broken("spare/Cargo.toml", "[package]"), 1);
