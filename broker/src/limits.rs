@@ -10,9 +10,6 @@ pub use caudal_broker_kafka::limits::*;
 /// How long an orderly stop waits for the clients' streams to end.
 pub const STOP_GRACE_MS: u64 = 2_000;
 
-/// Bytes proposed to Raft in one step of one partition.
-pub const PROPOSE_BYTES_MAX: usize = 4 * 1024 * 1024;
-
 /// From this many replicas on a shard, its idle partitions rest. With fewer, heartbeats cost little, and are the sooner sign of
 /// a leader that fails while its broker lives.
 pub const RESTING_FROM_REPLICAS: usize = 500;

@@ -126,25 +126,25 @@ impl Member<'_> {
         loop {
             // Each timer starts again after its work, so that slow work does not starve the reading.
             tokio::select! {
-                            biased;
-                            () = &mut stopped => return self.commit().await.map(drop),
-                            _ = commit.tick() => {
-                                let pause = self.commit_on_time().await?;
-            commit.reset_after(pause.max(job.commit_interval()));
-                            }
-                            _ = check.tick() => {
-                                self.check().await?;
-                                check.reset();
-                            }
-                            _ = poll.tick() => {
-                                if self.poll().await? {
-                                    self.maintain(usize::MAX).await;
-                                    return Ok(());
-                                }
-                                poll.reset();
-                            }
-                            event = self.consumer.next_event() => self.on_event(event).await?,
-                        }
+                biased;
+                () = &mut stopped => return self.commit().await.map(drop),
+                _ = commit.tick() => {
+                    let pause = self.commit_on_time().await?;
+                    commit.reset_after(pause.max(job.commit_interval()));
+                }
+                _ = check.tick() => {
+                    self.check().await?;
+                    check.reset();
+                }
+                _ = poll.tick() => {
+                    if self.poll().await? {
+                        self.maintain(usize::MAX).await;
+                        return Ok(());
+                    }
+                    poll.reset();
+                }
+                event = self.consumer.next_event() => self.on_event(event).await?,
+            }
         }
     }
 

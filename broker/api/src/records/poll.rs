@@ -55,8 +55,8 @@ impl Item {
         self.view.as_ref().is_ok_and(|PartitionHandle(view)| {
             view.ends_at(self.offset, visibility, |epoch| locate::check_epoch(self.epoch, epoch).is_ok())
                 && context.shows_topic(&view.topic)
- // Reports a missing permission that is not enforced yet.
- && context.on_topic(&view.topic).is_ok()
+                // Reports a missing permission that is not enforced yet.
+                && context.on_topic(&view.topic).is_ok()
         })
     }
 
