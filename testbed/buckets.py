@@ -36,7 +36,7 @@ def _status(port: int, method: str, path: str, headers: dict[str, str]) -> int |
 @contextmanager
 def _serve(command: list[str], settings: dict[str, str], port: int, probe: str) -> Iterator[None]:
     offline.isolate()
-    for name in [name for name in os.environ if name.startswith(("AZURE_", "MINIO_", "CAUDAL_INSTANCE_"))]:
+    for name in [name for name in os.environ if name.startswith(("AZURE_", "MINIO_"))]:
         del os.environ[name]
     with subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.DEVNULL, preexec_fn=lifeline.tie) as server:
 

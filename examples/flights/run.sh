@@ -7,6 +7,8 @@
 # CAUDAL_BIN names a binary; without it, one is built. FLIGHTS_ZIP names a flights.csv.zip that is there already.
 set -Eeuo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# Your own brokers may need your profile or your cluster key.
+if [ $# -eq 1 ] && [[ $1 == *:* ]]; then export TESTBED_IS_CLEAN=1; fi
 # shellcheck source=testbed/env.sh
 source "$here/../../testbed/env.sh"
 scratch=$(mktemp -d)

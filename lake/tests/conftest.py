@@ -20,9 +20,9 @@ def pytest_addoption(parser):
 
 @pytest.fixture(scope="session", autouse=True)
 def environment(tmp_path_factory):
-    """Hides the user's profiles, credentials and proxies."""
+    """Hides the user's catalogs, home directory and proxies. `testbed` has removed profiles and credentials."""
     for name in list(os.environ):
-        if name.startswith(("AWS_", "PYICEBERG_")) or name.lower().endswith("_proxy") or name in ("CAUDAL_PROFILE", "CAUDAL_CLUSTER_KEY"):
+        if name.startswith("PYICEBERG_") or name.lower().endswith("_proxy"):
             del os.environ[name]
     os.environ["HOME"] = os.environ["XDG_CONFIG_HOME"] = str(tmp_path_factory.mktemp("home"))
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
