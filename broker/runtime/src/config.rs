@@ -199,18 +199,17 @@ impl Config {
         draft.finish()
     }
 
-    /// Reads a file, or the defaults if there is none, then `key=value` for each of `sets`. Looks for the cluster key.
+    /// As [`Config::load_explained`], but without the cluster key of the contributor's environment.
+    #[cfg(test)]
+    fn load(path: Option<&Path>, sets: &[String]) -> Result<Config, ConfigError> {
+        Config::parse(path.map(read_text).transpose()?.as_deref(), sets)
+    }
+
+    /// Reads a file, or the defaults if there is none, then `key=value` for each of `sets`. Looks for the cluster key. Also
+    /// returns every key with its value, and where that comes from.
     ///
     /// # Errors
     /// As [`Config::parse`], and where the file cannot be read.
-    pub fn load(path: Option<&Path>, sets: &[String]) -> Result<Config, ConfigError> {
-        Config::load_explained(path, sets).map(|(config, _)| config)
-    }
-
-    /// As [`Config::load`], with every key: its value, and where that comes from.
-    ///
-    /// # Errors
-    /// As [`Config::load`].
     pub fn load_explained(
         path: Option<&Path>,
         sets: &[String],
