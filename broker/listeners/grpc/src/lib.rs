@@ -27,6 +27,7 @@ pub mod limits;
 mod own_body;
 mod produce;
 mod produce_stream;
+mod reflection;
 mod rest;
 mod row;
 mod shapes;
@@ -114,16 +115,8 @@ async fn serve(
         context.stopping().await;
         set_health(&reporter, ServingStatus::NotServing).await;
     };
-    let described = || {
-        tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(caudal_proto::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-    };
-    let standard = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
-        .add_service(described().build_v1()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX))
-        // Some tools know only the older reflection service.
-        .add_service(described().build_v1alpha()?.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
-    let service = table::Router(standard.prepare());
+    let health = Routes::new(health.max_decoding_message_size(limits::SMALL_MESSAGE_BYTES_MAX));
+    let service = table::Router(health.prepare());
     let guarded = guard::Guarded { service, context: Arc::clone(&context), extensions, hosts };
     let incoming = connection::incoming(connections, |connection| context.accept(PROTOCOL.name, connection));
     Ok(server().serve_with_incoming_shutdown(guarded, incoming, stopping).await?)

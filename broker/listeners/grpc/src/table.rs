@@ -14,7 +14,7 @@ use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 
 use crate::row::{Row, Serving, stream, unary, with_headers};
-use crate::{access, fetch, groups, produce, transactions};
+use crate::{access, fetch, groups, produce, reflection, transactions};
 
 static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     vec![
@@ -153,7 +153,10 @@ impl Service<http::Request<Body>> for Router {
     fn call(&mut self, request: http::Request<Body>) -> Serving {
         match find(request.uri().path()) {
             Some(row) => row.serve(request),
-            None => Box::pin(self.0.call(request)),
+            None => match reflection::services_for(request.uri().path()) {
+                Some(mut services) => Box::pin(services.call(request)),
+                None => Box::pin(self.0.call(request)),
+            },
         }
     }
 }
