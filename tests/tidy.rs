@@ -28,12 +28,12 @@ fn none(breaches: &[String]) {
 
 #[test]
 fn layers_use_nothing_that_is_forbidden_to_them() {
-    none(&modules::breaches(&source::tree()));
+    none(&modules::breaches(source::tree()));
 }
 
 #[test]
 fn one_module_calls_other_brokers() {
-    none(&modules::own_connections(&source::tree()));
+    none(&modules::own_connections(source::tree()));
     let code = "use tonic::transport::Channel;\nFetchServiceClient::new(it);\nmpsc::channel(1);";
     let count = |path| modules::own_connections(&[source::Source::new(path, code)]).len();
     assert_eq!(["broker/api/src/topics/a.rs", "broker/api/src/remote/a.rs"].map(count), [2, 0]);
@@ -41,42 +41,42 @@ fn one_module_calls_other_brokers() {
 
 #[test]
 fn crates_depend_only_as_the_picture_says() {
-    none(&crates::breaches(&source::tree()));
+    none(&crates::breaches(source::tree()));
 }
 
 #[test]
 fn files_are_documented_well_named_and_finished() {
-    none(&files::breaches(&source::tree()));
+    none(&files::breaches(source::tree()));
 }
 
 #[test]
 fn the_console_has_no_unescaped_html() {
-    none(&html::breaches(&source::tree()));
+    none(&html::breaches(source::tree()));
 }
 
 #[test]
 fn paths_named_in_documents_exist() {
-    none(&docs::missing_paths(&source::tree()));
+    none(&docs::missing_paths(source::tree()));
 }
 
 #[test]
 fn tests_named_in_documents_exist() {
-    none(&docs::missing_proofs(&source::tree()));
+    none(&docs::missing_proofs(source::tree()));
 }
 
 #[test]
 fn every_promise_and_invariant_names_its_test() {
-    none(&docs::unproven(&source::tree()));
+    none(&docs::unproven(source::tree()));
 }
 
 #[test]
 fn every_reason_of_an_error_is_explained() {
-    none(&docs::unexplained(&source::tree()));
+    none(&docs::unexplained(source::tree()));
 }
 
 #[test]
 fn planted_bugs_fit_the_code() {
-    none(&bugs::that_fit_no_more(&source::tree()));
+    none(&bugs::that_fit_no_more(source::tree()));
     let list = r#"[{"bug": "b", "test": "a.rs::t", "file": "a.rs", "from": "x", "to": "x + 1",
         "also": {"from": "z", "to": ""}}]"#;
     let tree =

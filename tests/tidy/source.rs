@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 /// A text file of the repository.
 pub(crate) struct Source {
@@ -38,7 +39,12 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// Every text file of the repository, and every image as an empty text, in order of path; what `.gitignore` names in the root is left out.
-pub(crate) fn tree() -> Vec<Source> {
+pub(crate) fn tree() -> &'static [Source] {
+    static TREE: LazyLock<Vec<Source>> = LazyLock::new(read_tree);
+    &TREE
+}
+
+fn read_tree() -> Vec<Source> {
     let root = root();
     let ignored = fs::read_to_string(root.join(".gitignore")).expect("there is a .gitignore");
     let ignored: Vec<&str> = ignored.lines().map(|line| line.trim_matches('/')).collect();
