@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 DEBIAN_FRONTEND=noninteractive PYTHONDONTWRITEBYTECODE=1
 # A test that lets its processes inherit the caller's client settings fails on these.
-export CAUDAL_PROFILE=inherited-by-a-test CAUDAL_CLUSTER_KEY=inherited-by-a-test
+export CAUDAL_PROFILE=inherited-by-a-test CAUDAL_BROKERS=127.0.0.1:0 CAUDAL_CLUSTER_KEY=inherited-by-a-test
 # Without backtraces a failed test's message stands near the end of the output.
 export RUST_BACKTRACE=0
 # Most of the slow tests wait for elections and timeouts, so twice as many run at once as there are cores.

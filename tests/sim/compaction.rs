@@ -15,7 +15,7 @@ const FIVE: Plan = Plan { brokers: 5, first_seed: 0, seeds: (3, 20), steps: 1200
 
 /// Runs the seeds of a plan. A run whose faults had no effect proves nothing, so the counts must show them.
 fn run(plan: &Plan) {
-    if number("CAUDAL_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
+    if number("CAUDAL_SIM_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
         return;
     }
     let (mut sum, steps) = (Counts::default(), number("CAUDAL_STEPS").unwrap_or(plan.steps));
@@ -23,7 +23,7 @@ fn run(plan: &Plan) {
         let cluster = chaos::run(seed, plan.brokers, steps);
         assert!(
             cluster.world.wrong.is_empty(),
-            "seed {seed}: {:#?}\nagain: CAUDAL_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
+            "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
              caudal-sim compaction",
             cluster.world.wrong,
             plan.brokers,

@@ -1,7 +1,7 @@
 //! The simulator: brokers' whole lives from one seed, with crashes, lost and torn writes, failing syncs, full disks, and
 //! between them a network that loses, doubles, delays, reorders and cuts.
 //!
-//! `CAUDAL_LONG=1` runs about four times as many seeds. `CAUDAL_SEEDS=FIRST..LAST` runs other seeds, `CAUDAL_STEPS` longer lives, `CAUDAL_BROKERS`
+//! `CAUDAL_LONG=1` runs about four times as many seeds. `CAUDAL_SEEDS=FIRST..LAST` runs other seeds, `CAUDAL_STEPS` longer lives, `CAUDAL_SIM_BROKERS`
 //! another number of brokers. A failure prints the command that repeats it. `CAUDAL_DIGEST=1` prints a hash of the bytes on
 //! each life's disks: a change without a change of behaviour leaves them as they were.
 
@@ -67,7 +67,7 @@ fn seeds(plan: &Plan) -> std::ops::Range<u64> {
 /// Lives the lives of a plan; what they came to together.
 fn live(plan: &Plan) -> (u64, Counts) {
     let mut sum = Counts::default();
-    if number("CAUDAL_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
+    if number("CAUDAL_SIM_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
         return (0, sum);
     }
     let steps = number("CAUDAL_STEPS").unwrap_or(plan.steps);
@@ -75,7 +75,7 @@ fn live(plan: &Plan) -> (u64, Counts) {
         let outcome = run(seed, plan.brokers, steps);
         assert!(
             outcome.violations.is_empty(),
-            "seed {seed}: {:#?}\nagain: CAUDAL_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
+            "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
              caudal-sim",
             outcome.violations,
             plan.brokers,

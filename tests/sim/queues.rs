@@ -34,7 +34,7 @@ const EVENTS: [&str; 13] = [
 ];
 
 fn run(plan: &Plan, events: &[&str]) {
-    if number("CAUDAL_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
+    if number("CAUDAL_SIM_BROKERS").is_some_and(|brokers| brokers as usize != plan.brokers) {
         return;
     }
     let (mut sum, steps) = (BTreeMap::<&str, u64>::new(), number("CAUDAL_STEPS").unwrap_or(plan.steps));
@@ -42,7 +42,7 @@ fn run(plan: &Plan, events: &[&str]) {
         let cluster = chaos::run(seed, plan.brokers, steps);
         assert!(
             cluster.world.wrong.is_empty(),
-            "seed {seed}: {:#?}\nagain: CAUDAL_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
+            "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
              caudal-sim queues",
             cluster.world.wrong,
             plan.brokers,
