@@ -48,6 +48,10 @@ def target_and_name(bug):
         return [*LAKE, "--lib", "--bins"], [name]
     if "/src/" in path:
         return ["--workspace", "--lib"], [name]
+    if path.startswith("tests/sim/"):
+        return ["-p", "caudal-sim", "--test", "system"], [name]
+    if path.startswith(("tests/system/", "tests/compat/")):
+        return ["-p", "caudal-tests", "--test", "system"], [name]
     return ["--workspace", "--test", path.partition("tests/")[2].split("/")[0].removesuffix(".rs")], [name]
 
 

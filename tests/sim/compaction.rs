@@ -24,7 +24,7 @@ fn run(plan: &Plan) {
         assert!(
             cluster.world.wrong.is_empty(),
             "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-sim compaction",
+             caudal-sim --test system compaction",
             cluster.world.wrong,
             plan.brokers,
             seed + 1,

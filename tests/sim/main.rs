@@ -76,7 +76,7 @@ fn live(plan: &Plan) -> (u64, Counts) {
         assert!(
             outcome.violations.is_empty(),
             "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-sim",
+             caudal-sim --test system",
             outcome.violations,
             plan.brokers,
             seed + 1,

@@ -43,7 +43,7 @@ fn run(plan: &Plan, events: &[&str]) {
         assert!(
             cluster.world.wrong.is_empty(),
             "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-sim queues",
+             caudal-sim --test system queues",
             cluster.world.wrong,
             plan.brokers,
             seed + 1,

@@ -42,7 +42,7 @@ fn run(plan: &Plan, events: &[&str]) {
         assert!(
             cluster.world.wrong.is_empty(),
             "seed {seed}: {:#?}\nagain: CAUDAL_SIM_BROKERS={} CAUDAL_SEEDS={seed}..{} CAUDAL_STEPS={steps} cargo test -p \
-             caudal-sim tiering",
+             caudal-sim --test system tiering",
             cluster.world.wrong,
             plan.brokers,
             seed + 1,
