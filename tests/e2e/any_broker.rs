@@ -3,9 +3,8 @@
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_proto::v1::{DeleteTopicsRequest, DescribeTopicsRequest, FetchFormat, Reason};
-
-use crate::api::{Api, reason};
-use crate::load::pause;
+use caudal_tests::api::{Api, reason};
+use caudal_tests::load::pause;
 
 /// What gRPC takes where nobody says otherwise.
 const USUAL_MESSAGE_BYTES_MAX: usize = 4 << 20;

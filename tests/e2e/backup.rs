@@ -166,7 +166,7 @@ impl Directory {
             }
             value.as_array_mut().into_iter().flatten().for_each(strip);
         }
-        for path in crate::compaction::files(&self.path().join("manifests"), "json") {
+        for path in caudal_tests::compaction::files(&self.path().join("manifests"), "json") {
             let text = std::fs::read_to_string(&path).unwrap();
             let mut manifest = serde_json::from_str(text.lines().nth(1).unwrap()).unwrap();
             strip(&mut manifest);

@@ -4,11 +4,11 @@ use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::suite::size;
+use caudal_tests::console::assert_page;
+use caudal_tests::http::scrape;
 use serde_json::{Value, json};
 
 use crate::cluster::done;
-use crate::console::assert_page;
-use crate::http::scrape;
 use crate::rebalance::{grown, is_healthy, list, until};
 
 /// The exit code, the JSON document and the stderr of `caudal cluster LINE`.

@@ -3,48 +3,17 @@
 use bytes::Bytes;
 use caudal_proto::batch::{Builder, Codec, HEADER_BYTES, Producer};
 use caudal_proto::v1::{OffsetAnchor, Reason};
-
-use crate::api::Stage;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::{
+    ATTRIBUTES, COUNT, LAST_OFFSET_DELTA, MAX_TIMESTAMP, PRODUCER_ID, WHEN, batch, forged,
+};
 
 const TOPIC: &str = "lies";
-
-/// A timestamp of no interest, in the past.
-pub(crate) const WHEN: i64 = 1_700_000_000_000;
-
-/// A batch of these values, without a producer.
-pub(crate) fn batch(values: &[&[u8]], codec: Codec) -> Bytes {
-    let mut builder = Builder::new();
-    for value in values {
-        builder.push(WHEN, None, Some(value), []).expect("a small record fits");
-    }
-    builder.finish(codec, None).expect("a small batch can be made")
-}
-
-/// The batch with other bytes at a place, and a checksum that fits them.
-pub(crate) fn forged(batch: &Bytes, at: usize, bytes: &[u8]) -> Bytes {
-    let mut forged = batch.to_vec();
-    forged[at..at + bytes.len()].copy_from_slice(bytes);
-    let crc = crc32c(&forged[21..]);
-    forged[17..21].copy_from_slice(&crc.to_be_bytes());
-    forged.into()
-}
-
-/// CRC-32C, bit by bit: the test's own, so that a wrong one in the code under test shows.
-fn crc32c(bytes: &[u8]) -> u32 {
-    !bytes.iter().fold(!0_u32, |crc, byte| {
-        (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (0x82f6_3b78 & (crc & 1).wrapping_neg()))
-    })
-}
 
 // Where the header's fields lie.
 const LENGTH: usize = 8;
 const MAGIC: usize = 16;
 const CRC: usize = 17;
-pub(crate) const ATTRIBUTES: usize = 21;
-pub(crate) const LAST_OFFSET_DELTA: usize = 23;
-pub(crate) const MAX_TIMESTAMP: usize = 35;
-pub(crate) const PRODUCER_ID: usize = 43;
-pub(crate) const COUNT: usize = 57;
 
 /// A batch of a producer, marked as part of a transaction.
 fn transactional() -> Bytes {

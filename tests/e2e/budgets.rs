@@ -5,9 +5,9 @@ use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::{self, polls};
 use caudal_proto::v1;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_tests::http::scrape;
 use tonic::{Code, Status};
 
-use crate::http::scrape;
 use crate::recover::{done, healthy, run};
 
 /// Names of groups with the same coordinator partition as `billing`.

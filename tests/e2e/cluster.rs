@@ -10,8 +10,7 @@ use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::suite::size;
 use caudal_harness::wait::polls;
-
-use crate::load::{
+use caudal_tests::load::{
     PARTITIONS, TOPIC, is_scanned, judge, more_acked, next, pause, pauses, rounds, scan, seed, standstill,
     writers,
 };

@@ -10,15 +10,12 @@ use std::path::{Path, PathBuf};
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
+use caudal_tests::compaction::{EAGER, files};
 use serde_json::Value;
 
 use crate::recover::done;
 
 const TOPIC: &str = "users";
-
-/// With these settings, a record is cleaned a few seconds after it is written.
-pub(crate) const EAGER: [(&str, &str); 3] =
-    [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")];
 
 /// Offsets 0 to 6. `c` is deleted, and `d` has an empty value.
 const CHANGES: [&str; 2] = ["a first-a\nb first-b\nd \nc first-c\na second-a\n", "c \na third-a\n"];
@@ -79,19 +76,6 @@ fn wait_for_cleaning(broker: &Broker, end: i64) {
 fn home(broker: &Broker) -> PathBuf {
     let described = json(broker.address(), &["topic", "describe", TOPIC]);
     broker.data().join("topics").join(described["topics"][0]["topic_id"].as_str().unwrap()).join("0")
-}
-
-/// The files with an extension in a directory and below it. The broker may remove some meanwhile.
-pub(crate) fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for path in std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
-        match path.extension() {
-            Some(actual) if actual == extension => found.push(path),
-            _ => found.extend(files(&path, extension)),
-        }
-    }
-    found.sort();
-    found
 }
 
 fn position(bytes: &[u8], text: &str) -> Option<usize> {

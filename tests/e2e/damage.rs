@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use caudal_harness::broker_bin::caudal;
 use caudal_proto::v1::{DescribeTopicsRequest, FetchFormat, OffsetAnchor, Reason};
-
-use crate::api::{Stage, reason};
+use caudal_tests::api::{Stage, reason};
 
 const TOPIC: &str = "precious";
 

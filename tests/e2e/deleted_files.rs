@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
-
-use crate::api::start;
+use caudal_tests::api::start;
 
 pub(crate) fn run(address: &str, arguments: &[&str], stdin: &str) -> String {
     let output = caudal(address, &[arguments, &["--timeout", "60s"]].concat(), stdin.as_bytes()).unwrap();

@@ -3,8 +3,7 @@
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
-
-use crate::load::pause;
+use caudal_tests::load::pause;
 
 /// The lines of a broker's log that say this.
 fn lines(log: &str, saying: &str) -> Vec<String> {

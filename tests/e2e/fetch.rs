@@ -6,9 +6,8 @@ use caudal_proto::v1::{
     FetchFormat, FetchItem, FetchRequest, OffsetAnchor, PlainRecords, Reason, Record, TrimTopicRequest,
     produce_item, trim_topic_request,
 };
-
-use crate::api::{Stage, named, reason};
-use crate::batches::batch;
+use caudal_tests::api::{Stage, named, reason};
+use caudal_tests::batches::batch;
 
 const TOPIC: &str = "river";
 

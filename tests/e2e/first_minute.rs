@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use caudal_harness::broker_bin::{binary, caudal};
 use caudal_harness::port;
+use caudal_tests::api::start;
 
-use crate::api::start;
 use crate::page_runner::in_repository;
 
 /// A line that does not come within this does not come.

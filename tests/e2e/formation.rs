@@ -9,8 +9,8 @@ use caudal_harness::port;
 use caudal_harness::wait::polls;
 use caudal_proto::v1;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
+use caudal_tests::api::start;
 
-use crate::api::start;
 use crate::cluster::done;
 
 fn copy(from: &Path, to: &Path) {
@@ -165,7 +165,7 @@ fn a_broker_that_waits_for_its_cluster_says_so() {
     let mut client = runtime.block_on(ClusterServiceClient::connect(uri)).unwrap();
     let refused = runtime.block_on(client.describe_cluster(request)).unwrap_err();
     assert!(refused.message().contains("waiting for the cluster"), "{refused}");
-    assert_eq!(crate::http::get(&address, "/v1/projects/shop/topics").0, 503);
+    assert_eq!(caudal_tests::http::get(&address, "/v1/projects/shop/topics").0, 503);
     let seeds = format!("cluster.seeds=127.0.0.1:{peer},{seed}");
     let other = start(&folder.path().join("other"), &[&format!("peer.listen={seed}"), &seeds]);
     let served = polls().any(|()| runtime.block_on(client.describe_cluster(request)).is_ok());

@@ -12,15 +12,14 @@ use caudal_proto::v1::{
     self, DescribeTopicsRequest, FetchFormat, FetchItem, FetchRequest, ListOffsetsItem, ListOffsetsRequest,
     OffsetAnchor, Reason, list_offsets_item,
 };
+use caudal_tests::api::{Api, NO_STALL_TIMEOUT, Stage, named, reason};
+use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::beside::{Beside, own_memory};
+use caudal_tests::hostile::call;
+use caudal_tests::http2::Said;
 use tokio::task::JoinSet;
 use tonic::Code;
 use tonic::transport::Channel;
-
-use crate::api::{Api, NO_STALL_TIMEOUT, Stage, named, reason};
-use crate::batches::{WHEN, batch};
-use crate::beside::{Beside, own_memory};
-use crate::hostile::call;
-use crate::http2::Said;
 
 /// One shard, which everybody shares.
 async fn stage() -> Stage {

@@ -4,12 +4,11 @@ use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::{self, Reason};
+use caudal_tests::api::Stage;
+use caudal_tests::http::scrape;
+use caudal_tests::load::pause;
 use tonic::transport::Channel;
 use tonic_types::StatusExt;
-
-use crate::api::Stage;
-use crate::http::scrape;
-use crate::load::pause;
 
 type Client = GroupServiceClient<Channel>;
 

@@ -10,10 +10,9 @@ use caudal_harness::broker_bin::{binary, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_proto::v1::FindCoordinatorRequest;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_tests::api::start;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-
-use crate::api::start;
 
 const TOPIC: &str = "orders";
 const GROUP: &str = "billing";

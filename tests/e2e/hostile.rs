@@ -3,19 +3,17 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 
-use bytes::Bytes;
 use caudal_harness::wait;
 use caudal_proto::v1::{
     CreateTopicsRequest, FetchFormat, FetchItem, FetchRequest, NewTopic, OffsetAnchor, ProduceItem,
     ProduceRequest, TopicRef, topic_ref,
 };
+use caudal_tests::api::{Api, Stage, named};
+use caudal_tests::hostile::call;
+use caudal_tests::http::scrape;
+use caudal_tests::http2::PREFACE;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tonic::Code;
-use tonic::transport::Channel;
-
-use crate::api::{Api, Stage, named};
-use crate::http::scrape;
-use crate::http2::PREFACE;
 
 /// Silent connections; the descriptors of both ends must fit what the system allows.
 const SILENT: usize = 10_000;
@@ -115,61 +113,6 @@ async fn bytes_that_are_no_http2() {
     }
 }
 
-/// Calls a method with any bytes as its message, which must be refused.
-pub(crate) async fn call(stage: &Stage, path: &'static str, message: Vec<u8>) -> tonic::Status {
-    let endpoint = Channel::from_shared(stage.broker.uri()).unwrap();
-    match ask(&endpoint.connect().await.unwrap(), path, message.into()).await {
-        Ok(answer) => panic!("{path}: {answer:?}"),
-        Err(status) => status,
-    }
-}
-
-/// Calls a method with any bytes as its message.
-pub(crate) async fn ask(
-    channel: &Channel,
-    path: &'static str,
-    message: Bytes,
-) -> Result<Bytes, tonic::Status> {
-    let mut grpc = tonic::client::Grpc::new(channel.clone()).max_decoding_message_size(64 << 20);
-    grpc.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
-    let path = tonic::codegen::http::uri::PathAndQuery::from_static(path);
-    grpc.unary(tonic::Request::new(message), path, Raw).await.map(tonic::Response::into_inner)
-}
-
-/// A codec that sends bytes as they are.
-#[derive(Clone, Default)]
-struct Raw;
-
-impl tonic::codec::Codec for Raw {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
-    fn encoder(&mut self) -> Raw {
-        Raw
-    }
-    fn decoder(&mut self) -> Raw {
-        Raw
-    }
-}
-
-impl tonic::codec::Encoder for Raw {
-    type Item = Bytes;
-    type Error = tonic::Status;
-    fn encode(&mut self, item: Bytes, to: &mut tonic::codec::EncodeBuf<'_>) -> Result<(), tonic::Status> {
-        bytes::BufMut::put_slice(to, &item);
-        Ok(())
-    }
-}
-
-impl tonic::codec::Decoder for Raw {
-    type Item = Bytes;
-    type Error = tonic::Status;
-    fn decode(&mut self, from: &mut tonic::codec::DecodeBuf<'_>) -> Result<Option<Bytes>, tonic::Status> {
-        Ok(Some(bytes::Buf::copy_to_bytes(from, bytes::Buf::remaining(from))))
-    }
-}
-
 #[tokio::test]
 async fn messages_that_are_no_protobuf_and_methods_that_are_not_there() {
     let stage = Stage::new().await;
@@ -233,6 +176,6 @@ async fn topic_ids_that_are_none() {
         };
         let result = stage.api.fetch.clone().fetch(request).await.unwrap().into_inner().results.remove(0);
         let wanted = if id.len() == 16 { "UNKNOWN_TOPIC_ID" } else { "INVALID_ARGUMENT" };
-        assert_eq!(crate::api::reason(&result.error).as_str_name(), wanted, "{} bytes", id.len());
+        assert_eq!(caudal_tests::api::reason(&result.error).as_str_name(), wanted, "{} bytes", id.len());
     }
 }

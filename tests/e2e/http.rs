@@ -2,71 +2,20 @@
 //! answered or closed.
 
 use std::collections::BTreeMap;
-use std::io::{ErrorKind, Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
 use std::process::Stdio;
-use std::time::Duration;
 
-use caudal_harness::broker_bin::{Broker, caudal, serve};
+use caudal_harness::broker_bin::{caudal, serve};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::port;
 use caudal_harness::wait::polls;
-
-use crate::api::{Stage, start};
-use crate::load::pause;
+use caudal_tests::api::{Stage, start};
+use caudal_tests::http::{get, raw, samples, scrape, status, window};
+use caudal_tests::load::pause;
 
 /// The control partition, and those that hold consumer groups.
 const OWN: f64 = 17.0;
-
-/// How long an answer may take: it bounds a hanging test.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// What came back for these bytes until the other end closed; nothing where it closed without a word.
-fn raw(address: &str, sent: &[u8]) -> String {
-    let mut stream = TcpStream::connect(address).expect("the HTTP listener takes connections");
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // It may have closed before it has taken all.
-    let _ = stream.write_all(sent);
-    let mut answer = Vec::new();
-    match stream.read_to_end(&mut answer) {
-        Ok(_) => {}
-        Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}"),
-    }
-    String::from_utf8_lossy(&answer).into_owned()
-}
-
-/// Status and body of a GET.
-pub(crate) fn get(address: &str, path: &str) -> (u16, String) {
-    let answer =
-        raw(address, format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").as_bytes());
-    (status(&answer), answer.split_once("\r\n\r\n").map_or(String::new(), |(_, body)| body.to_owned()))
-}
-
-fn status(answer: &str) -> u16 {
-    answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0)
-}
-
-pub(crate) fn window(broker: &Broker) -> &str {
-    broker.ready("http").expect("the ready line names it")
-}
-
-/// Every sample of a page, by its name with its labels.
-fn samples(page: &str) -> BTreeMap<String, f64> {
-    let lines = page.lines().filter(|line| !line.starts_with('#'));
-    lines
-        .map(|line| {
-            let (name, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("no sample: {line}"));
-            let value = value.parse().unwrap_or_else(|_| panic!("no number: {line}"));
-            (name.to_owned(), value)
-        })
-        .collect()
-}
-
-pub(crate) fn scrape(broker: &Broker) -> BTreeMap<String, f64> {
-    let (status, page) = get(window(broker), "/metrics");
-    assert_eq!(status, 200, "{page}");
-    samples(&page)
-}
 
 #[tokio::test]
 async fn metrics_tell_what_was_produced_and_fetched() {

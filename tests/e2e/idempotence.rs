@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::v1::{InitProducerRequest, OffsetAnchor, Reason};
-
-use crate::api::{Api, Stage};
-use crate::batches::WHEN;
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::WHEN;
 
 const TOPIC: &str = "once";
 

@@ -7,30 +7,12 @@ use caudal_client::{
 };
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::{PATIENCE, done, polls};
-use caudal_proto::batch::{self, Builder, Codec, Producer, Unpacked};
+use caudal_proto::batch::{self, Builder, Codec, Producer};
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::{self, FetchFormat};
-
-use crate::api::{Api, named};
-use crate::compaction::EAGER;
-
-pub(crate) const SOURCE: (&str, &str) = (IMPORT_SOURCE, "kafka:cluster:topic");
-
-/// A batch with records at these offsets. The offset is each record's timestamp, and its value unless that is a multiple of 100,
-/// which is a tombstone. All have one key.
-pub(crate) fn at(offsets: &[i64], codec: Codec) -> Bytes {
-    let mut builder = Builder::new();
-    for offset in offsets[0]..=offsets[offsets.len() - 1] {
-        let value = Some(offset.to_string()).filter(|_| offset % 100 != 0);
-        builder.push(offset, Some(&[b'k'; 200]), value.as_deref().map(str::as_bytes), []).unwrap();
-    }
-    let producer = Producer { id: 1, epoch: 0, sequence: 0 };
-    let mut whole = builder.finish_transactional(codec, producer).unwrap().to_vec();
-    batch::stamp(&mut whole, offsets[0], 77);
-    let kept =
-        Unpacked::new(&whole.into(), 1 << 20).unwrap().retain(|record| offsets.contains(&record.offset));
-    batch::without_producer(kept.unwrap().remove(0))
-}
+use caudal_tests::api::{Api, named};
+use caudal_tests::compaction::EAGER;
+use caudal_tests::import::{SOURCE, at};
 
 fn bounds(log: Result<ImportedLog, Error>) -> (i64, i64) {
     log.map(|log| (log.log_start, log.end)).unwrap()

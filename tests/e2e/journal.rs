@@ -13,10 +13,10 @@ use caudal_client::{Client, NewRecord, TransactionalProducer};
 use caudal_harness::broker_bin::Broker;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::{PATIENCE, polls};
+use caudal_tests::api::Api;
+use caudal_tests::http::scrape;
 use tokio::task::JoinSet;
 
-use crate::api::Api;
-use crate::http::scrape;
 use crate::recover::{done, healthy, run};
 
 const PARTITIONS: usize = 8;
@@ -40,10 +40,6 @@ fn values(rounds: usize) -> Vec<String> {
 
 fn position(bytes: &[u8], text: &str) -> Option<usize> {
     bytes.windows(text.len()).position(|window| window == text.as_bytes())
-}
-
-pub(crate) fn wait_until_enabled(broker: &Broker) {
-    assert!(polls().any(|()| scrape(broker)["caudal_journal_enabled"] > 0.0), "{}", broker.log());
 }
 
 impl Setup {

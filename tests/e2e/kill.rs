@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::suite::size;
-
-use crate::api::start;
-use crate::load::{
+use caudal_tests::api::start;
+use caudal_tests::load::{
     PARTITIONS, TOPIC, is_scanned, judge, more_acked, next, pause, rounds, scan, seed, writers,
 };
 

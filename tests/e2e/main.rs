@@ -7,11 +7,9 @@
 
 mod access;
 mod any_broker;
-mod api;
 mod backup;
 mod balancer;
 mod batches;
-mod beside;
 mod board;
 mod budgets;
 mod cluster;
@@ -29,7 +27,6 @@ mod groups;
 mod guides;
 mod hostile;
 mod http;
-mod http2;
 mod idempotence;
 mod import;
 mod journal;
@@ -37,7 +34,6 @@ mod kafka;
 mod kill;
 mod kinesis;
 mod leftovers;
-mod load;
 mod migrate;
 mod page_runner;
 mod produce;

@@ -115,7 +115,7 @@ impl Process {
         self.wait_for("/metrics");
         let output = self.output();
         let (address, _) = output.split_once("http://").unwrap().1.split_once('/').unwrap();
-        crate::http::get(address, "/metrics").1
+        caudal_tests::http::get(address, "/metrics").1
     }
 
     #[track_caller]

@@ -5,9 +5,8 @@ use caudal_proto::v1::{
     Acks, FetchFormat, OffsetAnchor, PlainRecords, ProduceItem, ProduceRequest, Reason, Record, RecordHeader,
     produce_item, produce_result,
 };
-
-use crate::api::{Stage, named};
-use crate::batches::batch;
+use caudal_tests::api::{Stage, named};
+use caudal_tests::batches::batch;
 
 const TOPIC: &str = "orders";
 

@@ -3,8 +3,7 @@
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
-
-use crate::http::{get, window};
+use caudal_tests::http::{get, window};
 
 const IN_SYNC: &str = "/readyz?replicas=in-sync";
 

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use caudal_harness::broker_bin::{binary, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
+use caudal_tests::load::{PARTITIONS, TOPIC, judge, more_acked, scan, writers};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::cluster::done;
-use crate::load::{PARTITIONS, TOPIC, judge, more_acked, scan, writers};
 
 const REBALANCE: [&str; 5] = ["cluster", "rebalance", "--yes", "--timeout", "60s"];
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use caudal_harness::broker_bin::caudal;
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
-
-use crate::load::pause;
+use caudal_tests::load::pause;
+use caudal_tests::replicas::replica_on;
 
 pub(crate) const TOPIC: &str = "precious";
 
@@ -227,14 +227,6 @@ fn a_replica_that_lost_its_log_is_replaced_by_itself() {
     done(&cluster, &["produce", TOPIC], &lines(30..40));
     assert_eq!(done(&cluster, &["consume", TOPIC, "-e"], ""), lines(0..40));
     cluster.stop().expect("all stop in order");
-}
-
-/// The id of the replica on a broker, in a document of partitions.
-pub(crate) fn replica_on(document: &str, node: &str) -> String {
-    let at = document.find(&format!("\"node_id\":{node},\"replica_id\":")).expect("it has a replica");
-    let rest = &document[at..];
-    let from = rest.find("replica_id\":").expect("it is there") + "replica_id\":".len();
-    rest[from..].chars().take_while(char::is_ascii_digit).collect()
 }
 
 /// Changes one bit of a text in a broker's segments.

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::path::Path;
 
 use caudal_harness::cluster_bin::Cluster;
+use caudal_tests::load::pause;
 
-use crate::load::pause;
 use crate::recover::{TOPIC, document, done, healthy, home, lines, stage};
 
 /// A broker stops in order.

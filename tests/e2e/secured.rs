@@ -9,8 +9,7 @@ use caudal_harness::broker_bin::{Broker, caudal, serve};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::wait::polls;
-
-use crate::api::start;
+use caudal_tests::api::start;
 
 /// The error of a start that must fail as a configuration error does.
 pub(crate) fn rejected(data: &Path, settings: &[&str]) -> String {

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
 use caudal_harness::broker_bin::{Broker, caudal, serve};
-
-use crate::api::{Stage, start};
+use caudal_tests::api::{Stage, start};
 
 /// Runs a `serve` that must end by itself.
 fn refused(data: &Path, settings: &[&str]) -> (i32, String) {
@@ -188,7 +187,7 @@ fn a_broker_whose_folder_is_removed_says_so_and_ends() {
     let data = folder.path().join("data");
     let mut broker = start(&data, &[]);
     // The broker must not create or restore a file in the directory while that is being emptied.
-    crate::journal::wait_until_enabled(&broker);
+    caudal_tests::journal::wait_until_enabled(&broker);
     let removed = folder.path().join("removed");
     std::fs::rename(&data, &removed).unwrap();
     std::fs::remove_dir_all(&removed).unwrap();
@@ -272,7 +271,7 @@ fn the_number_of_shards_may_change_at_any_restart() {
     for (round, shards) in [1, 4, 2].into_iter().enumerate() {
         let broker: Broker = start(&data, &[&format!("shards={shards}")]);
         runtime.block_on(async {
-            let api = crate::api::Api::connect(&broker).await;
+            let api = caudal_tests::api::Api::connect(&broker).await;
             if round == 0 {
                 api.create("t", 8, &[]).await;
             }
@@ -331,7 +330,7 @@ fn a_segment_that_is_deleted_under_a_broker_is_reported() {
             .success()
     );
     let is_reported = (0..300).any(|_| {
-        crate::load::pause(200);
+        caudal_tests::load::pause(200);
         run(&["cluster", "health"])
             .lines()
             .any(|line| line.starts_with("file-deleted") && line.contains("t:0"))

@@ -19,20 +19,19 @@ use caudal_proto::v1::{
     DescribeTopicsRequest, FetchFormat, FetchItem, FetchRequest, ListOffsetsItem, ListOffsetsRequest,
     PlainRecords, ProduceItem, ProduceRequest, Record, RecordHeader, list_offsets_item, produce_item,
 };
+use caudal_tests::api::{Api, Stage, named};
+use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::beside::{own_memory, processor_times};
+use caudal_tests::hostile::ask;
+use caudal_tests::http2::Said;
+use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::long_names;
 use prost::Message;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::transport::Channel;
-
-use crate::api::{Api, Stage, named};
-use crate::batches::{WHEN, batch};
-use crate::beside::{own_memory, processor_times};
-use crate::hostile::ask;
-use crate::http2::Said;
-use crate::kafka::LISTEN;
-use crate::kafka::client::Client;
-use crate::kafka::greedy::long_names;
 
 /// The most memory that one request may take.
 const REQUEST_MEMORY_MAX: u64 = 100 << 20;

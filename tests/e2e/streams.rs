@@ -11,16 +11,16 @@ use caudal_proto::v1::fetch_stream_response::Message as Told;
 use caudal_proto::v1::produce_stream_request::Message as Send;
 use caudal_proto::v1::produce_stream_response::Message as Answer;
 use caudal_proto::v1::{
-    Acks, FetchCredit, FetchOpen, FetchPause, FetchResume, FetchSeek, FetchStreamRequest, FetchSubscribe,
-    OffsetAnchor, ProduceOpen, ProduceSend, ProduceStreamRequest, Reason, produce_send_result,
+    Acks, FetchCredit, FetchPause, FetchResume, FetchSeek, OffsetAnchor, ProduceOpen, ProduceSend,
+    ProduceStreamRequest, Reason, produce_send_result,
 };
+use caudal_tests::api::{Api, NO_STALL_TIMEOUT, Stage, named};
+use caudal_tests::batches::batch;
+use caudal_tests::http::scrape;
+use caudal_tests::streams::{ask, fetch_stream, subscribe};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-
-use crate::api::{Api, NO_STALL_TIMEOUT, Stage, named};
-use crate::batches::batch;
-use crate::http::scrape;
 
 const TOPIC: &str = "streams";
 
@@ -173,35 +173,6 @@ async fn a_producer_that_vanishes_leaves_whole_batches() {
     let (last, batches) = values.split_last().expect("there is the last");
     assert_eq!(*last, "last");
     assert!(batches.chunks(3).all(|whole| whole == ["a", "b", "c"]), "{batches:?}");
-}
-
-/// A fetch stream that is open, with so much credit.
-pub(crate) async fn fetch_stream(
-    api: &Api,
-    credit_bytes: u64,
-) -> (Sender<FetchStreamRequest>, Streaming<caudal_proto::v1::FetchStreamResponse>) {
-    let (to, from) = channel(64);
-    let open = FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes, isolation: 0 };
-    to.send(ask(Ask::Open(open))).await.unwrap();
-    let mut told = api.fetch.clone().fetch_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
-    let first = told.message().await.unwrap().and_then(|m| m.message);
-    assert!(matches!(first, Some(Told::Opened(_))), "{first:?}");
-    (to, told)
-}
-
-fn ask(message: Ask) -> FetchStreamRequest {
-    FetchStreamRequest { message: Some(message) }
-}
-
-pub(crate) fn subscribe(subscription: u32, topic: &str, offset: i64) -> FetchStreamRequest {
-    let leader_epoch = None;
-    ask(Ask::Subscribe(FetchSubscribe {
-        subscription,
-        topic: Some(named(topic)),
-        partition: Some(0),
-        offset,
-        leader_epoch,
-    }))
 }
 
 /// The next batches: generation and base offsets.

@@ -15,14 +15,13 @@ use caudal_harness::port;
 use caudal_proto::authority::{Authority, Role};
 use caudal_proto::tls::client_builder;
 use caudal_proto::v1;
+use caudal_tests::api::{Api, start};
 use rcgen::{CertificateParams, CertifiedIssuer, DnType, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
-
-use crate::api::{Api, start};
 
 const KAFKA: &str = "kafka.listen=127.0.0.1:0";
 
@@ -135,7 +134,12 @@ async fn large_kafka_answers_arrive_whole_at_a_slow_reader() {
         let mut io =
             connector.connect(address.ip().into(), socket.connect(address).await.unwrap()).await.unwrap();
         let mut output = caudal_kafka::Output::default();
-        output.request(12, 1, "test", &crate::kafka::client::fetch_request("large", 0, 8 - records, 0));
+        output.request(
+            12,
+            1,
+            "test",
+            &caudal_tests::kafka::client::fetch_request("large", 0, 8 - records, 0),
+        );
         io.write_all(&output.take().concat()).await.unwrap();
         sleep(Duration::from_millis(100)).await;
         let mut answer = vec![0; io.read_u32().await.unwrap() as usize];

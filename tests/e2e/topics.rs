@@ -6,8 +6,7 @@ use caudal_proto::v1::{
     AddPartitionsRequest, AlterTopicsRequest, ConfigSource, CreateTopicsRequest, DeleteTopicsRequest,
     DescribeTopicsRequest, GetMetadataRequest, ListTopicsRequest, NewTopic, Reason, TopicAlteration,
 };
-
-use crate::api::{Stage, named, reason};
+use caudal_tests::api::{Stage, named, reason};
 
 #[tokio::test]
 async fn names_that_cannot_be() {

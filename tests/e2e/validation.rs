@@ -5,40 +5,15 @@ mod records;
 mod settings;
 
 use bytes::Bytes;
-use caudal_client::{Client, SchemaDefinition};
 use caudal_harness::broker_bin::{self, Broker};
-use caudal_harness::wait::PATIENCE;
 use caudal_proto::batch::{Builder, Codec, Producer};
-
-use crate::batches::WHEN;
+use caudal_tests::batches::WHEN;
+use caudal_tests::validation::{INVALID, REASON, connect, register, require_json};
 
 /// Its payload is a string.
 const AVRO: &str = r#"{"type":"record","name":"shop.Order","fields":[{"name":"item","type":"string"}]}"#;
 const FULL: (&str, &str) = ("schema.validation.value", "full");
 const JSON: (&str, &str) = ("schema.encoding", "json");
-/// A value that [`require_json`] rejects, and the reason.
-pub(crate) const INVALID: &str = r#"{"n":"x"}"#;
-pub(crate) const REASON: &str = "invalid value: field `n`: expected integer, found string";
-
-async fn connect(broker: &Broker) -> Client {
-    Client::builder(broker.address()).request_timeout(PATIENCE).connect().await.unwrap()
-}
-
-async fn register(broker: &Broker, subject: &str, format: &str, text: &str) -> i32 {
-    let schema = SchemaDefinition { format: format.into(), text: text.into(), ..Default::default() };
-    connect(broker).await.schemas().register(subject, &schema).await.unwrap().id
-}
-
-/// Makes an existing topic accept only JSON whose field `n`, if it has one, is an integer.
-pub(crate) async fn require_json(broker: &Broker, topic: &str) {
-    register(broker, &format!("{topic}-value"), "JSON", r#"{"properties":{"n":{"type":"integer"}}}"#).await;
-    caudal(
-        broker,
-        &format!("topic alter {topic} --set schema.validation.value=full --set schema.encoding=json"),
-        "",
-    )
-    .unwrap();
-}
 
 /// Returns stdout, or the stderr of a failure.
 fn caudal(broker: &Broker, line: &str, stdin: &str) -> Result<String, String> {

@@ -6,12 +6,12 @@ use caudal_harness::cluster_key::connect;
 use caudal_kafka::ErrorCode;
 use caudal_proto::scram::Mechanism;
 use caudal_proto::tls::client_builder;
+use caudal_tests::kafka::client::Client;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::pki::{Ca, Site, assert_explains, params};
-use crate::kafka::client::Client;
 
 fn properties(text: &str) -> BTreeMap<&str, &str> {
     text.lines().map(|line| line.split_once('=').expect("a property")).collect()

@@ -5,35 +5,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     alter_user_scram_credentials, consumer_group_heartbeat, consumer_protocol, create_acls, delete_acls,
-    describe_groups, join_group, offset_commit, sasl_authenticate, sasl_handshake, sync_group,
+    describe_groups, join_group, offset_commit, sync_group,
 };
-use caudal_proto::scram::{Login, Mechanism};
-use caudal_proto::secret::Secret;
+use caudal_proto::scram::Mechanism;
+use caudal_tests::kafka::client::fetch_request;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
 use super::*;
-use crate::kafka::client::fetch_request;
 
-impl Client<TlsStream<TcpStream>> {
-    pub(super) async fn shake_hands(&mut self, version: i16, mechanism: &str) -> ErrorCode {
-        self.ask(version, &sasl_handshake::Request { mechanism: mechanism.into() }).await.error_code
-    }
-
-    pub(super) async fn step(&mut self, message: impl Into<bytes::Bytes>) -> sasl_authenticate::Response {
-        self.ask(2, &sasl_authenticate::Request { auth_bytes: message.into() }).await
-    }
-
-    pub(super) async fn scram(&mut self, mechanism: Mechanism, name: &str, password: &str) -> ErrorCode {
-        self.shake_hands(1, mechanism.name()).await;
-        let (login, first) = Login::begin(mechanism, name, "nonce");
-        let (_, last) = login.prove(&self.step(first).await.auth_bytes, &Secret::new(password)).unwrap();
-        self.step(last).await.error_code
-    }
-
-    async fn reads(&mut self) -> ErrorCode {
-        self.fetch(TOPIC, 0, 0, 0).await.error_code
-    }
+async fn reads(client: &mut Client<TlsStream<TcpStream>>) -> ErrorCode {
+    client.fetch(TOPIC, 0, 0, 0).await.error_code
 }
 
 #[tokio::test]
@@ -46,7 +28,7 @@ async fn each_mechanism_takes_the_password_and_no_other() {
         assert_eq!(wrong.scram(mechanism, "ann", "wrong").await, ErrorCode::SASL_AUTHENTICATION_FAILED);
         assert_eq!(wrong.frame().await, None);
         assert_eq!(
-            [right.scram(mechanism, "ann", PASSWORD).await, right.reads().await],
+            [right.scram(mechanism, "ann", PASSWORD).await, reads(&mut right).await],
             [ErrorCode::NONE; 2]
         );
     }
@@ -54,7 +36,7 @@ async fn each_mechanism_takes_the_password_and_no_other() {
     assert_eq!(old.step(message.clone()).await.error_code, ErrorCode::ILLEGAL_SASL_STATE);
     old.shake_hands(0, "PLAIN").await;
     old.io.write_all(&[&(message.len() as u32).to_be_bytes(), message.as_bytes()].concat()).await.unwrap();
-    assert_eq!((old.frame().await.unwrap().len(), old.reads().await), (0, ErrorCode::NONE));
+    assert_eq!((old.frame().await.unwrap().len(), reads(&mut old).await), (0, ErrorCode::NONE));
     secured.alter("ann", password("another", 0)).await;
     old.send(12, &fetch_request(TOPIC, 0, 0, 0)).await;
     assert_eq!(old.frame().await, None, "the login has ended with its password");
@@ -95,7 +77,7 @@ async fn a_token_of_the_provider_proves_the_user_that_claims_it() {
     for _ in 0..2 {
         client.shake_hands(1, "OAUTHBEARER").await;
         assert!(client.step(format!("n,,\x01auth={}\x01\x01", token("s-1"))).await.session_lifetime_ms > 0);
-        assert_eq!(client.reads().await, ErrorCode::NONE);
+        assert_eq!(reads(&mut client).await, ErrorCode::NONE);
     }
     let [claimed, unclaimed] = ["s-1", "ann"]
         .map(|subject| secured.grpc(0, secured.key.anonymous()).with("authorization", &token(subject)));
@@ -138,7 +120,7 @@ async fn kafkas_tools_make_the_same_users_and_rules() {
         Vec::from_iter(results.iter().map(|one| one.error_code)),
         [ErrorCode::RESOURCE_NOT_FOUND, ErrorCode::NONE, ErrorCode::NONE]
     );
-    assert_eq!(ann.reads().await, ErrorCode::NONE);
+    assert_eq!(reads(&mut ann).await, ErrorCode::NONE);
     let made = ann.topics(&["new"], true).await.topics.remove(0);
     assert_eq!(
         made.error_code,
@@ -156,7 +138,7 @@ async fn kafkas_tools_make_the_same_users_and_rules() {
     };
     let deleted = admin.ask(3, &delete_acls::Request { filters: vec![all_for_the_topic] }).await;
     assert_eq!(deleted.filter_results[0].matching_acls.len(), 1);
-    assert_eq!(ann.reads().await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(reads(&mut ann).await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
 }
 
 #[tokio::test]

@@ -6,9 +6,9 @@ use caudal_kafka::messages::{
     describe_configs, describe_share_group_offsets as describe, list_groups, share_group_describe,
 };
 use caudal_kafka::{Api, ErrorCode};
+use caudal_tests::kafka::share_consumer::{ACCEPT, Consumer, SETTINGS, acquired, configure, heartbeat};
 
 use super::*;
-use crate::kafka::share_groups::consumer::{ACCEPT, Consumer, SETTINGS, acquired, configure, heartbeat};
 
 pub(super) const APIS: [Api; 7] = [
     Api::ShareGroupHeartbeat,

@@ -4,10 +4,10 @@ use Operation::{All, Alter, Describe, Read, Write};
 use caudal_kafka::messages::*;
 use caudal_kafka::{Api, ErrorCode, Request};
 use caudal_proto::batch::{Builder, Codec, Producer};
+use caudal_tests::batches::{ATTRIBUTES, WHEN, forged};
+use caudal_tests::kafka::client::produce_request;
 
 use super::*;
-use crate::batches::{ATTRIBUTES, WHEN, forged};
-use crate::kafka::client::produce_request;
 
 /// The requests that only this file tests.
 pub(super) const APIS: [Api; 8] = [
@@ -154,7 +154,7 @@ async fn every_transactional_request_needs_its_permissions_and_no_others() {
         let mut client = checker.client(&rules).await;
         let mut listed = client.ask(0, &list_transactions::Request::default()).await;
         while listed.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
-            crate::load::pause(10);
+            caudal_tests::load::pause(10);
             listed = client.ask(0, &list_transactions::Request::default()).await;
         }
         assert_eq!((listed.error_code, listed.transaction_states.len()), (ErrorCode::NONE, visible));

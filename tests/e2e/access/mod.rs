@@ -32,6 +32,9 @@ use caudal_harness::cluster_key::{self, KeyFile};
 use caudal_proto::authority::Role;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::{self, AccessRule, Operation, ResourceType, UserChange};
+use caudal_tests::api::named;
+use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::client::Client;
 use prost::Message;
 use rustls::ClientConfig;
 use tokio::net::TcpStream;
@@ -40,10 +43,6 @@ use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 use tonic_types::StatusExt;
-
-use crate::api::named;
-use crate::kafka::LISTEN;
-use crate::kafka::client::Client;
 
 const TOPIC: &str = "orders";
 const GROUP: &str = "billing";
@@ -223,7 +222,7 @@ fn denying(rule: AccessRule) -> AccessRule {
 }
 
 fn record() -> bytes::Bytes {
-    crate::batches::batch(&[&[7; 1000]], caudal_proto::batch::Codec::None)
+    caudal_tests::batches::batch(&[&[7; 1000]], caudal_proto::batch::Codec::None)
 }
 
 fn produce(topic: &str) -> v1::ProduceRequest {

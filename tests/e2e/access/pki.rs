@@ -7,12 +7,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use caudal_harness::broker_bin::{Broker, binary};
 use caudal_harness::cluster_key::KeyFile;
+use caudal_tests::kafka::LISTEN;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_cert::der::{Decode, Encode};
-
-use crate::kafka::LISTEN;
 
 /// A certificate and its private key, as PEM.
 #[derive(Clone)]

@@ -6,10 +6,10 @@ use Operation::{All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConf
 use bytes::Bytes;
 use caudal_kafka::messages::*;
 use caudal_kafka::{Api, ErrorCode, Output, read_response};
+use caudal_tests::kafka::client::{fetch_request, produce_request};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::*;
-use crate::kafka::client::{fetch_request, produce_request};
 
 mod grpc_queues;
 mod grpc_schemas;

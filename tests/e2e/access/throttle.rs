@@ -2,9 +2,9 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{metadata, produce as kafka_produce};
+use caudal_tests::kafka::client::{fetch_request, produce_request};
 
 use super::*;
-use crate::kafka::client::{fetch_request, produce_request};
 
 /// A broker with a user that has these quotas, and that user's certificate.
 async fn limited(quotas: UserChange) -> (Secured, ClientConfig) {

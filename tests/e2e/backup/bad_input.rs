@@ -4,9 +4,9 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use caudal_harness::broker_bin::binary;
+use caudal_tests::compaction::files;
 
 use super::*;
-use crate::compaction::files;
 
 fn with_records(lines: &str) -> (Site, Directory) {
     let site = Site::start(1, &[]);
@@ -133,7 +133,7 @@ pub(super) fn kill_until_done(site: &Site, line: &str) {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        crate::load::pause(millis);
+        caudal_tests::load::pause(millis);
         child.kill().unwrap();
         let output = child.wait_with_output().unwrap();
         if output.status.success() {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use caudal_client::{GroupConfig, Subscription};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::join_group;
+use caudal_tests::compaction::files;
 use caudal_transfer::backup::{Backup, Error, History, Location, Restore, RestoreOptions};
 
 use super::*;
-use crate::compaction::files;
 
 /// A backup of the deleted topic `t`, in which the group `g` and the queue `jobs` were at offset 10 of 30.
 fn deleted_topic() -> (Site, Directory) {
@@ -43,7 +43,7 @@ async fn a_restore_does_not_begin_while_a_group_waits_for_the_topic() {
     site.ok(&format!("{restore} --dry-run"));
     unrelated.leave().await.unwrap();
 
-    let mut kafka = crate::kafka::client::Client::connect(&site.cluster.brokers[0]).await;
+    let mut kafka = caudal_tests::kafka::client::Client::connect(&site.cluster.brokers[0]).await;
     let request = join_group::Request {
         group_id: "g".into(),
         session_timeout_ms: 600_000,

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_key_that_is_deleted_between_two_runs_stays_deleted_even_if_its_tombstone_is_gone() {
     let (site, backup) = (Site::start(1, &[]), Directory::new());
-    let eager = crate::compaction::EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
+    let eager = caudal_tests::compaction::EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
     site.ok(&format!("topic create users {eager} -c delete.retention.ms=1d"));
     let change = |lines| site.feed(r"produce users -f %k=%v\n --tombstone", lines);
     change("ann=1\nbob=1\neve=1\n");

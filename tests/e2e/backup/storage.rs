@@ -4,9 +4,9 @@ use std::fs;
 use std::process::Command;
 
 use caudal_harness::broker_bin::binary;
+use caudal_tests::compaction::files;
 
 use super::*;
-use crate::compaction::files;
 
 #[test]
 fn a_pruned_backup_shrinks_and_is_restored_and_continued() {

@@ -3,10 +3,10 @@
 use caudal_client::{Client, ErrorKind, NewRecord, Reason, Start, TopicAlteration};
 use caudal_harness::wait;
 use caudal_proto::v1::{FetchFormat, FetchItem, FetchRequest};
+use caudal_tests::api::{Api, named};
 use serde_json::json;
 
 use super::{KEPT, TOPIC, json, read, start, wait_for_cleaning, write, write_changes};
-use crate::api::{Api, named};
 use crate::recover::{done, run};
 
 #[test]

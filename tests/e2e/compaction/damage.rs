@@ -5,14 +5,14 @@ use std::path::Path;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::{FetchFormat, Reason, SkipLostOffsetsRequest};
+use caudal_tests::api::{Api, reason};
+use caudal_tests::http::scrape;
 use serde_json::json;
 
 use super::{
     TOPIC, describe, json, position, read, shut_down, start, wait_for_cleaning, wait_for_only_copy,
     wait_until, write, write_changes,
 };
-use crate::api::{Api, reason};
-use crate::http::scrape;
 use crate::recover::{done, healthy, run};
 
 #[tokio::test]
@@ -77,7 +77,7 @@ fn an_accepted_loss_is_audited_and_a_dry_run_is_not() {
     shut_down(&mut cluster.brokers[0]);
     std::fs::remove_file(clean).unwrap();
     let key = KeyFile::create(directory.path()).unwrap();
-    let broker = crate::api::start(cluster.brokers[0].data(), &[&key.setting()]);
+    let broker = caudal_tests::api::start(cluster.brokers[0].data(), &[&key.setting()]);
     let as_operator = |words: &[&str]| key.caudal(broker.address(), words, b"").unwrap();
     let place = format!("{TOPIC}:0");
     let recover = |flag| as_operator(&["cluster", "recover", &place, "--accept-loss", flag]).status.success();

@@ -1,12 +1,13 @@
 //! Three replicas end up with the same records after a crash, a replacement, or the loss of a clean file.
 
 use caudal_harness::cluster_bin::Cluster;
+use caudal_tests::replicas::replica_on;
 
 use super::{
     KEPT, TOPIC, describe, files, home, json, read, shut_down, start, wait_for_cleaning, wait_for_only_copy,
     wait_until, write, write_changes,
 };
-use crate::recover::{document, done, healthy, replica_on, run};
+use crate::recover::{document, done, healthy, run};
 
 fn node(cluster: &Cluster, at: usize) -> &str {
     cluster.brokers[at].ready("node").unwrap()

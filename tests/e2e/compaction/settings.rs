@@ -1,10 +1,11 @@
 //! The cleanup policies, changes between them, and what operators see of the cleaning.
 
+use caudal_tests::http::scrape;
+
 use super::{
     KEPT, TOPIC, describe, read, start, wait_for_cleaning, wait_for_only_copy, wait_until, write,
     write_changes,
 };
-use crate::http::scrape;
 use crate::recover::{done, run};
 
 #[test]

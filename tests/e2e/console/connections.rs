@@ -4,8 +4,8 @@ use std::io::{BufReader, Read, Write};
 
 use caudal_broker::limits::{CONSOLE_REQUESTS_MAX, HTTP_CONNECTIONS_MAX};
 use caudal_broker_console::FORM_BYTES_MAX;
+use caudal_tests::console::{Client, Response};
 
-use super::client::{Client, Response};
 use super::open;
 
 #[test]

@@ -3,10 +3,10 @@
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::port::Port;
 use caudal_harness::wait::polls;
+use caudal_tests::api::start;
+use caudal_tests::console::Client;
 
-use super::client::Client;
 use super::{PASSWORD, Secured, open, run};
-use crate::api::start;
 
 const CREATE: &str = "/ui/create-topic";
 const NEW_TOPIC: &[(&str, &str)] = &[("name", "planted"), ("step", "apply")];

@@ -4,8 +4,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use caudal_harness::wait::polls;
 use caudal_proto::authority::Role;
+use caudal_tests::console::Client;
 
-use super::client::Client;
 use super::{PASSWORD, Secured};
 
 const LOGIN_FORM: &str = "type=\"password\"";

@@ -1,6 +1,5 @@
 //! The console over HTTP: who reaches it, and what they may see. `tests/console/` drives its pages with a browser.
 
-mod client;
 mod connections;
 mod exposure;
 mod import_mode;
@@ -11,21 +10,15 @@ mod validation;
 use caudal_harness::broker_bin::{Broker, caudal};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::cluster_key::KeyFile;
+use caudal_tests::console::Client;
 use tempfile::TempDir;
-
-use self::client::Client;
 
 const PASSWORD: &str = "pässword & more+1";
 
 /// A broker without a cluster key.
 fn open(settings: &[&str]) -> (Broker, TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    (crate::api::start(&directory.path().join("data"), settings), directory)
-}
-
-/// Checks that a page of a broker without a cluster key contains a text.
-pub(crate) fn assert_page(broker: &Broker, path: &str, text: &str) {
-    Client::of(broker).get(&format!("/ui{path}")).assert(200, text);
+    (caudal_tests::api::start(&directory.path().join("data"), settings), directory)
 }
 
 fn stdout(output: std::io::Result<std::process::Output>) -> String {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use caudal_broker_console::{Route, routes};
 use caudal_client::NewRecord;
 use caudal_harness::wait::{PATIENCE, polls};
+use caudal_tests::console::{Client, Response, encode};
 
 use super::Secured;
-use super::client::{Client, Response, encode};
 
 /// The names of a topic, and of a group and a transaction, that exist; and names of the same length that do not.
 const EXISTING: [&str; 2] = ["secret-topic", "secret-id"];

@@ -1,7 +1,8 @@
 //! Topics with schema validation.
 
+use caudal_tests::validation::{INVALID, REASON, require_json};
+
 use super::{Client, open, run};
-use crate::validation::{INVALID, REASON, require_json};
 
 #[tokio::test]
 async fn validation_can_be_configured_and_an_invalid_record_is_explained() {

@@ -10,13 +10,13 @@ use caudal_kafka::messages::{
     list_partition_reassignments, metadata,
 };
 use caudal_proto::batch::Codec;
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::load::pause;
 
 use super::LISTEN;
-use super::client::Client;
 use super::isolation::until;
-use crate::api::{Api, Stage};
-use crate::batches::batch;
-use crate::load::pause;
 
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;

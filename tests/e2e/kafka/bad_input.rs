@@ -3,12 +3,12 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{metadata, produce};
 use caudal_proto::batch::Codec;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
 use tokio::io::AsyncWriteExt;
 
 use super::LISTEN;
-use super::client::{Client, fetch_request, produce_request};
-use crate::api::Stage;
-use crate::batches::batch;
 
 #[tokio::test]
 async fn what_is_no_request_closes_its_connection_and_others_are_served() {

@@ -8,10 +8,10 @@ use caudal_kafka::messages::{
     consumer_group_describe, consumer_group_heartbeat as beat, heartbeat, join_group, list_groups,
     offset_commit, sync_group,
 };
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
 
 /// A consumer of the classic protocol that gives everything back before it joins.
 struct Classic {

@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_records, fetch};
 use caudal_proto::batch::{Codec, Header};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
-use crate::batches::batch;
 
 /// The error and the offsets of the batches in the answer to a fetch.
 async fn fetched(client: &mut Client, fetch_offset: i64, partition_max_bytes: i32) -> (ErrorCode, Vec<i64>) {

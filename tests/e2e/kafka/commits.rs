@@ -5,10 +5,10 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_groups, offset_delete, offset_fetch};
 use caudal_proto::v1;
 use caudal_proto::v1::seek_group_request::To;
+use caudal_tests::http::scrape;
+use caudal_tests::kafka::client::Client;
 
-use super::client::Client;
 use super::group_client::{Identity, grpc, start};
-use crate::http::scrape;
 
 /// The offsets of the topic `t`, with their metadata.
 async fn committed(client: &mut Client) -> Vec<(i64, String)> {

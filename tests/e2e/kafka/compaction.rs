@@ -6,13 +6,13 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::delete_records;
 use caudal_proto::batch::{Builder, Codec, batches, records};
 use caudal_proto::v1::{OffsetAnchor, Reason};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::WHEN;
+use caudal_tests::compaction::EAGER;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
 use super::admin::{TOPIC, alter_some, configs, value};
-use super::client::Client;
-use crate::api::Stage;
-use crate::batches::WHEN;
-use crate::compaction::EAGER;
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 const APPEND: i8 = 2;

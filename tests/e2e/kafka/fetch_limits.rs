@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{fetch, produce};
 use caudal_proto::batch::{Codec, batches};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
 
 use super::LISTEN;
-use super::client::{Client, fetch_request, produce_request};
-use crate::api::Stage;
-use crate::batches::batch;
 
 /// Three partitions, each with ten batches of a little over 1,000 bytes.
 async fn filled() -> (Stage, Client) {

@@ -6,11 +6,11 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_topics, produce};
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::v1::Reason;
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::WHEN;
+use caudal_tests::kafka::client::{Client, produce_request};
 
 use super::LISTEN;
-use super::client::{Client, produce_request};
-use crate::api::{Api, Stage};
-use crate::batches::WHEN;
 
 const RETRY: (ErrorCode, i64) = (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1);
 

@@ -4,10 +4,10 @@ use caudal_broker::limits::EARLY_OFFSETS_MAX;
 use caudal_broker::log::{DiskFs, MetaLog};
 use caudal_harness::broker_bin::caudal;
 use caudal_proto::batch::Header;
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::{Client, fetch_request};
 
 use super::LISTEN;
-use super::client::{Client, fetch_request};
-use crate::api::Stage;
 
 /// What a command prints.
 fn run(stage: &Stage, line: &str) -> String {

@@ -4,16 +4,17 @@ use bytes::Bytes;
 use caudal_broker::limits::INCOMPLETE_BYTES_TOGETHER;
 use caudal_harness::suite::size;
 use caudal_harness::wait;
+use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{api_versions, heartbeat, list_offsets, produce};
-use caudal_kafka::{ErrorCode, Output};
+use caudal_tests::api::{NO_STALL_TIMEOUT, Stage};
+use caudal_tests::beside::Beside;
+use caudal_tests::http::scrape;
+use caudal_tests::kafka::client::{Client, produce_request};
+use caudal_tests::kafka::long_names;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
 use super::LISTEN;
-use super::client::{Client, produce_request};
-use crate::api::{NO_STALL_TIMEOUT, Stage};
-use crate::beside::Beside;
-use crate::http::scrape;
 
 /// So many unread responses to [`long_names`] exceed a client's budget, while the broker still reads the requests.
 const FILL_BUDGET: u32 = 14;
@@ -23,19 +24,6 @@ fn peak(stage: &Stage) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", stage.broker.pid())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     line.split_whitespace().next().unwrap().parse::<u64>().unwrap() * 1024
-}
-
-/// A request of 12 MB whose answer is as large, since it names the topics too: more than a socket takes.
-pub(crate) fn long_names() -> Vec<Bytes> {
-    let topic = |number: usize| list_offsets::Topic {
-        name: format!("{number:0>32000}").into(),
-        partitions: vec![list_offsets::Partition::default()],
-    };
-    let topics = (0..400).map(topic).collect();
-    let request = list_offsets::Request { replica_id: -1, topics, ..Default::default() };
-    let mut output = Output::default();
-    output.request(6, 1, "test", &request);
-    output.take()
 }
 
 #[tokio::test]

@@ -6,11 +6,11 @@ use caudal_kafka::messages::{
     consumer_group_heartbeat, heartbeat, join_group, leave_group, offset_commit, sync_group,
 };
 use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::Client;
 use tonic::transport::Channel;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
 
 /// A broker with the topic `t` of two partitions, and a client.
 pub(super) async fn start() -> (Stage, Client) {

@@ -4,8 +4,8 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     consumer_group_describe, consumer_group_heartbeat, describe_groups, join_group, list_groups, sync_group,
 };
+use caudal_tests::kafka::client::Client;
 
-use super::client::Client;
 use super::group_client::{Identity, start};
 
 async fn describe(client: &mut Client) -> describe_groups::Group {

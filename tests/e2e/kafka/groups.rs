@@ -8,10 +8,10 @@ use caudal_kafka::messages::{
     delete_groups, describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_delete, offset_fetch, sync_group,
 };
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
 
 fn joining(member_id: &str) -> join_group::Request {
     let protocol = join_group::Protocol { name: "range".into(), metadata: Bytes::from_static(b"wants t") };

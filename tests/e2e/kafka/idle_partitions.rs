@@ -6,13 +6,13 @@ use caudal_kafka::messages::{delete_topics, fetch};
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::{TransferLeaderRequest, TrimTopicRequest, trim_topic_request};
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
 use super::first_sequences::find_leader;
 use super::sessions::{PATIENCE_MS, request, told};
-use crate::api::{Api, Stage};
-use crate::batches::batch;
 
 /// Begins a session in which these partitions are watched. Its next epoch is 2.
 async fn idle_session(client: &mut Client, offsets: &[(i32, i64)]) -> i32 {

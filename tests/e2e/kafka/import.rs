@@ -4,12 +4,12 @@ use bytes::Bytes;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{alter_configs, delete_records};
 use caudal_proto::batch::{self, Codec, Header};
+use caudal_tests::api::Stage;
+use caudal_tests::import::{SOURCE, at};
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
 use super::admin::{TOPIC, configs};
-use super::client::Client;
-use crate::api::Stage;
-use crate::import::{SOURCE, at};
 
 #[tokio::test]
 async fn clients_read_an_imported_topic_to_its_end_and_cannot_change_it() {

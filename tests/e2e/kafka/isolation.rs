@@ -12,14 +12,14 @@ use caudal_kafka::messages::{describe_cluster, find_coordinator};
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::Reason;
 use caudal_proto::v1::fetch_stream_response::Message;
+use caudal_tests::api::Api;
+use caudal_tests::batches::batch;
+use caudal_tests::http::{get, window};
+use caudal_tests::kafka::client::Client;
+use caudal_tests::streams::{fetch_stream, subscribe};
 use tokio::time::{sleep, timeout};
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Api;
-use crate::batches::batch;
-use crate::http::{get, window};
-use crate::streams::{fetch_stream, subscribe};
 
 pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waiting = async {

@@ -5,14 +5,13 @@ mod affinity;
 mod bad_input;
 mod both_protocols;
 mod catch_up;
-pub(crate) mod client;
 mod commits;
 mod compaction;
 mod consumer_groups;
 mod fetch_limits;
 mod first_sequences;
 mod gaps;
-pub(crate) mod greedy;
+mod greedy;
 mod group_client;
 mod group_validation;
 mod groups;
@@ -22,7 +21,7 @@ mod isolation;
 mod old_versions;
 mod record_errors;
 mod sessions;
-pub(crate) mod share_groups;
+mod share_groups;
 mod static_members;
 mod stored;
 mod timestamps;
@@ -37,15 +36,12 @@ use caudal_kafka::messages::{
 use caudal_kafka::{Api as KafkaApi, ErrorCode};
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::v1::FetchFormat;
-
-use self::client::{Client, fetch_request, produce_request};
-use crate::api::{Api, Stage};
-use crate::batches::{WHEN, batch};
-use crate::http::scrape;
-use crate::load::pause;
-
-/// Any port.
-pub(crate) const LISTEN: &str = "kafka.listen=127.0.0.1:0";
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::http::scrape;
+use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
+use caudal_tests::load::pause;
 
 /// A request of one partition.
 fn at(topic: &str, timestamp: i64) -> list_offsets::Request {

@@ -2,10 +2,10 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_commit, offset_fetch};
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
 
 #[tokio::test]
 async fn offsets_can_be_committed_with_version_1() {

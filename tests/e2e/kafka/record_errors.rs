@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::produce;
 use caudal_proto::batch::Codec;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::{ATTRIBUTES, COUNT, LAST_OFFSET_DELTA, PRODUCER_ID, WHEN, batch, forged};
+use caudal_tests::kafka::client::{Client, produce_request};
 
-use super::client::{Client, produce_request};
 use super::{LISTEN, at};
-use crate::api::Stage;
-use crate::batches::{ATTRIBUTES, COUNT, LAST_OFFSET_DELTA, PRODUCER_ID, WHEN, batch, forged};
 
 #[tokio::test]
 async fn a_malformed_batch_gets_a_code_that_clients_do_not_retry() {

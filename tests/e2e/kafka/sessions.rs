@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_topics, fetch};
 use caudal_proto::batch::Codec;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
-use crate::batches::batch;
 
 /// Time for what must come.
 pub(super) const PATIENCE_MS: i32 = 60_000;

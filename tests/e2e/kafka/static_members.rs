@@ -2,8 +2,8 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1;
+use caudal_tests::kafka::client::Client;
 
-use super::client::Client;
 use super::group_client::{Identity, grpc, start};
 
 /// The results of Heartbeat, SyncGroup, OffsetCommit, LeaveGroup and JoinGroup.

@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_proto::batch::{Builder, Codec, Header, Producer};
 use caudal_proto::v1::{FetchFormat, Reason};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
-use crate::batches::{WHEN, batch};
 
 #[tokio::test]
 async fn records_have_the_time_of_their_leader_where_the_topic_says_so() {

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use caudal_broker::limits::VERIFIED_BATCHES;
 use caudal_kafka::ErrorCode;
 use caudal_proto::batch::{Builder, Codec};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::{ATTRIBUTES, MAX_TIMESTAMP, WHEN, forged};
+use caudal_tests::kafka::client::Client;
 
-use super::client::Client;
 use super::{LISTEN, at};
-use crate::api::Stage;
-use crate::batches::{ATTRIBUTES, MAX_TIMESTAMP, WHEN, forged};
 
 /// Three records, of which the second has the largest timestamp.
 fn correct(codec: Codec, largest: i64) -> Bytes {

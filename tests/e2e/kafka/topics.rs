@@ -5,12 +5,12 @@ use caudal_harness::cluster_bin::Cluster;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{create_partitions, create_topics, delete_topics, describe_configs};
 use caudal_proto::batch::Codec;
+use caudal_tests::api::{Api, Stage};
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::Client;
 
 use super::LISTEN;
 use super::admin::{BROKER, Change, TOPIC, alter_some, configs, value};
-use super::client::Client;
-use crate::api::{Api, Stage};
-use crate::batches::batch;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

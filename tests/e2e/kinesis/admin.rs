@@ -44,7 +44,7 @@ async fn a_stream_keeps_its_settings_tags_and_consumers_through_a_crash() {
         client.ok("ListStreams", json!({"NextToken": first["NextToken"]})).await["StreamNames"],
         json!(["orders"])
     );
-    let metrics = crate::http::scrape(&stage.broker);
+    let metrics = caudal_tests::http::scrape(&stage.broker);
     let calls = metrics
         .iter()
         .filter(|(name, _)| name.starts_with("caudal_requests_total{method=\"kinesis.ListStreams\""));

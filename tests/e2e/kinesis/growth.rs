@@ -54,7 +54,7 @@ async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_ord
             };
             match step {
                 0 | 2 => drop(
-                    crate::api::Api::connect(&cluster.brokers[step])
+                    caudal_tests::api::Api::connect(&cluster.brokers[step])
                         .await
                         .topics
                         .add_partitions(request)

@@ -20,11 +20,11 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use caudal_harness::broker_bin::{self, Broker};
 use caudal_harness::wait;
+use caudal_tests::api::Stage;
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
 
 use self::client::{Client, Outcome};
-use crate::api::Stage;
 
 const LISTEN: &str = "kinesis.listen=127.0.0.1:0";
 const CBOR: &str = "application/x-amz-cbor-1.1";
@@ -32,7 +32,7 @@ const ARN: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
 
 /// A broker with the stream `orders`.
 async fn start(shards: usize) -> (Stage, Client) {
-    let stage = Stage::with(&[LISTEN, crate::kafka::LISTEN]).await;
+    let stage = Stage::with(&[LISTEN, caudal_tests::kafka::LISTEN]).await;
     let client = Client::to(&stage.broker);
     client.ok("CreateStream", json!({"ShardCount": shards})).await;
     (stage, client)

@@ -14,7 +14,7 @@ async fn produce(stage: &Stage, keys: &[Option<&[u8]>]) {
     for (at, key) in (0..).zip(keys) {
         batch.push(1_700_000_000_123 + 1000 * at, *key, Some(format!("{at:99}").as_bytes()), []).unwrap();
     }
-    let mut kafka = crate::kafka::client::Client::connect(&stage.broker).await;
+    let mut kafka = caudal_tests::kafka::client::Client::connect(&stage.broker).await;
     kafka.produce("orders", 0, batch.finish(Codec::Lz4, None).unwrap()).await;
 }
 
@@ -27,7 +27,7 @@ async fn records_and_aggregates_are_shared_with_kafka_and_grpc_clients() {
         client.put(&[entry("b", "w"), aggregate(&["b", "c"], &[(1, "x"), (0, "y")]), broken.clone()]).await;
     assert_eq!(column(&receipts, "ShardId"), [1, 0, 0].map(shard_id));
     assert_eq!(stage.api.read_all("orders", 1).await, [(0, "w".to_owned())]);
-    let mut kafka = crate::kafka::client::Client::connect(&stage.broker).await;
+    let mut kafka = caudal_tests::kafka::client::Client::connect(&stage.broker).await;
     let stored = bytes::Bytes::from(kafka.fetch("orders", 0, 0, 0).await.records.0.concat());
     let first = records(&stored, 1 << 20).unwrap().next().unwrap().unwrap();
     assert_eq!((first.key, first.value), (Some("c".into()), Some("x".into())));
@@ -185,7 +185,7 @@ async fn an_empty_get_records_reads_no_file() {
 async fn a_large_aggregate_is_stored_in_several_batches() {
     let (stage, client) = start(1).await;
     client.put(&[aggregate(&["a"], &vec![(0, "x"); 5000])]).await;
-    let mut kafka = crate::kafka::client::Client::connect(&stage.broker).await;
+    let mut kafka = caudal_tests::kafka::client::Client::connect(&stage.broker).await;
     let stored = bytes::Bytes::from(kafka.fetch("orders", 0, 4999, 0).await.records.0.concat());
     assert_eq!(records(&stored, 1 << 20).unwrap().header().base_offset, 4096);
     assert_eq!(client.read(0).await.len(), 5000);

@@ -55,7 +55,7 @@ async fn a_subscriber_that_does_not_read_loses_its_connection() {
         client.subscribe(&client.register("app").await, 0, json!({"Type": "LATEST"})).await.unwrap();
     stage.api.send_values("orders", 0, &[&"x".repeat(3 << 20)]).await;
     eventually("the stall", async || {
-        crate::http::scrape(&stage.broker)["caudal_stalled_total{at=\"response\"}"] > 0.0
+        caudal_tests::http::scrape(&stage.broker)["caudal_stalled_total{at=\"response\"}"] > 0.0
     })
     .await;
 }

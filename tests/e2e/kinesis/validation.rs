@@ -1,7 +1,8 @@
 //! Streams with schema validation.
 
+use caudal_tests::validation::{INVALID, REASON, require_json};
+
 use super::*;
-use crate::validation::{INVALID, REASON, require_json};
 
 #[tokio::test]
 async fn only_invalid_entries_fail_and_an_aggregate_fails_whole() {

@@ -1,7 +1,8 @@
 //! Sources and targets that a migration must not continue with.
 
+use caudal_tests::compaction::EAGER;
+
 use super::*;
-use crate::compaction::EAGER;
 
 #[test]
 fn an_existing_topic_is_left_unchanged() {

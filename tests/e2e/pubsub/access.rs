@@ -8,10 +8,10 @@ use caudal_proto::v1::Operation::{AlterConfigs, Create, Delete, Read, Write};
 use caudal_proto::v1::ResourceType::{Group, Topic};
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::{self, UserChange};
+use caudal_tests::api::Api;
 
 use super::cluster::retried;
 use super::*;
-use crate::api::Api;
 
 /// A broker with [`TOPIC`], [`SUBSCRIPTION`], and the user alice, who has no ACLs.
 struct Secured {
@@ -26,7 +26,7 @@ impl Secured {
     async fn start(change: UserChange) -> Secured {
         let directory = tempfile::tempdir().unwrap();
         let key = KeyFile::create(directory.path()).unwrap();
-        let broker = crate::api::start(&directory.path().join("data"), &[&key.setting()]);
+        let broker = caudal_tests::api::start(&directory.path().join("data"), &[&key.setting()]);
         let operator = Client::over(key.operator(broker.address()));
         retried(async || operator.create_topic(TOPIC).await).await;
         operator.subscribe(subscription()).await.unwrap();

@@ -1,11 +1,11 @@
 //! Many subscriptions cost no more than the work that they need.
 
 use caudal_harness::cluster_bin::Cluster;
+use caudal_tests::http::scrape;
 use tokio::task::JoinSet;
 
 use super::cluster::retried;
 use super::*;
-use crate::http::scrape;
 
 #[tokio::test]
 async fn pages_of_any_size_merge_the_subscriptions_of_all_coordinators() {

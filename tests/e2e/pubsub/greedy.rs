@@ -4,12 +4,12 @@ use std::io::Write;
 
 use bytes::Bytes;
 use caudal_proto::batch::{Builder, Codec};
+use caudal_tests::http::scrape;
+use caudal_tests::http2::Said;
 use prost::Message;
 use tonic::codegen::{Service, http};
 
 use super::*;
-use crate::http::scrape;
-use crate::http2::Said;
 
 pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

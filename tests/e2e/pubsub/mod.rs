@@ -25,7 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
-use crate::api::Stage;
+use caudal_tests::api::Stage;
 
 const PROJECT: &str = "projects/shop";
 const TOPIC: &str = "projects/shop/topics/orders";
@@ -42,7 +42,7 @@ struct Client {
 
 /// A broker with [`TOPIC`] and this subscription.
 async fn start(subscription: Subscription) -> (Stage, Client) {
-    let stage = Stage::with(&[crate::kafka::LISTEN]).await;
+    let stage = Stage::with(&[caudal_tests::kafka::LISTEN]).await;
     let client = Client::to(&stage.broker);
     client.create_topic(TOPIC).await.unwrap();
     client.subscribe(subscription).await.unwrap();

@@ -9,7 +9,7 @@ use super::*;
 async fn messages_and_kafka_records_map_to_each_other() {
     let (stage, client) = start(subscription()).await;
     client.publish(vec![PubsubMessage { attributes: map(&[("h", "1")]), ..keyed("k", "v") }]).await.unwrap();
-    let mut kafka = crate::kafka::client::Client::connect(&stage.broker).await;
+    let mut kafka = caudal_tests::kafka::client::Client::connect(&stage.broker).await;
     let stored = bytes::Bytes::from(kafka.fetch("shop.orders", 0, 0, 0).await.records.0.concat());
     let record = records(&stored, 1 << 20).unwrap().next().unwrap().unwrap();
     assert_eq!(record.headers.iter().collect::<Vec<_>>(), [("h".into(), Some("1".into()))]);

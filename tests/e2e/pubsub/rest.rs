@@ -95,7 +95,7 @@ async fn invalid_and_oversized_requests_are_rejected_and_counted() {
     client.assert_nothing_ready().await;
     assert_eq!(call(&stage, PUBLISH, &compressed, &gzip(MESSAGE)), (200, json!({"messageIds": ["2"]})));
     assert_eq!(texts(&client.take(1).await), ["a"]);
-    let mut counts = crate::http::scrape(&stage.broker);
+    let mut counts = caudal_tests::http::scrape(&stage.broker);
     counts.retain(|name, _| name.contains("requests_total") && name.contains("\"pubsub.Publish\""));
     assert_eq!(counts.values().sum::<f64>(), 8.0, "{counts:?}");
 }

@@ -1,7 +1,8 @@
 //! Topics whose messages are only in the remote store.
 
+use caudal_tests::tiered::{COLD, Tiered};
+
 use super::*;
-use crate::tiered::fixture::{COLD, Tiered};
 
 #[tokio::test]
 async fn a_seek_replays_cold_messages() {
@@ -10,7 +11,7 @@ async fn a_seek_replays_cold_messages() {
     let client = Client::to(&setup.stage.broker);
     client.subscribe(subscription()).await.unwrap();
     setup.write_cold("shop.orders", 998..1002).await;
-    let time = prost_types::Timestamp { seconds: crate::batches::WHEN / 1000 + 1, nanos: 0 };
+    let time = prost_types::Timestamp { seconds: caudal_tests::batches::WHEN / 1000 + 1, nanos: 0 };
     client.seek(pb::seek_request::Target::Time(time)).await.unwrap();
     assert_eq!(texts(&client.take(2).await), ["value-1000", "value-1001"]);
 }

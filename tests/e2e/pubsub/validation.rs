@@ -1,7 +1,8 @@
 //! Topics with schema validation.
 
+use caudal_tests::validation::{INVALID, REASON, require_json};
+
 use super::*;
-use crate::validation::{INVALID, REASON, require_json};
 
 #[tokio::test]
 async fn one_invalid_message_keeps_the_request_out_of_every_partition() {

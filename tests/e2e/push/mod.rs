@@ -9,6 +9,7 @@ use caudal_harness::broker_bin::Broker;
 use caudal_harness::wait;
 use caudal_proto::v1;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_tests::api::Stage;
 use googleapis_tonic_google_pubsub_v1::google::pubsub::v1 as pb;
 use pb::publisher_client::PublisherClient;
 use pb::subscriber_client::SubscriberClient;
@@ -16,7 +17,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use self::webhook::Webhook;
-use crate::api::Stage;
 
 const TOPIC: &str = "projects/shop/topics/orders";
 const SUBSCRIPTION: &str = "projects/shop/subscriptions/billing";

@@ -1,9 +1,9 @@
 //! Records that cannot be handled, and dead letters that cannot be written.
 
 use caudal_proto::batch::Codec;
+use caudal_tests::batches::{COUNT, LAST_OFFSET_DELTA, batch, forged};
 
 use super::*;
-use crate::batches::{COUNT, LAST_OFFSET_DELTA, batch, forged};
 
 const TARGET: &str = "errors.deadletterqueue.topic.name";
 

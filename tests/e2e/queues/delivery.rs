@@ -2,9 +2,9 @@
 
 use caudal_client::{Client, NewRecord};
 use caudal_proto::batch::{self, Codec};
+use caudal_tests::batches::batch;
 
 use super::*;
-use crate::batches::batch;
 
 #[tokio::test]
 async fn leases_and_acknowledgements_survive_a_crash_and_one_acknowledgement_wins() {

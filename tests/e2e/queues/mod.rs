@@ -11,10 +11,9 @@ use caudal_harness::broker_bin::caudal;
 use caudal_harness::wait::done;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, Outcome, SettleError};
+use caudal_tests::api::Stage;
 use tonic::Status;
 use tonic::transport::Channel;
-
-use crate::api::Stage;
 
 /// A broker with the topics `t` and `dead`, and the queue `q` on `t`.
 struct Setup {

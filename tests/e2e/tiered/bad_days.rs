@@ -9,12 +9,11 @@ use caudal_harness::wait::polls;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
+use caudal_tests::api::reason;
+use caudal_tests::batches::WHEN;
+use caudal_tests::kafka::client::{Client, fetch_request};
+use caudal_tests::tiered::{COLD, Tiered, eventually, lines, offset_at};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
-
-use super::fixture::{COLD, Tiered, eventually, lines, offset_at};
-use crate::api::reason;
-use crate::batches::WHEN;
-use crate::kafka::client::{Client, fetch_request};
 
 /// The topic `t` with this many objects of three records each.
 async fn with_objects(count: i64) -> Tiered {

@@ -1,5 +1,4 @@
 //! Tiered storage on a directory, with minimal local retention.
 
 mod bad_days;
-pub(crate) mod fixture;
 mod reads;

@@ -7,11 +7,10 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::offset_for_leader_epoch as epochs;
 use caudal_proto::batch::{self, Codec, Header};
 use caudal_proto::v1::OffsetAnchor;
-
-use super::fixture::{COLD, Tiered, eventually, lines, offset_at, until_cold};
-use crate::batches::WHEN;
-use crate::kafka::client::{Client, fetch_request};
-use crate::kafka::share_groups::consumer::{Consumer, SETTINGS, configure};
+use caudal_tests::batches::WHEN;
+use caudal_tests::kafka::client::{Client, fetch_request};
+use caudal_tests::kafka::share_consumer::{Consumer, SETTINGS, configure};
+use caudal_tests::tiered::{COLD, Tiered, eventually, lines, offset_at, until_cold};
 
 const ENABLE: &str = "topic alter t --set remote.storage.enable=true --set local.retention.ms=1";
 
@@ -81,7 +80,7 @@ async fn an_existing_topic_reads_the_same_after_it_has_left_the_disk() {
         setup
             .stage
             .api
-            .send_batch("t", 0, crate::batches::batch(&[&vec![byte; 300_000]], Codec::None))
+            .send_batch("t", 0, caudal_tests::batches::batch(&[&vec![byte; 300_000]], Codec::None))
             .await
             .unwrap();
     }
@@ -118,7 +117,7 @@ async fn groups_queues_the_console_and_backups_read_cold_records() {
     setup.write_cold("orders", 0..3).await;
     setup.write_cold("orders", 3..6).await;
 
-    crate::console::assert_page(broker, "/topics/orders", "value-0");
+    caudal_tests::console::assert_page(broker, "/topics/orders", "value-0");
     setup.run(&format!("group seek readers --topic orders --to @{} --execute", WHEN + 2));
     let described: String = setup.run("group describe readers --json").split_whitespace().collect();
     assert!(described.contains(r#""lag_records":4,"#), "{described}");
@@ -128,7 +127,7 @@ async fn groups_queues_the_console_and_backups_read_cold_records() {
     client.ask(1, &configure(&[SETTINGS, &[("errors.deadletterqueue.topic.name", "dead")]].concat())).await;
     let mut consumer = Consumer::join(client, "a").await;
     assert_eq!(consumer.take(6).await, Vec::from_iter((0..6).map(|offset| (offset, 1))));
-    consumer.acknowledge(&[(4, 4, &[crate::kafka::share_groups::consumer::REJECT])]).await;
+    consumer.acknowledge(&[(4, 4, &[caudal_tests::kafka::share_consumer::REJECT])]).await;
     assert_eq!(setup.run("consume dead -n 1"), lines(4..5));
 
     let backup = setup.scratch.path().join("backup");
@@ -153,7 +152,7 @@ async fn a_stream_reads_more_cold_partitions_than_it_downloads_at_a_time() {
 #[tokio::test]
 async fn a_formerly_compacted_topic_keeps_its_gaps_and_its_consumer_lag() {
     let setup = Tiered::start(&[]).await;
-    setup.stage.api.create("t", 1, &crate::compaction::EAGER).await;
+    setup.stage.api.create("t", 1, &caudal_tests::compaction::EAGER).await;
     caudal(setup.stage.broker.address(), &["produce", "t", "-f", r"%k %v\n"], b"a 0\nb 1\na 2\na 3\n")
         .unwrap();
     let read = || setup.run("consume t -e -f %o=%v,");

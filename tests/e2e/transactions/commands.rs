@@ -1,9 +1,9 @@
 //! `caudal transaction`, and other commands on topics with transactions.
 
+use caudal_tests::http::scrape;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::http::scrape;
 
 fn document(setup: &Setup, arguments: &[&str]) -> Value {
     serde_json::from_str(&setup.command(&[arguments, &["--json"]].concat())).unwrap()

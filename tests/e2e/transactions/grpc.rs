@@ -4,11 +4,11 @@ use caudal_proto::batch::{Builder, Codec, Header, Producer};
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
+use caudal_tests::api::named;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::*;
-use crate::api::named;
 
 pub(super) struct Raw {
     service: TransactionServiceClient<Channel>,

@@ -4,10 +4,10 @@ use caudal_client::{NewRecord, Reason};
 use caudal_harness::cluster_bin::Cluster;
 use caudal_harness::wait::polls;
 use caudal_kafka::ErrorCode;
+use caudal_tests::api::Stage;
+use caudal_tests::kafka;
 
 use super::*;
-use crate::api::Stage;
-use crate::kafka;
 
 #[tokio::test]
 async fn the_retry_of_a_stored_batch_succeeds_after_its_schema_is_deleted() {

@@ -3,11 +3,11 @@
 use caudal_client::SchemaExport;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::{OffsetAnchor, Reason};
+use caudal_tests::api::Stage;
+use caudal_tests::batches::batch;
+use caudal_tests::{http, kafka};
 
 use super::*;
-use crate::api::Stage;
-use crate::batches::batch;
-use crate::{http, kafka};
 
 async fn send(stage: &Stage, topic: &str, value: &[u8]) -> Result<(), String> {
     stage
@@ -128,7 +128,7 @@ async fn an_expensive_schema_does_not_delay_other_topics() {
     let (expensive, mut slow) =
         (batch(&vec![&br#""aaab""#[..]; 50_000], Codec::Zstd), tokio::task::JoinSet::new());
     for _ in 0..10 {
-        let (api, batch) = (crate::api::Api::connect(&stage.broker).await, expensive.clone());
+        let (api, batch) = (caudal_tests::api::Api::connect(&stage.broker).await, expensive.clone());
         slow.spawn(async move { api.send_batch("slow", 0, batch).await });
     }
     for _ in 0..10 {

@@ -1,8 +1,9 @@
 //! Validation together with other settings, dead letters and imports.
 
+use caudal_tests::api::Stage;
+use caudal_tests::import;
+
 use super::*;
-use crate::api::Stage;
-use crate::import;
 
 #[tokio::test]
 async fn a_dead_letter_topic_cannot_validate_in_any_order_of_configuration() {

@@ -132,7 +132,7 @@ impl World {
     }
 
     fn create(&mut self, topic: usize) {
-        let eager = crate::compaction::EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
+        let eager = caudal_tests::compaction::EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
         let settings = if topic == TABLE { &eager } else { "" };
         self.site.ok(&format!("topic create {} -c retention.ms={DAY_MS} {settings}", TOPICS[topic]));
         self.state.topics[topic] =

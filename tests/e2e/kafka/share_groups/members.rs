@@ -2,10 +2,10 @@
 
 use caudal_harness::cluster_bin::Cluster;
 use caudal_kafka::messages::{create_partitions, share_group_heartbeat};
+use caudal_tests::api::Api;
+use caudal_tests::load::pause;
 
 use super::*;
-use crate::api::Api;
-use crate::load::pause;
 
 fn partition_counts(response: &share_group_heartbeat::Response) -> Option<Vec<usize>> {
     assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
@@ -87,7 +87,7 @@ async fn cluster(directory: &std::path::Path) -> (Cluster, Vec<String>) {
             pause(20);
         }
     }
-    let batch = crate::batches::batch(&[b"0", b"1", b"2"], caudal_proto::batch::Codec::None);
+    let batch = caudal_tests::batches::batch(&[b"0", b"1", b"2"], caudal_proto::batch::Codec::None);
     for address in addresses.iter().cycle() {
         let mut client = Client::connect_to(address).await;
         if client.produce(TOPIC, 0, batch.clone()).await.error_code == ErrorCode::NONE {

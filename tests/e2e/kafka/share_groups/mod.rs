@@ -1,16 +1,15 @@
 //! Share groups: acquiring and acknowledging records, and share sessions.
 
 mod admin;
-pub(crate) mod consumer;
 mod members;
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::share_fetch;
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::share_consumer::*;
 
-use self::consumer::*;
 use super::LISTEN;
-use super::client::Client;
-use crate::api::Stage;
 
 /// A configured group, a topic with four records in the first of its two partitions, and the member `a`.
 async fn prepared(settings: &[(&str, &str)]) -> (Stage, Consumer) {

@@ -3,12 +3,11 @@
 use caudal_harness::broker_bin::caudal;
 use caudal_kafka::ErrorCode;
 use caudal_proto::batch::{Builder, Codec, Producer};
-
-use crate::api::Stage;
-use crate::batches::WHEN;
-use crate::kafka::LISTEN;
-use crate::kafka::client::Client;
-use crate::load::pause;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::WHEN;
+use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::load::pause;
 
 #[tokio::test]
 async fn a_flood_of_producer_ids_delays_only_new_producers_of_its_partition() {

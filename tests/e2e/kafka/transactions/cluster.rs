@@ -3,13 +3,13 @@
 use caudal_harness::cluster_bin::Cluster;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::describe_transactions;
+use caudal_tests::api::Api;
+use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::client::Client;
+use caudal_tests::load::pause;
 
 use super::producer::{HOUR_MS, Producer, Protocol};
 use super::{COMMITTED, fetch, values};
-use crate::api::Api;
-use crate::kafka::LISTEN;
-use crate::kafka::client::Client;
-use crate::load::pause;
 
 /// The position of the broker that coordinates an id.
 async fn coordinator(addresses: &[String], id: &str) -> usize {

@@ -3,11 +3,11 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_topics, produce};
 use caudal_proto::batch::Codec;
+use caudal_tests::batches::batch;
+use caudal_tests::kafka::client::{Client, produce_request};
 
 use super::producer::{HOUR_MS, Producer, Protocol};
 use super::{COMMITTED, completed, describe, fetch, read_committed, values};
-use crate::batches::batch;
-use crate::kafka::client::{Client, produce_request};
 use crate::kafka::group_client::start;
 
 const OLD_EPOCH: ErrorCode = ErrorCode::INVALID_PRODUCER_EPOCH;

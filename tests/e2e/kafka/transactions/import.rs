@@ -1,12 +1,12 @@
 //! Transactions and topics in import mode.
 
 use caudal_proto::v1::OffsetAnchor;
+use caudal_tests::api::Stage;
+use caudal_tests::import::SOURCE;
+use caudal_tests::kafka::LISTEN;
 
 use super::producer::{Producer, Protocol};
 use super::*;
-use crate::api::Stage;
-use crate::import::SOURCE;
-use crate::kafka::LISTEN;
 
 #[tokio::test]
 async fn a_transaction_completes_without_taking_an_offset_of_an_import() {

@@ -13,10 +13,10 @@ mod validation;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{describe_transactions, fetch};
 use caudal_proto::batch::{self, Marker};
+use caudal_tests::kafka::client::{Client, fetch_request};
+use caudal_tests::load::pause;
 
 use self::producer::TEMPORARY;
-use super::client::{Client, fetch_request};
-use crate::load::pause;
 
 const UNCOMMITTED: i8 = 0;
 const COMMITTED: i8 = 1;

@@ -2,12 +2,12 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_fetch, txn_offset_commit};
+use caudal_tests::kafka::client::Client;
+use caudal_tests::load::pause;
 
 use super::completed;
 use super::producer::{Producer, Protocol, TEMPORARY};
-use crate::kafka::client::Client;
 use crate::kafka::group_client::{Identity, start};
-use crate::load::pause;
 
 const NO_OFFSET: (ErrorCode, i64) = (ErrorCode::NONE, -1);
 const UNSTABLE: (ErrorCode, i64) = (ErrorCode::UNSTABLE_OFFSET_COMMIT, -1);

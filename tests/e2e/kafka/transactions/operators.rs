@@ -4,12 +4,12 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     api_versions, describe_producers, find_coordinator, list_transactions, write_txn_markers,
 };
+use caudal_tests::kafka::client::Client;
+use caudal_tests::load::pause;
 
 use super::producer::{HOUR_MS, Producer, Protocol, TEMPORARY};
 use super::{completed, describe, read_committed};
-use crate::kafka::client::Client;
 use crate::kafka::group_client::start;
-use crate::load::pause;
 
 #[tokio::test]
 async fn a_client_finds_the_transaction_version_and_its_coordinator() {

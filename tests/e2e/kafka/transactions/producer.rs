@@ -8,11 +8,10 @@ use caudal_kafka::messages::{
 };
 use caudal_kafka::{ErrorCode, Request, read_response};
 use caudal_proto::batch::{self, Builder, Codec};
-
-use crate::api::Stage;
-use crate::batches::{ATTRIBUTES, WHEN, forged};
-use crate::kafka::client::{Client, produce_request};
-use crate::load::pause;
+use caudal_tests::api::Stage;
+use caudal_tests::batches::{ATTRIBUTES, WHEN, forged};
+use caudal_tests::kafka::client::{Client, produce_request};
+use caudal_tests::load::pause;
 
 /// Longer than any test.
 pub(super) const HOUR_MS: i32 = 3_600_000;

@@ -3,12 +3,12 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::list_offsets;
 use caudal_proto::batch::Codec;
+use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::kafka::client::{Client, fetch_request};
 
 use super::producer::{Producer, Protocol};
 use super::{COMMITTED, UNCOMMITTED, fetch, read_committed, values};
-use crate::batches::{WHEN, batch};
 use crate::kafka::at;
-use crate::kafka::client::{Client, fetch_request};
 use crate::kafka::group_client::start;
 
 #[tokio::test]
@@ -157,7 +157,7 @@ async fn a_fetch_passes_only_part_of_a_long_aborted_range() {
 
 #[tokio::test]
 async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_marker() {
-    let stage = crate::api::Stage::with(&[crate::kafka::LISTEN]).await;
+    let stage = caudal_tests::api::Stage::with(&[caudal_tests::kafka::LISTEN]).await;
     stage.api.create("t", 1, &[("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")]).await;
     let mut reader = Client::connect(&stage.broker).await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -167,7 +167,7 @@ async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_mark
     assert_eq!(crate::kafka::admin::alter_some(&mut reader, "t", &compact).await, ErrorCode::NONE);
     super::completed(&mut reader, "id").await;
     while values(&fetch(&mut reader, 0, UNCOMMITTED).await).len() == 2 {
-        crate::load::pause(100);
+        caudal_tests::load::pause(100);
     }
     for (version, isolation_level) in [(4, UNCOMMITTED), (5, COMMITTED), (10, UNCOMMITTED), (10, COMMITTED)] {
         let request = fetch::Request { isolation_level, ..fetch_request("t", 0, 0, 0) };

@@ -1,12 +1,12 @@
 //! Transactions on a topic with schema validation.
 
 use caudal_kafka::ErrorCode;
+use caudal_tests::api::Stage;
+use caudal_tests::kafka::{LISTEN, client::Client};
+use caudal_tests::validation::{INVALID, require_json};
 
 use super::producer::{Producer, Protocol};
 use super::read_committed;
-use crate::api::Stage;
-use crate::kafka::{LISTEN, client::Client};
-use crate::validation::{INVALID, require_json};
 
 #[tokio::test]
 async fn an_invalid_batch_is_rejected_before_and_after_its_partition_joins() {

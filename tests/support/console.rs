@@ -1,4 +1,4 @@
-//! An HTTP client that sends exactly the headers that a test chooses.
+//! An HTTP client of the console that sends exactly the headers that a test chooses.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -9,68 +9,68 @@ use caudal_harness::wait::PATIENCE;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 #[derive(Clone)]
-pub(super) struct Client {
+pub struct Client {
     address: SocketAddr,
     tls: Option<Arc<ClientConfig>>,
     headers: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug)]
-pub(super) struct Response {
+pub struct Response {
     pub status: u16,
     head: String,
     pub body: String,
 }
 
-pub(super) trait Io: Read + Write {}
+pub trait Io: Read + Write {}
 
 impl<T: Read + Write> Io for T {}
 
 impl Client {
     /// Connects over loopback, also if the broker listens on all addresses.
-    pub(super) fn of(broker: &Broker) -> Client {
+    pub fn of(broker: &Broker) -> Client {
         let mut address: SocketAddr = crate::http::window(broker).parse().unwrap();
         address.set_ip(Ipv4Addr::LOCALHOST.into());
         Client { address, tls: None, headers: vec![("host", address.to_string())] }
     }
 
-    pub(super) fn over_tls(self, config: ClientConfig) -> Client {
+    pub fn over_tls(self, config: ClientConfig) -> Client {
         Client { tls: Some(Arc::new(config)), ..self }
     }
 
     /// Adds or replaces a header.
-    pub(super) fn with(&self, name: &'static str, value: &str) -> Client {
+    pub fn with(&self, name: &'static str, value: &str) -> Client {
         let mut client = self.clone();
         client.headers.retain(|(known, _)| *known != name);
         client.headers.push((name, value.to_owned()));
         client
     }
 
-    pub(super) fn get(&self, path: &str) -> Response {
+    pub fn get(&self, path: &str) -> Response {
         self.send("GET", path, "")
     }
 
-    pub(super) fn post(&self, path: &str, fields: &[(&str, &str)]) -> Response {
+    pub fn post(&self, path: &str, fields: &[(&str, &str)]) -> Response {
         self.with("content-type", "application/x-www-form-urlencoded").send("POST", path, &encode(fields))
     }
 
-    pub(super) fn log_in(&self, user: &str, password: &str) -> Response {
+    pub fn log_in(&self, user: &str, password: &str) -> Response {
         self.post("/ui/login", &[("user", user), ("password", password), ("next", "/ui/topics?page=1")])
     }
 
-    pub(super) fn send(&self, method: &str, path: &str, body: &str) -> Response {
+    pub fn send(&self, method: &str, path: &str, body: &str) -> Response {
         let mut connection = self.connect();
         connection.write_all((self.head(method, path, body.len()) + body).as_bytes()).unwrap();
         Response::read(&mut BufReader::new(connection))
     }
 
-    pub(super) fn head(&self, method: &str, path: &str, body_bytes: usize) -> String {
+    pub fn head(&self, method: &str, path: &str, body_bytes: usize) -> String {
         let headers: String =
             self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         format!("{method} {path} HTTP/1.1\r\n{headers}content-length: {body_bytes}\r\n\r\n")
     }
 
-    pub(super) fn connect(&self) -> Box<dyn Io> {
+    pub fn connect(&self) -> Box<dyn Io> {
         let tcp = TcpStream::connect(self.address).unwrap();
         tcp.set_read_timeout(Some(PATIENCE)).unwrap();
         let Some(config) = self.tls.clone() else { return Box::new(tcp) };
@@ -79,7 +79,7 @@ impl Client {
 }
 
 impl Response {
-    pub(super) fn read(connection: &mut impl BufRead) -> Response {
+    pub fn read(connection: &mut impl BufRead) -> Response {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
             assert!(connection.read_line(&mut head).unwrap() > 0, "the connection was closed after {head:?}");
@@ -92,17 +92,17 @@ impl Response {
     }
 
     /// Empty if it is missing.
-    pub(super) fn header(&self, name: &str) -> &str {
+    pub fn header(&self, name: &str) -> &str {
         self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
     }
 
     /// `NAME=VALUE` of the cookie that it sets.
-    pub(super) fn cookie(&self) -> &str {
+    pub fn cookie(&self) -> &str {
         self.header("set-cookie").split(';').next().unwrap_or_default()
     }
 
     #[track_caller]
-    pub(super) fn assert(&self, status: u16, text: &str) {
+    pub fn assert(&self, status: u16, text: &str) {
         assert!(
             self.status == status && self.body.contains(text),
             "expected {status} and {text:?}: {self:?}"
@@ -111,6 +111,11 @@ impl Response {
 }
 
 /// A form or a query.
-pub(super) fn encode(fields: &[(&str, &str)]) -> String {
+pub fn encode(fields: &[(&str, &str)]) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+}
+
+/// Checks that a page of a broker without a cluster key contains a text.
+pub fn assert_page(broker: &Broker, path: &str, text: &str) {
+    Client::of(broker).get(&format!("/ui{path}")).assert(200, text);
 }

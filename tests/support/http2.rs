@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 /// What a client says first.
-pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The largest frame that the broker takes.
 const FRAME_BYTES_MAX: usize = 1 << 20;
@@ -17,21 +17,21 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 /// What is said on one connection.
-pub(crate) struct Said {
+pub struct Said {
     bytes: Vec<u8>,
     streams: u32,
 }
 
 impl Said {
     /// What follows the first words, in which both say their settings.
-    pub(crate) fn hello() -> Said {
+    pub fn hello() -> Said {
         let mut said = Said { bytes: Vec::new(), streams: 0 };
         said.frame(SETTINGS, ACK, 0, &[]);
         said
     }
 
     /// Calls a method, and says no more. The stream's number.
-    pub(crate) fn call(&mut self, path: &str) -> u32 {
+    pub fn call(&mut self, path: &str) -> u32 {
         let text = |text: &str| [&[u8::try_from(text.len()).unwrap()], text.as_bytes()].concat();
         let fields = [
             (":method", "POST"),
@@ -49,13 +49,13 @@ impl Said {
     }
 
     /// Calls a method with a whole message.
-    pub(crate) fn ask(&mut self, path: &str, message: &[u8]) {
+    pub fn ask(&mut self, path: &str, message: &[u8]) {
         let stream = self.call(path);
         self.frame(DATA, END_STREAM, stream, &prefixed(message.len(), message));
     }
 
     /// Calls a method with the first bytes of a message that is longer.
-    pub(crate) fn begin(&mut self, path: &str, message_bytes: usize, begun: &[u8]) {
+    pub fn begin(&mut self, path: &str, message_bytes: usize, begun: &[u8]) {
         let stream = self.call(path);
         for part in prefixed(message_bytes, begun).chunks(FRAME_BYTES_MAX) {
             self.frame(DATA, 0, stream, part);
@@ -68,7 +68,7 @@ impl Said {
     }
 
     /// Says it to a broker, as far as that listens, and reads no answer.
-    pub(crate) fn to(&self, address: &str) -> TcpStream {
+    pub fn to(&self, address: &str) -> TcpStream {
         let mut connection = TcpStream::connect(address).unwrap();
         connection.write_all(&[PREFACE, &[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]].concat()).unwrap();
         // The broker's settings: before them a stream takes little.

@@ -8,33 +8,33 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// One connection.
-pub(crate) struct Client<Io = TcpStream> {
-    pub(crate) io: Io,
+pub struct Client<Io = TcpStream> {
+    pub io: Io,
     correlation_id: i32,
 }
 
 impl Client {
     /// Begins with `ApiVersions`, as real clients do: the broker closes a connection whose first request is late.
-    pub(crate) async fn connect(broker: &Broker) -> Client {
+    pub async fn connect(broker: &Broker) -> Client {
         let address = broker.ready("kafka").expect("the broker speaks Kafka's protocol");
         let mut client = Client::connect_to(address).await;
         client.versions().await;
         client
     }
 
-    pub(crate) async fn connect_to(address: &str) -> Client {
+    pub async fn connect_to(address: &str) -> Client {
         let io = TcpStream::connect(address).await.expect("a broker that is ready takes connections");
         Client::over(io)
     }
 }
 
 impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
-    pub(crate) fn over(io: Io) -> Client<Io> {
+    pub fn over(io: Io) -> Client<Io> {
         Client { io, correlation_id: 0 }
     }
 
     /// Sends a request and does not wait for its answer. Its number.
-    pub(crate) async fn send<R: Request>(&mut self, version: i16, request: &R) -> i32 {
+    pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> i32 {
         self.correlation_id += 1;
         let mut output = Output::default();
         output.request(version, self.correlation_id, "test", request);
@@ -45,7 +45,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     }
 
     /// The next frame, without its length; `None` where the broker has closed the connection.
-    pub(crate) async fn frame(&mut self) -> Option<Bytes> {
+    pub async fn frame(&mut self) -> Option<Bytes> {
         let length = self.io.read_i32().await.ok()?;
         let mut frame = BytesMut::zeroed(usize::try_from(length).expect("a length"));
         self.io.read_exact(&mut frame).await.ok()?;
@@ -53,24 +53,24 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     }
 
     /// The answer to the next request that was sent, which must be `number`.
-    pub(crate) async fn answer<R: Request>(&mut self, version: i16, number: i32) -> R::Response {
+    pub async fn answer<R: Request>(&mut self, version: i16, number: i32) -> R::Response {
         let frame = self.frame().await.expect("the broker answers");
         let (answered, response) = read_response(version, frame).expect("an answer that can be read");
         assert_eq!(answered, number, "answers come in the order of the requests");
         response
     }
 
-    pub(crate) async fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+    pub async fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let number = self.send(version, request).await;
         self.answer::<R>(version, number).await
     }
 
-    pub(crate) async fn versions(&mut self) -> api_versions::Response {
+    pub async fn versions(&mut self) -> api_versions::Response {
         self.ask(3, &api_versions::Request::default()).await
     }
 
     /// Asks for topics by name; they are made where they do not exist, if `create`.
-    pub(crate) async fn topics(&mut self, names: &[&str], create: bool) -> metadata::Response {
+    pub async fn topics(&mut self, names: &[&str], create: bool) -> metadata::Response {
         let topic = |name: &&str| metadata::Topic { name: Some((*name).into()), ..Default::default() };
         let topics = Some(names.iter().map(topic).collect());
         let request = metadata::Request { topics, allow_auto_topic_creation: create, ..Default::default() };
@@ -78,18 +78,13 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     }
 
     /// Writes one batch with `acks=all`.
-    pub(crate) async fn produce(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        batch: Bytes,
-    ) -> produce::PartitionResult {
+    pub async fn produce(&mut self, topic: &str, partition: i32, batch: Bytes) -> produce::PartitionResult {
         let response = self.ask(9, &produce_request(topic, -1, &[(partition, batch)])).await;
         response.responses.into_iter().next().expect("a topic").partition_responses.remove(0)
     }
 
     /// The batches from an offset on; waits up to `wait_ms` for some.
-    pub(crate) async fn fetch(
+    pub async fn fetch(
         &mut self,
         topic: &str,
         partition: i32,
@@ -102,7 +97,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     }
 }
 
-pub(crate) fn produce_request(topic: &str, acks: i16, batches: &[(i32, Bytes)]) -> produce::Request {
+pub fn produce_request(topic: &str, acks: i16, batches: &[(i32, Bytes)]) -> produce::Request {
     let partition = |(index, records): &(i32, Bytes)| produce::Partition {
         index: *index,
         records: Some(records.clone()),
@@ -112,12 +107,7 @@ pub(crate) fn produce_request(topic: &str, acks: i16, batches: &[(i32, Bytes)]) 
     produce::Request { acks, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
 }
 
-pub(crate) fn fetch_request(
-    topic: &str,
-    partition: i32,
-    fetch_offset: i64,
-    max_wait_ms: i32,
-) -> fetch::Request {
+pub fn fetch_request(topic: &str, partition: i32, fetch_offset: i64, max_wait_ms: i32) -> fetch::Request {
     let partitions = vec![fetch::Partition {
         partition,
         fetch_offset,

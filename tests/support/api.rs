@@ -20,73 +20,73 @@ use tonic::transport::Channel;
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The broker never closes stalled connections during a test. Whatever waits for that, waits until the test fails.
-pub(crate) const NO_STALL_TIMEOUT: &str = "stall_timeout_ms=3600000";
+pub const NO_STALL_TIMEOUT: &str = "stall_timeout_ms=3600000";
 
 /// A broker of its own for one test, and clients of it.
-pub(crate) struct Stage {
-    pub(crate) broker: Broker,
-    pub(crate) api: Api,
+pub struct Stage {
+    pub broker: Broker,
+    pub api: Api,
     /// Kept until the test ends.
     _folder: tempfile::TempDir,
 }
 
 impl Stage {
     /// With these settings of its configuration.
-    pub(crate) async fn with(settings: &[&str]) -> Stage {
+    pub async fn with(settings: &[&str]) -> Stage {
         let folder = tempfile::tempdir().expect("a scratch folder can be made");
         let broker = start(&folder.path().join("data"), settings);
         let api = Api::connect(&broker).await;
         Stage { broker, api, _folder: folder }
     }
 
-    pub(crate) async fn new() -> Stage {
+    pub async fn new() -> Stage {
         Stage::with(&[]).await
     }
 
     /// `kill -9` and a start on the same folder and port.
-    pub(crate) async fn crash(&mut self) {
+    pub async fn crash(&mut self) {
         self.broker.kill().expect("a broker can be killed");
         self.restart().await;
     }
 
-    pub(crate) async fn restart(&mut self) {
+    pub async fn restart(&mut self) {
         self.broker.restart().expect("the broker starts again");
         self.api = Api::connect(&self.broker).await;
     }
 }
 
 /// A broker that must start.
-pub(crate) fn start(data: &Path, settings: &[&str]) -> Broker {
+pub fn start(data: &Path, settings: &[&str]) -> Broker {
     Broker::start(data, settings).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// One connection.
 #[derive(Clone)]
-pub(crate) struct Api {
-    pub(crate) topics: TopicServiceClient<Channel>,
-    pub(crate) produce: ProduceServiceClient<Channel>,
-    pub(crate) fetch: FetchServiceClient<Channel>,
-    pub(crate) metadata: MetadataServiceClient<Channel>,
+pub struct Api {
+    pub topics: TopicServiceClient<Channel>,
+    pub produce: ProduceServiceClient<Channel>,
+    pub fetch: FetchServiceClient<Channel>,
+    pub metadata: MetadataServiceClient<Channel>,
 }
 
 impl Api {
-    pub(crate) async fn connect(broker: &Broker) -> Api {
+    pub async fn connect(broker: &Broker) -> Api {
         Api::connect_from(broker, Ipv4Addr::LOCALHOST).await
     }
 
     /// The same from another address of this machine: to the broker, another client.
-    pub(crate) async fn connect_from(broker: &Broker, client: Ipv4Addr) -> Api {
+    pub async fn connect_from(broker: &Broker, client: Ipv4Addr) -> Api {
         Api::connect_to(broker.uri(), client).await
     }
 
     /// The same to a broker at an address that is a URI.
-    pub(crate) async fn connect_to(uri: String, client: Ipv4Addr) -> Api {
+    pub async fn connect_to(uri: String, client: Ipv4Addr) -> Api {
         let endpoint = Channel::from_shared(uri).expect("an address is a URI");
         let endpoint = endpoint.local_address(Some(client.into()));
         Api::over(endpoint.connect().await.expect("a broker that is ready takes connections"))
     }
 
-    pub(crate) fn over(channel: Channel) -> Api {
+    pub fn over(channel: Channel) -> Api {
         Api {
             topics: TopicServiceClient::new(channel.clone()),
             produce: ProduceServiceClient::new(channel.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX),
@@ -96,13 +96,13 @@ impl Api {
     }
 
     /// Creates a topic that must not exist; its id.
-    pub(crate) async fn create(&self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Vec<u8> {
+    pub async fn create(&self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Vec<u8> {
         let result = self.try_create(name, Some(partitions), configs).await;
         assert_eq!(result.error, None, "{name}");
         result.topic_id.to_vec()
     }
 
-    pub(crate) async fn try_create(
+    pub async fn try_create(
         &self,
         name: &str,
         partitions: Option<i32>,
@@ -117,7 +117,7 @@ impl Api {
     }
 
     /// Produces one item with `acks=all`; its receipt or the reason against it.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         topic: &str,
         partition: i32,
@@ -133,7 +133,7 @@ impl Api {
     }
 
     /// Produces plain records of these values, without keys.
-    pub(crate) async fn send_values(&self, topic: &str, partition: i32, values: &[&str]) -> Receipt {
+    pub async fn send_values(&self, topic: &str, partition: i32, values: &[&str]) -> Receipt {
         let records =
             values.iter().map(|v| Record { value: Some(v.as_bytes().to_vec().into()), ..Default::default() });
         let data = produce_item::Data::Records(PlainRecords { records: records.collect() });
@@ -141,7 +141,7 @@ impl Api {
     }
 
     /// Produces one raw batch.
-    pub(crate) async fn send_batch(
+    pub async fn send_batch(
         &self,
         topic: &str,
         partition: i32,
@@ -151,7 +151,7 @@ impl Api {
     }
 
     /// One fetch that answers at once.
-    pub(crate) async fn fetch_now(
+    pub async fn fetch_now(
         &self,
         topic: &str,
         partition: i32,
@@ -166,7 +166,7 @@ impl Api {
     }
 
     /// Every record from the log's start to its end, as offset and value.
-    pub(crate) async fn read_all(&self, topic: &str, partition: i32) -> Vec<(i64, String)> {
+    pub async fn read_all(&self, topic: &str, partition: i32) -> Vec<(i64, String)> {
         let end = self.offset(topic, partition, OffsetAnchor::End).await;
         let mut next = self.offset(topic, partition, OffsetAnchor::Start).await;
         let mut all = Vec::new();
@@ -184,17 +184,12 @@ impl Api {
     }
 
     /// The first offset, or the one after the last.
-    pub(crate) async fn offset(&self, topic: &str, partition: i32, anchor: OffsetAnchor) -> i64 {
+    pub async fn offset(&self, topic: &str, partition: i32, anchor: OffsetAnchor) -> i64 {
         self.list_offset(topic, partition, list_offsets_item::At::Anchor(anchor as i32)).await.0
     }
 
     /// Offset and timestamp of a place in the log.
-    pub(crate) async fn list_offset(
-        &self,
-        topic: &str,
-        partition: i32,
-        at: list_offsets_item::At,
-    ) -> (i64, i64) {
+    pub async fn list_offset(&self, topic: &str, partition: i32, at: list_offsets_item::At) -> (i64, i64) {
         let item = ListOffsetsItem { topic: Some(named(topic)), partition: Some(partition), at: Some(at) };
         let request = ListOffsetsRequest { items: vec![item] };
         let result = self.fetch.clone().list_offsets(request).await.expect("an answer").into_inner();
@@ -204,17 +199,17 @@ impl Api {
 }
 
 /// A topic by its name.
-pub(crate) fn named(name: &str) -> TopicRef {
+pub fn named(name: &str) -> TopicRef {
     TopicRef { topic: Some(topic_ref::Topic::Name(name.to_owned())) }
 }
 
 /// A refusal, as tests look at it.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Refused {
-    pub(crate) reason: Reason,
-    pub(crate) message: String,
-    pub(crate) metadata: HashMap<String, String>,
-    pub(crate) retriable: bool,
+pub struct Refused {
+    pub reason: Reason,
+    pub message: String,
+    pub metadata: HashMap<String, String>,
+    pub retriable: bool,
 }
 
 impl From<v1::PartitionError> for Refused {
@@ -229,6 +224,6 @@ impl From<v1::PartitionError> for Refused {
 }
 
 /// The reason of an answer that must be a refusal.
-pub(crate) fn reason(error: &Option<v1::PartitionError>) -> Reason {
+pub fn reason(error: &Option<v1::PartitionError>) -> Reason {
     error.as_ref().map_or(Reason::Unspecified, v1::PartitionError::reason)
 }

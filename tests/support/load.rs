@@ -12,13 +12,13 @@ use caudal_harness::history_text::TextHistory;
 use caudal_harness::suite::size;
 
 /// The topic that is written to.
-pub(crate) const TOPIC: &str = "kills";
+pub const TOPIC: &str = "kills";
 
 /// Its partitions.
-pub(crate) const PARTITIONS: u32 = 3;
+pub const PARTITIONS: u32 = 3;
 
 /// A seed that differs from run to run and is printed: the moments are random, the values are not.
-pub(crate) fn seed() -> u64 {
+pub fn seed() -> u64 {
     let drawn = tempfile::Builder::new().rand_bytes(8).tempfile().expect("a scratch file can be made");
     let name = drawn.path().as_os_str().as_encoded_bytes();
     name.iter()
@@ -26,7 +26,7 @@ pub(crate) fn seed() -> u64 {
 }
 
 /// The next of a row of numbers that look random.
-pub(crate) fn next(state: &mut u64) -> u64 {
+pub fn next(state: &mut u64) -> u64 {
     *state ^= *state << 13;
     *state ^= *state >> 7;
     *state ^= *state << 17;
@@ -34,17 +34,17 @@ pub(crate) fn next(state: &mut u64) -> u64 {
 }
 
 /// `caudal produce` on one partition, which writes until it is told to end.
-pub(crate) struct Writer {
+pub struct Writer {
     child: Child,
     stop: Arc<AtomicBool>,
     /// Records acknowledged so far.
-    pub(crate) acked: Arc<AtomicU64>,
+    pub acked: Arc<AtomicU64>,
     threads: Vec<JoinHandle<()>>,
 }
 
 /// One producer for each partition. All of them write when this returns: who looks for its topic for the first time, and
 /// meets a broker that is being killed, says so and ends, as a user would want it.
-pub(crate) fn writers(address: &str, history: &Arc<Mutex<Vec<String>>>) -> Vec<Writer> {
+pub fn writers(address: &str, history: &Arc<Mutex<Vec<String>>>) -> Vec<Writer> {
     let mut writers: Vec<Writer> = (0..PARTITIONS).map(|p| Writer::start(address, p, history)).collect();
     for writer in &mut writers {
         more_acked(std::slice::from_mut(writer), 1);
@@ -99,12 +99,12 @@ impl Writer {
     }
 
     /// Whether it has not ended.
-    pub(crate) fn goes_on(&mut self) -> bool {
+    pub fn goes_on(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
     /// Ends its input; it must end well: every record acknowledged.
-    pub(crate) fn finish(mut self) {
+    pub fn finish(mut self) {
         self.stop.store(true, Ordering::Relaxed);
         let status = self.child.wait().expect("it can be waited for");
         assert!(status.success(), "caudal produce ended with {status}");
@@ -116,12 +116,12 @@ impl Writer {
 
 /// Lets the load go on for a while; nothing is decided by how long.
 #[expect(clippy::disallowed_methods, reason = "the moment of a kill is random, and load is paced")]
-pub(crate) fn pause(ms: u64) {
+pub fn pause(ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
 }
 
 /// Reads everything there is, as seen from the brokers at `address`.
-pub(crate) fn scan(address: &str, history: &Mutex<Vec<String>>) {
+pub fn scan(address: &str, history: &Mutex<Vec<String>>) {
     let form = r"read\t%p\t%o\t%v\n";
     let out = caudal(address, &["consume", TOPIC, "-o", "start", "-e", "-f", form], b"").expect("it runs");
     assert!(out.status.success(), "consume: {}", String::from_utf8_lossy(&out.stderr));
@@ -134,28 +134,28 @@ pub(crate) fn scan(address: &str, history: &Mutex<Vec<String>>) {
 
 /// Whether a scan follows this round, counted from 1. Each scan reads the whole topic while the writers continue, so scans at fixed
 /// intervals would make each round longer than the one before.
-pub(crate) fn is_scanned(round: u64) -> bool {
+pub fn is_scanned(round: u64) -> bool {
     round.is_power_of_two()
 }
 
 /// How many rounds, where not `CAUDAL_KILL_ROUNDS` says so.
-pub(crate) fn rounds(default: u64) -> u64 {
+pub fn rounds(default: u64) -> u64 {
     std::env::var("CAUDAL_KILL_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(default)
 }
 
 /// The same for rounds in which brokers stand still: `CAUDAL_PAUSE_ROUNDS`.
-pub(crate) fn pauses(default: u64) -> u64 {
+pub fn pauses(default: u64) -> u64 {
     std::env::var("CAUDAL_PAUSE_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(default)
 }
 
 /// How long a broker stands still, in milliseconds: some moments, where not `CAUDAL_PAUSE_SECONDS` says so.
-pub(crate) fn standstill(random: &mut u64) -> u64 {
+pub fn standstill(random: &mut u64) -> u64 {
     let asked = std::env::var("CAUDAL_PAUSE_SECONDS").ok().and_then(|n| n.parse::<u64>().ok());
     asked.map_or_else(|| 1000 + next(random) % 2000, |seconds| seconds * 1000)
 }
 
 /// Waits until more is acknowledged than before: a fault under no load would prove nothing.
-pub(crate) fn more_acked(writers: &mut [Writer], more: u64) {
+pub fn more_acked(writers: &mut [Writer], more: u64) {
     let acked =
         |writers: &[Writer]| writers.iter().map(|writer| writer.acked.load(Ordering::Relaxed)).sum::<u64>();
     let before = acked(writers);
@@ -166,7 +166,7 @@ pub(crate) fn more_acked(writers: &mut [Writer], more: u64) {
 }
 
 /// Judges what was written down.
-pub(crate) fn judge(history: &Mutex<Vec<String>>) {
+pub fn judge(history: &Mutex<Vec<String>>) {
     let mut text = TextHistory::default();
     for line in history.lock().expect("no panic").iter() {
         assert!(text.line(line), "{line:?}");

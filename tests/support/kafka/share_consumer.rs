@@ -8,35 +8,31 @@ use tokio::net::TcpStream;
 
 use crate::kafka::client::Client;
 
-pub(crate) const GROUP: &str = "billing";
-pub(crate) const TOPIC: &str = "orders";
+pub const GROUP: &str = "billing";
+pub const TOPIC: &str = "orders";
 
-pub(crate) const ACCEPT: i8 = 1;
-pub(crate) const RELEASE: i8 = 2;
-pub(crate) const REJECT: i8 = 3;
-pub(crate) const RENEW: i8 = 4;
+pub const ACCEPT: i8 = 1;
+pub const RELEASE: i8 = 2;
+pub const REJECT: i8 = 3;
+pub const RENEW: i8 = 4;
 
 /// Start at the first record, with locks that outlast any test.
-pub(crate) const SETTINGS: &[(&str, &str)] =
+pub const SETTINGS: &[(&str, &str)] =
     &[("share.auto.offset.reset", "earliest"), ("share.record.lock.duration.ms", "3600000")];
 
 /// The first offset, the last offset, and the types.
-pub(crate) type Acks<'a> = &'a [(i64, i64, &'a [i8])];
+pub type Acks<'a> = &'a [(i64, i64, &'a [i8])];
 
-pub(crate) struct Consumer<Io = TcpStream> {
-    pub(crate) client: Client<Io>,
-    pub(crate) member: &'static str,
-    pub(crate) topic: Topic,
-    pub(crate) partition: i32,
+pub struct Consumer<Io = TcpStream> {
+    pub client: Client<Io>,
+    pub member: &'static str,
+    pub topic: Topic,
+    pub partition: i32,
     /// Of the next request of its share session.
-    pub(crate) epoch: i32,
+    pub epoch: i32,
 }
 
-pub(crate) fn heartbeat(
-    member: &str,
-    member_epoch: i32,
-    topics: Option<&[&str]>,
-) -> share_group_heartbeat::Request {
+pub fn heartbeat(member: &str, member_epoch: i32, topics: Option<&[&str]>) -> share_group_heartbeat::Request {
     let subscribed_topic_names = topics.map(|topics| topics.iter().map(|topic| (*topic).into()).collect());
     share_group_heartbeat::Request {
         group_id: GROUP.into(),
@@ -48,7 +44,7 @@ pub(crate) fn heartbeat(
 }
 
 /// An empty value deletes the setting.
-pub(crate) fn configure(settings: &[(&str, &str)]) -> incremental_alter_configs::Request {
+pub fn configure(settings: &[(&str, &str)]) -> incremental_alter_configs::Request {
     use incremental_alter_configs::{Config, Request, Resource};
     let config = |&(name, value): &(&str, &str)| Config {
         name: name.into(),
@@ -63,7 +59,7 @@ pub(crate) fn configure(settings: &[(&str, &str)]) -> incremental_alter_configs:
 }
 
 /// The offsets with their delivery counts.
-pub(crate) fn acquired(response: &share_fetch::Response) -> Vec<(i64, i16)> {
+pub fn acquired(response: &share_fetch::Response) -> Vec<(i64, i16)> {
     assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
     let spans = response
         .responses
@@ -76,7 +72,7 @@ pub(crate) fn acquired(response: &share_fetch::Response) -> Vec<(i64, i16)> {
 }
 
 impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
-    pub(crate) async fn new(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
+    pub async fn new(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
         let topic_id = client
             .ask(12, &caudal_kafka::messages::metadata::Request::default())
             .await
@@ -88,14 +84,14 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
         Consumer { client, member, topic: Topic { topic_id, partitions: Vec::new() }, partition: 0, epoch: 0 }
     }
 
-    pub(crate) async fn join(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
+    pub async fn join(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
         let response = client.ask(1, &heartbeat(member, 0, Some(&[TOPIC]))).await;
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         Consumer::new(client, member).await
     }
 
     /// The next request of the session.
-    pub(crate) fn request(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Request {
+    pub fn request(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Request {
         let batch = |&(first_offset, last_offset, types): &(_, _, &[i8])| AcknowledgementBatch {
             first_offset,
             last_offset,
@@ -117,13 +113,13 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
         }
     }
 
-    pub(crate) async fn fetch(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Response {
+    pub async fn fetch(&mut self, max_records: i32, acks: Acks<'_>) -> share_fetch::Response {
         let request = self.request(max_records, acks);
         self.client.ask(2, &request).await
     }
 
     /// Fetches until it has acquired this many records.
-    pub(crate) async fn take(&mut self, count: usize) -> Vec<(i64, i16)> {
+    pub async fn take(&mut self, count: usize) -> Vec<(i64, i16)> {
         let mut records = Vec::new();
         for _ in 0..500 {
             records.extend(acquired(&self.fetch((count - records.len()).try_into().unwrap(), &[]).await));
@@ -136,7 +132,7 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
     }
 
     /// The code of the partition, or else that of the request.
-    pub(crate) async fn acknowledge(&mut self, acks: Acks<'_>) -> ErrorCode {
+    pub async fn acknowledge(&mut self, acks: Acks<'_>) -> ErrorCode {
         let share_fetch::Request { group_id, member_id, share_session_epoch, is_renew_ack, topics, .. } =
             self.request(0, acks);
         let request =

@@ -14,16 +14,16 @@ use crate::batches::WHEN;
 use crate::kafka::client::Client;
 
 /// The settings of a topic that keeps no uploaded record on disk.
-pub(crate) const COLD: &[(&str, &str)] = &[("remote.storage.enable", "true"), ("local.retention.ms", "1")];
+pub const COLD: &[(&str, &str)] = &[("remote.storage.enable", "true"), ("local.retention.ms", "1")];
 
-pub(crate) struct Tiered {
-    pub(crate) stage: Stage,
-    pub(crate) store: PathBuf,
-    pub(crate) scratch: tempfile::TempDir,
+pub struct Tiered {
+    pub stage: Stage,
+    pub store: PathBuf,
+    pub scratch: tempfile::TempDir,
 }
 
 impl Tiered {
-    pub(crate) async fn start(settings: &[&str]) -> Tiered {
+    pub async fn start(settings: &[&str]) -> Tiered {
         let scratch = tempfile::tempdir().unwrap();
         let store = scratch.path().join("store");
         std::fs::create_dir(&store).unwrap();
@@ -36,7 +36,7 @@ impl Tiered {
     }
 
     /// The output of a command that must succeed.
-    pub(crate) fn run(&self, line: &str) -> String {
+    pub fn run(&self, line: &str) -> String {
         let arguments: Vec<&str> = line.split(' ').chain(["--timeout", "100s"]).collect();
         let output = caudal(self.stage.broker.address(), &arguments, b"").unwrap();
         assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
@@ -44,7 +44,7 @@ impl Tiered {
     }
 
     /// Writes one batch to partition 0. Record `n` has the value `value-n` and the timestamp `WHEN + n`.
-    pub(crate) async fn write(&self, topic: &str, numbers: Range<i64>) {
+    pub async fn write(&self, topic: &str, numbers: Range<i64>) {
         let mut builder = Builder::new();
         for number in numbers {
             builder.push(WHEN + number, None, Some(format!("value-{number}").as_bytes()), []).unwrap();
@@ -53,13 +53,13 @@ impl Tiered {
     }
 
     /// Writes a batch, and waits until it is only in the store.
-    pub(crate) async fn write_cold(&self, topic: &str, numbers: Range<i64>) {
+    pub async fn write_cold(&self, topic: &str, numbers: Range<i64>) {
         self.write(topic, numbers).await;
         until_cold(&self.stage.broker, topic, 0).await;
     }
 
     /// The object that contains a text.
-    pub(crate) fn object_with(&self, text: &str) -> PathBuf {
+    pub fn object_with(&self, text: &str) -> PathBuf {
         let contains =
             |path: &PathBuf| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(text);
         files(&self.store.join("topics")).into_iter().find(contains).unwrap()
@@ -67,13 +67,13 @@ impl Tiered {
 }
 
 /// The files at any depth below a directory.
-pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
+pub fn files(directory: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
 /// Kafka's `ListOffsets` for one partition.
-pub(crate) async fn offset_at(
+pub async fn offset_at(
     broker: &Broker,
     topic: &str,
     partition_index: i32,
@@ -86,7 +86,7 @@ pub(crate) async fn offset_at(
 }
 
 /// Waits until a partition's leader has no record on disk.
-pub(crate) async fn until_cold(leader: &Broker, topic: &str, partition: i32) {
+pub async fn until_cold(leader: &Broker, topic: &str, partition: i32) {
     eventually("local segments to be deleted", async || {
         let local_start = offset_at(leader, topic, partition, -4).await.offset;
         local_start > 0 && local_start == offset_at(leader, topic, partition, -1).await.offset
@@ -94,7 +94,7 @@ pub(crate) async fn until_cold(leader: &Broker, topic: &str, partition: i32) {
     .await;
 }
 
-pub(crate) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     done(what, async {
         while !condition().await {
             tokio::time::sleep(Duration::from_millis(30)).await;
@@ -104,6 +104,6 @@ pub(crate) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> b
 }
 
 /// What `caudal consume` prints for these records.
-pub(crate) fn lines(numbers: Range<i64>) -> String {
+pub fn lines(numbers: Range<i64>) -> String {
     numbers.map(|number| format!("value-{number}\n")).collect()
 }

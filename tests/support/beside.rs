@@ -25,7 +25,7 @@ const TOPIC: &str = "healthy";
 const CLIENT: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// The client, at work.
-pub(crate) struct Beside {
+pub struct Beside {
     stop: watch::Sender<bool>,
     work: JoinHandle<Noticed>,
 }
@@ -41,7 +41,7 @@ struct Noticed {
 
 impl Beside {
     /// Begins, on a connection of its own and from an address of its own.
-    pub(crate) async fn begin(stage: &Stage) -> Beside {
+    pub async fn begin(stage: &Stage) -> Beside {
         let api = Api::connect_from(&stage.broker, CLIENT).await;
         api.create(TOPIC, 1, &[]).await;
         // The shard may still be busy with the topics that the test has created.
@@ -80,7 +80,7 @@ impl Beside {
     }
 
     /// Ends. It was served all the time, and the broker never had more than so much memory.
-    pub(crate) async fn end(self, memory_max: u64) {
+    pub async fn end(self, memory_max: u64) {
         self.stop.send_replace(true);
         let noticed = self.work.await.expect("the healthy client was served");
         // Shown with `--nocapture`: the figures of this machine.
@@ -90,7 +90,7 @@ impl Beside {
 }
 
 /// The processor time that each thread of a process has used, by its directory in `/proc`.
-pub(crate) fn processor_times(process: u32) -> BTreeMap<PathBuf, Duration> {
+pub fn processor_times(process: u32) -> BTreeMap<PathBuf, Duration> {
     let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
     let time = |thread: PathBuf| {
         let counters = std::fs::read_to_string(thread.join("schedstat")).ok()?;
@@ -102,7 +102,7 @@ pub(crate) fn processor_times(process: u32) -> BTreeMap<PathBuf, Duration> {
 }
 
 /// The memory of a process without mapped files.
-pub(crate) fn own_memory(process: u32) -> u64 {
+pub fn own_memory(process: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap_or_default();
     line.split_whitespace().next().and_then(|kib| kib.parse::<u64>().ok()).map_or(0, |kib| kib * 1024)
