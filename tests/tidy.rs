@@ -15,6 +15,8 @@ mod docs_samples;
 mod features;
 #[path = "tidy/files.rs"]
 mod files;
+#[path = "tidy/fixture.rs"]
+mod fixture;
 #[path = "tidy/html.rs"]
 mod html;
 #[path = "tidy/modules.rs"]
@@ -47,6 +49,11 @@ fn crates_depend_only_as_the_picture_says() {
 #[test]
 fn files_are_documented_well_named_and_finished() {
     none(&files::breaches(source::tree()));
+}
+
+#[test]
+fn tests_use_the_fixture_and_its_waits() {
+    none(&fixture::breaches(&source::tree()));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use caudal_harness::environment;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -47,7 +48,7 @@ impl Release {
         let sparse = ["--sparse", "--hole-detection=raw", "--use-compress-program=gzip -9n"];
         let plain = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"];
         let no_logs = ["--anchored", "--no-wildcards-match-slash", "--exclude=*/*.log"];
-        tar(Command::new("tar")
+        tar(environment::command("tar")
             .args(sparse)
             .args(plain)
             .args(no_logs)
@@ -60,7 +61,7 @@ impl Release {
 
     /// The folder `name` as it was kept, below `to`.
     pub(crate) fn unpack(&self, to: &Path, name: &str) {
-        tar(Command::new("tar").arg("-xzf").arg(self.archive(name)).arg("-C").arg(to));
+        tar(environment::command("tar").arg("-xzf").arg(self.archive(name)).arg("-C").arg(to));
     }
 
     /// Whether the release has the archive `name`. One without the feature that it shows has none.

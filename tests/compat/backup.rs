@@ -20,8 +20,7 @@ fn start(directory: &Path, name: &str) -> Site {
 /// Runs `caudal backup` on the directory `runs` below `directory`.
 pub(crate) fn backup(site: &Site, directory: &Path, arguments: &str) -> Value {
     let runs = directory.join("runs");
-    let output = site.try_run(&format!("backup {arguments} --json"), &[runs.to_str().unwrap()], "");
-    serde_json::from_str(&output.unwrap()).unwrap()
+    site.json((format!("backup {arguments}"), [runs]))
 }
 
 /// Everything that a restore must bring back.
@@ -60,11 +59,11 @@ async fn write(directory: &Path) -> Value {
     admin.annotate_topic("orders", &[("owner".to_owned(), "shop".to_owned())].into()).await.unwrap();
     site.create_topic("failed");
     site.produce("failed", "deleted=1");
-    site.run("queue create jobs --topic orders --dead-letter-topic failed --max-attempts 3");
-    site.try_run("user create billing --password-stdin --fetch-quota 50MiB", &[], PASSWORD).unwrap();
-    site.run("access allow billing consume orders --group jobs");
+    site.ok("queue create jobs --topic orders --dead-letter-topic failed --max-attempts 3");
+    site.input(PASSWORD).ok("user create billing --password-stdin --fetch-quota 50MiB");
+    site.ok("access allow billing consume orders --group jobs");
     let _member = written::member(&client, "orders").await;
-    site.run("topic alter __audit --set retention.ms=-1");
+    site.ok("topic alter __audit --set retention.ms=-1");
     let mut states = Vec::new();
     let mut add_run = async || {
         backup(&site, directory, "create");
@@ -81,12 +80,12 @@ async fn write(directory: &Path) -> Value {
     add_run().await;
 
     site.produce("orders -p 0", "third=3");
-    site.run("topic trim orders -p 1 --before-offset 5 --yes");
-    site.run("topic delete failed --yes");
+    site.ok("topic trim orders -p 1 --before-offset 5 --yes");
+    site.ok("topic delete failed --yes");
     site.create_topic("failed");
     site.produce("failed", "recreated=3");
-    site.run("user create scanner --no-password --certificate-subject CN=scanner");
-    site.run("access deny scanner all prices");
+    site.ok("user create scanner --no-password --certificate-subject CN=scanner");
+    site.ok("access deny scanner all prices");
     add_run().await;
     drop(site);
     states.into()
@@ -106,7 +105,7 @@ async fn every_run_of_a_backup_is_restored_and_another_run_is_added() {
     for fixture in archives::fixtures(ARCHIVE) {
         let (directory, states) = (&fixture.path, fixture.saved.as_array().unwrap());
         let restored = restore(directory, "latest", 3, &states[2]).await;
-        let authority = restored.run("security authority");
+        let authority = restored.ok("security authority");
         let billing = Client::builder(restored.broker.address()).authority(authority.trim());
         let billing = billing.password("billing", PASSWORD).connect().await.unwrap();
         billing.admin().describe_queue("jobs").await.unwrap();

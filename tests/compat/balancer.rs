@@ -7,7 +7,7 @@ use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use serde_json::{Value, json};
 
 use crate::archives;
-use crate::site::{Site, assert_includes, retried};
+use crate::site::{Site, assert_includes, when_available};
 use crate::written::snapshot_control_partition;
 
 const ARCHIVE: &str = "balancer";
@@ -39,16 +39,17 @@ async fn write(directory: &Path) -> Value {
         for command in
             ["balancer set --mode repair --dead-after 3h --rate 7MiB", "balancer pause", "pin orders"]
         {
-            site.run(&format!("cluster {command} --yes"));
+            site.ok(format!("cluster {command} --yes"));
         }
-        site.run("cluster unpin orders:1");
+        site.ok("cluster unpin orders:1");
         for node_id in [None, Some(1)] {
             let request = ThrottleMovesRequest {
                 node_id,
                 leader_bytes_per_second: Some(3 << 20),
                 follower_bytes_per_second: Some(5 << 20),
             };
-            retried(async || ClusterServiceClient::new(site.channel()).throttle_moves(request).await).await;
+            when_available(async || ClusterServiceClient::new(site.channel()).throttle_moves(request).await)
+                .await;
         }
         if stage == "snapshot" {
             snapshot_control_partition(site.client().await.admin(), "orders").await;
@@ -58,7 +59,7 @@ async fn write(directory: &Path) -> Value {
     saved
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_balancer_keeps_its_settings_and_pins() {
     archives::record(ARCHIVE, write).await;
     for fixture in archives::fixtures(ARCHIVE) {
@@ -66,8 +67,8 @@ async fn the_balancer_keeps_its_settings_and_pins() {
             let (mut site, mut expected) = (start(&fixture.path, stage), fixture.saved[stage].clone());
             assert_includes(&state(&site).await, &expected);
 
-            site.run("cluster balancer resume");
-            site.run("cluster unpin orders:0");
+            site.ok("cluster balancer resume");
+            site.ok("cluster unpin orders:0");
             (expected["paused"], expected["pins"][0]) = (false.into(), Value::Null);
             site.kill_and_restart();
             assert_includes(&state(&site).await, &expected);

@@ -1,21 +1,18 @@
 //! Brokers over the data folders of a release: one alone, or a cluster of three.
 
+use std::fs::File;
 use std::io;
-use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
-use caudal_harness::broker_bin::{Broker, caudal};
+use caudal_client::Client;
+use caudal_harness::{Broker, Cli, wait};
+use caudal_tests::sdk;
+use serde_json::Value;
 
 /// Where the brokers of the cluster hear each other. Their folders say so, and a cluster that is started again must be
 /// found there: on addresses of this machine alone that nothing else uses.
 const PEERS: [&str; 3] = ["127.83.61.1:17172", "127.83.61.2:17172", "127.83.61.3:17172"];
-
-/// Held by whoever runs brokers there: another test may be about to.
-const TURN: &str = "127.83.61.1:17171";
-
-/// How often something is looked for, a tenth of a second apart. It bounds a test that hangs.
-const TRIES: u32 = 1200;
 
 /// Which brokers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +34,7 @@ impl Kind {
 /// Brokers that run. Dropping them kills them.
 pub(crate) struct Brokers {
     pub(crate) all: Vec<Broker>,
-    _turn: Option<TcpListener>,
+    _turn: Option<File>,
 }
 
 impl Brokers {
@@ -55,7 +52,7 @@ impl Brokers {
                 _turn: None,
             };
         }
-        let turn = until("the addresses of the cluster are free", || TcpListener::bind(TURN).ok());
+        let turn = wait_for_turn();
         let settings = |number: usize| {
             let (peer, seeds) = (PEERS[number - 1], PEERS.join(","));
             [
@@ -78,13 +75,21 @@ impl Brokers {
         addresses.join(",")
     }
 
+    fn cli(&self) -> Cli {
+        self.all[0].at(&self.addresses())
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        sdk::connect(&self.cli()).await
+    }
+
     /// Until every replica is in step and nothing moves. A broker may be drained.
     pub(crate) fn wait_until_well(&self) {
-        until("the brokers are well", || {
-            let health = caudal(&self.addresses(), &["cluster", "health", "--output", "json"], b"").unwrap();
-            let health: serde_json::Value = serde_json::from_slice(&health.stdout).ok()?;
-            let problems = health["problems"].as_array()?;
-            problems.iter().all(|problem| problem["kind"] == "node-draining").then_some(())
+        wait::until("the brokers are healthy", || {
+            let output = self.cli().run("cluster health --json");
+            let health: Value = serde_json::from_str(&output.stdout).map_err(|_| &output)?;
+            let problems = health["problems"].as_array().ok_or(&output)?;
+            wait::that(problems, |all| all.iter().all(|problem| problem["kind"] == "node-draining")).map(drop)
         });
     }
 
@@ -105,13 +110,12 @@ impl Brokers {
     }
 }
 
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    for _ in 0..TRIES {
-        if let Some(found) = look() {
-            return found;
-        }
-        #[expect(clippy::disallowed_methods, reason = "between two looks; it decides nothing")]
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    panic!("not yet: {what}")
+/// Tests of all checkouts take turns at [`PEERS`]. The wait has no limit of its own: it lasts as long as the tests before it, whose
+/// waits are bounded, and the lock is released when its holder exits.
+fn wait_for_turn() -> File {
+    let path = std::env::temp_dir().join("caudal-compat-peers.lock");
+    // Another user may own the file, and a lock needs no write permission.
+    let file = File::open(&path).or_else(|_| File::create(&path)).unwrap();
+    file.lock().unwrap();
+    file
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use caudal_client::{Client, NewRecord};
+use caudal_harness::Cli;
 use caudal_proto::batch::{Builder, Codec, Header, Producer};
+use caudal_tests::sdk;
 
 use crate::brokers::{Brokers, Kind};
 use crate::raw::Place;
@@ -13,12 +15,12 @@ use crate::{holdings, kafka_groups, releases};
 /// How many lines of what is missing are shown.
 const SHOWN_MAX: usize = 20;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn data_of_a_broker_alone_opens_whole_and_goes_on() {
     opens_whole_and_goes_on(Kind::Alone).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn data_of_a_cluster_opens_whole_and_goes_on() {
     opens_whole_and_goes_on(Kind::Three).await;
 }
@@ -73,7 +75,7 @@ pub(crate) fn all_there<'a>(broken: &str, kept: impl Iterator<Item = &'a String>
 
 /// What users do with brokers that were upgraded: their producers and groups go on where they were.
 async fn go_on(brokers: &str) {
-    let client = Client::connect(brokers).await.unwrap();
+    let client = sdk::connect(&Cli::offline().at(brokers)).await;
     let admin = client.admin();
     let fresh = client.producer().build().await.unwrap();
     for topic in admin.list_topics(false).await.unwrap() {

@@ -17,11 +17,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_client::{Admin, Client, GroupSummary, PartitionState, TopicDescription};
+use caudal_harness::wait;
 use caudal_proto::batch::{self, Header};
 
 use crate::brokers::Brokers;
 use crate::kafka_groups;
-use crate::raw::{Place, TRIES};
+use crate::raw::Place;
 
 /// Lines whose first word is one of these never change.
 const FOR_EVER: [&str; 3] = ["batch ", "record ", "topic "];
@@ -40,7 +41,7 @@ pub(crate) fn stays(line: &str) -> bool {
 /// Everything that clients can see, of all topics and groups.
 pub(crate) async fn of(brokers: &Brokers) -> Vec<String> {
     brokers.wait_until_well();
-    let client = Client::connect(&brokers.addresses()).await.unwrap();
+    let client = brokers.client().await;
     let admin = client.admin();
     let mut lines = Vec::new();
     groups(&admin, &mut lines).await;
@@ -76,16 +77,8 @@ async fn groups(admin: &Admin, lines: &mut Vec<String>) {
 
 /// Brokers that came back at other addresses may not have told each other yet.
 async fn all_groups(admin: &Admin) -> Vec<GroupSummary> {
-    let mut last = None;
-    for _ in 0..TRIES {
-        let groups = admin.list_groups().await.unwrap();
-        if groups.errors.is_empty() {
-            return groups.groups;
-        }
-        last = Some(groups.errors);
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    panic!("some groups are not told: {last:?}");
+    let listing = async || wait::that(admin.list_groups().await?, |groups| groups.errors.is_empty());
+    wait::until_async("every coordinator lists its groups", listing).await.groups
 }
 
 fn describe(topic: &TopicDescription, lines: &mut Vec<String>) {

@@ -22,7 +22,7 @@ fn write_round(site: &Site, topic: &str, round: &str) -> Vec<String> {
     let values: Vec<String> = (0..PARTITIONS).map(|partition| format!("<{round}/{partition}>")).collect();
     let lines: String =
         (0..).zip(&values).map(|(partition, value)| format!("{partition} {value}\n")).collect();
-    site.try_run(&format!("produce {topic} -z none -f"), &[r"%p %v\n"], &lines).unwrap();
+    site.input(&lines).ok((format!("produce {topic} -z none -f"), [r"%p %v\n"]));
     values
 }
 
@@ -38,10 +38,11 @@ fn journaled(data: &Path) -> Vec<SegmentWrite> {
 fn write_until_journaled(site: &Site, topic: &str) -> Vec<String> {
     site.create_topic(&format!("{topic} -p {PARTITIONS}"));
     let mut values = Vec::new();
-    assert!(wait::polls().enumerate().any(|(round, ())| {
-        values.extend(write_round(site, topic, &format!("{topic}-{round}")));
-        !in_writes(&values, &journaled(site.broker.data())).is_empty()
-    }));
+    let mut rounds = 0..;
+    wait::until("the journal has records", || {
+        values.extend(write_round(site, topic, &format!("{topic}-{}", rounds.next().unwrap())));
+        wait::that(in_writes(&values, &journaled(site.broker.data())).len(), |count| *count > 0)
+    });
     values
 }
 
@@ -54,7 +55,7 @@ async fn write(directory: &Path) -> Value {
     let mut site = Site::start(&data, None);
     // The deletion adds release records, which exclude this topic's writes from a replay.
     write_until_journaled(&site, "deleted");
-    site.run("topic delete deleted --yes");
+    site.ok("topic delete deleted --yes");
     let mut values = write_until_journaled(&site, "wide");
     values.extend((0..3).flat_map(|round| write_round(&site, "wide", &format!("last-{round}"))));
     let records = site.records("wide");
@@ -78,7 +79,7 @@ fn text_below(path: &Path) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_that_are_only_in_the_journal_are_replayed() {
     archives::record(ARCHIVE, write).await;
     for fixture in archives::fixtures(ARCHIVE) {
@@ -92,7 +93,7 @@ async fn records_that_are_only_in_the_journal_are_replayed() {
 
         let mut site = Site::start(&data, None);
         assert_includes(&site.records("wide"), &fixture.saved["records"]);
-        assert!(site.try_run("topic describe deleted", &[], "").is_err());
+        assert!(site.run("topic describe deleted").code != 0);
 
         write_round(&site, "wide", "upgraded");
         let grown = site.records("wide");

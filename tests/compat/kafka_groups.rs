@@ -195,7 +195,7 @@ pub(crate) fn members(group: &GroupDescription) -> Vec<String> {
 
 /// Each member sends a heartbeat and commits, with the id and the epoch that it had before the upgrade.
 pub(crate) async fn continue_all(brokers: &Brokers) {
-    let admin = Client::connect(&brokers.addresses()).await.unwrap().admin();
+    let admin = brokers.client().await.admin();
     for group in admin.list_groups().await.unwrap().groups {
         let Some(protocol) = Protocol::of(&group.name) else { continue };
         let stored = admin.describe_group(&group.name).await.unwrap().members.remove(0);

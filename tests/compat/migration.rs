@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use caudal_client::GroupConfig;
-use caudal_harness::wait::until;
+use caudal_harness::wait;
 use serde_json::{Value, json};
 
 use crate::archives;
@@ -18,7 +18,7 @@ fn start(directory: &Path) -> [Site; 2] {
 }
 
 fn migrate(source: &Site, target: &Site, arguments: &str) -> Value {
-    target.json(&format!("migrate {arguments} --from {}", source.broker.ready("kafka").unwrap()))
+    target.json(format!("migrate {arguments} --from {}", source.broker.ready("kafka").unwrap()))
 }
 
 async fn state(site: &Site) -> Value {
@@ -48,12 +48,12 @@ async fn an_unfinished_migration_continues_and_finishes() {
     for fixture in archives::fixtures(ARCHIVE) {
         let [source, mut target] = start(&fixture.path);
         assert_includes(&state(&target).await, &fixture.saved);
-        let rejected = target.try_run("produce orders", &[], "early\n").unwrap_err();
+        let rejected = target.input("early\n").fails("produce orders", 1);
         assert!(rejected.contains("import"), "{rejected}");
-        let has_no_members = || {
-            target.json("group list")["groups"].as_array().unwrap().iter().all(|group| group["members"] == 0)
-        };
-        until("the session of the recorded member expires", has_no_members).await;
+        wait::until("the session of the recorded member expires", || {
+            let groups = target.json("group list")["groups"].take();
+            wait::that(groups, |groups| groups.as_array().unwrap().iter().all(|group| group["members"] == 0))
+        });
         assert_eq!(migrate(&source, &target, "--once")["records"], 3, "only the remainder is copied");
 
         source.produce("orders -p 0", "last=1");

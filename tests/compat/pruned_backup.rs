@@ -23,7 +23,7 @@ async fn add_version(site: &Site, fields: &[&str]) {
 }
 
 fn produce(site: &Site, value: &str) {
-    site.try_run("produce orders --encode", &[], value).unwrap();
+    site.input(value).ok("produce orders --encode");
 }
 
 async fn state(site: &Site) -> Value {
@@ -40,8 +40,8 @@ async fn write(directory: &Path) -> Value {
     add_version(&site, &[ID]).await;
     register(&site, "refunds-value", "PROTOBUF", r#"syntax = "proto3"; message Refund {}"#, &[]).await;
     register(&site, "payments-value", "JSON", r#"{"type": "object"}"#, &[]).await;
-    site.run("schema delete payments-value --yes");
-    site.run("schema compatibility orders-value --set full");
+    site.ok("schema delete payments-value --yes");
+    site.ok("schema compatibility orders-value --set full");
     site.create_topic("orders -c schema.validation.value=full");
     site.create_topic("deleted");
     site.produce("deleted", "a=1");
@@ -49,8 +49,8 @@ async fn write(directory: &Path) -> Value {
     backup(&site, directory, "create");
 
     produce(&site, r#"{"id": 2}"#);
-    site.run("topic trim orders --before-offset 1 --yes");
-    site.run("topic delete deleted --yes");
+    site.ok("topic trim orders --before-offset 1 --yes");
+    site.ok("topic delete deleted --yes");
     backup(&site, directory, "create");
     let second = state(&site).await;
 
@@ -67,11 +67,11 @@ async fn restore(directory: &Path, run: usize, expected: &Value) {
     let site = Site::start(&directory.join(format!("run-{run}")), None);
     backup(&site, directory, &format!("restore --run {run}"));
     assert_includes(&state(&site).await, expected);
-    let rejected = site.try_run("produce orders", &[], "invalid\n").unwrap_err();
+    let rejected = site.input("invalid\n").fails("produce orders", 1);
     assert!(rejected.contains("schema"), "{rejected}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_pruned_backup_is_restored_with_its_schemas_extended_and_pruned_again() {
     archives::record(ARCHIVE, write).await;
     for fixture in archives::fixtures(ARCHIVE) {
@@ -84,7 +84,7 @@ async fn a_pruned_backup_is_restored_with_its_schemas_extended_and_pruned_again(
 
         add_version(&source, &[ID, NOTE, PAID]).await;
         produce(&source, r#"{"id": 4, "paid": true}"#);
-        source.run("topic trim orders --before-offset 2 --yes");
+        source.ok("topic trim orders --before-offset 2 --yes");
         source.kill_and_restart();
         let added = backup(&source, directory, "create");
         assert_includes(&added, &json!({"run": 4, "copied_records": 1, "warnings": []}));

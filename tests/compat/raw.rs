@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_client::{Client, OffsetSpec};
+use caudal_harness::wait;
 use caudal_proto::batch;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
@@ -15,9 +16,6 @@ use tonic::transport::Channel;
 
 /// Above the largest answer.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-
-/// How often something is asked for again, a tenth of a second apart. It bounds a test that hangs.
-pub(crate) const TRIES: u32 = 600;
 
 /// What a partition's leader said, or that it is to be asked again: leadership may be on its way to another broker.
 enum Said<T> {
@@ -39,17 +37,13 @@ impl Place<'_> {
 
     /// Asks the leader until it has an answer.
     async fn ask<T>(&self, client: &Client, question: impl AsyncFn(Channel) -> Said<T>) -> T {
-        let mut last = None;
-        for _ in 0..TRIES {
-            if let Some(channel) = self.leader(client).await {
-                match question(channel).await {
-                    Said::Done(answer) => return answer,
-                    Said::Later(error) => last = Some(error),
-                }
+        wait::until_async(&format!("the leader of {self:?} responds"), async || {
+            match question(self.leader(client).await.ok_or("no leader")?).await {
+                Said::Done(answer) => Ok(answer),
+                Said::Later(error) => Err(error.into()),
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{}:{} has no leader that answers: {last:?}", self.topic, self.partition);
+        })
+        .await
     }
 
     async fn leader(&self, client: &Client) -> Option<Channel> {

@@ -17,9 +17,10 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use caudal_harness::broker_bin::{Broker, binary};
+use caudal_harness::cli::binary;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::wait;
+use caudal_harness::{Broker, Cli, Process, environment};
 use serde_json::Value;
 
 use crate::releases;
@@ -140,7 +141,7 @@ fn all(kept: &[Said]) -> Vec<Said> {
     // It takes connections, and never says a word.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let shell = |command: &str| {
-        let mut shell = Command::new("sh");
+        let mut shell = environment::command("sh");
         shell.args(["-c", command]).current_dir(folder.path()).stdin(Stdio::null());
         let path = std::env::var("PATH").unwrap_or_default();
         shell.env("PATH", format!("{}:{path}", folder.path().display()));
@@ -150,11 +151,12 @@ fn all(kept: &[Said]) -> Vec<Said> {
         shell.env("REGISTRY", format!("http://{}", broker.ready("registry").unwrap()));
         shell.env("NOBODY", nobody.local_addr().unwrap().to_string());
         shell.env("CAUDAL_BROKERS", broker.address()).env("XDG_CONFIG_HOME", folder.path().join("config"));
-        shell.output().unwrap()
+        shell.env("CAUDAL_TIMEOUT", format!("{}s", wait::PATIENCE.as_secs()));
+        Process::spawn(shell.stdout(Stdio::piped()).stderr(Stdio::piped())).finish()
     };
     let says = |said: &Said| {
         let lines = match said.command.as_str() {
-            FLAGS => flags(&binary(), &[]),
+            FLAGS => flags(&[]),
             READY => ["grpc", "peer", "http", "kafka", "node", "cluster", "console", "registry"]
                 .into_iter()
                 .filter(|field| broker.ready(field).is_some_and(|value| !value.is_empty()))
@@ -163,8 +165,8 @@ fn all(kept: &[Said]) -> Vec<Said> {
             METRICS => sampled_metrics(broker.ready("http").unwrap(), &said.lines),
             command => {
                 let output = shell(command);
-                let mut lines = printed(&output.stdout);
-                lines.insert(format!("exit {}", output.status.code().unwrap_or(-1)));
+                let mut lines = printed(&output.bytes);
+                lines.insert(format!("exit {}", output.code));
                 lines
             }
         };
@@ -215,9 +217,8 @@ fn form(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
 }
 
 /// The flags of a verb and of all below it, as its help shows them, and the words that they take.
-fn flags(caudal: &Path, verb: &[&str]) -> BTreeSet<String> {
-    let output = Command::new(caudal).args(verb).arg("--help").output().unwrap();
-    let help = String::from_utf8(output.stdout).unwrap();
+fn flags(verb: &[&str]) -> BTreeSet<String> {
+    let help = Cli::offline().run((verb, "--help")).stdout;
     let mut lines = BTreeSet::new();
     let mut heading = "";
     for line in help.lines() {
@@ -229,7 +230,7 @@ fn flags(caudal: &Path, verb: &[&str]) -> BTreeSet<String> {
         };
         if heading == "Commands:" && !entry.starts_with(' ') {
             let name = entry.split(' ').next().unwrap_or(entry);
-            lines.extend(flags(caudal, &[verb, &[name]].concat()));
+            lines.extend(flags(&[verb, &[name]].concat()));
         } else if heading != "Global options:" || verb.is_empty() {
             lines.extend(flag(entry.trim_start()).map(|flag| ["caudal", &verb.join(" "), &flag].join(" ")));
         }

@@ -7,7 +7,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use caudal_client::{Client, ClientBuilder, Error, NewRecord, Operation, Resource, Rule, Start};
-use caudal_harness::broker_bin::Broker;
+use caudal_harness::Broker;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_proto::authority::{ClusterKey, Role};
 use caudal_proto::v1::CreateUserKeyRequest;
@@ -61,20 +61,19 @@ impl Secured {
 
     /// A client that has the cluster key.
     pub(crate) async fn operator(&self) -> Client {
-        Client::builder(self.broker.address()).cluster_key_file(&self.key.path).connect().await.unwrap()
+        caudal_tests::sdk::connect(&self.broker).await
     }
 
     /// A client that trusts the broker, and has no credentials yet.
     fn client(&self) -> ClientBuilder {
-        Client::builder(self.broker.address()).authority(self.key.key.signer().hash().to_string())
+        caudal_tests::sdk::builder(&self.broker.without_key())
+            .authority(self.key.key.signer().hash().to_string())
     }
 
     /// Gives a user a key for Pub/Sub and one for Kinesis.
     pub(crate) async fn add_keys(&self, user: &str) {
         let file = self.key.path.with_file_name(format!("{user}.json"));
-        let arguments = ["user", "key", user, "--for", "pubsub", "--file", file.to_str().unwrap()];
-        let output = self.key.caudal(self.broker.address(), &arguments, b"").unwrap();
-        assert!(output.status.success(), "{output:?}");
+        self.broker.ok((["user", "key", user, "--for", "pubsub", "--file"], [file]));
         self.kinesis_secret(user).await;
     }
 
@@ -184,7 +183,7 @@ async fn read(client: &Client, topic: &str) -> Result<Vec<String>, Error> {
     Ok(values)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn data_of_a_secured_broker_keeps_its_users_and_acls() {
     record().await;
     let secured: Vec<_> =

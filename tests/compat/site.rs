@@ -1,11 +1,13 @@
 //! One broker with all its listeners, and the commands that tests run against it.
 
+use std::ops::Deref;
 use std::path::Path;
 
 use caudal_client::Client;
-use caudal_harness::broker_bin::{self, Broker};
+use caudal_harness::Broker;
 use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::wait;
+use caudal_tests::sdk;
 use serde_json::Value;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
@@ -16,7 +18,14 @@ pub(crate) const FOREVER_MS: i64 = 1000 * 365 * 24 * 3_600_000;
 /// A cluster of one broker. Dropping it kills the broker.
 pub(crate) struct Site {
     pub(crate) broker: Broker,
-    key: Option<KeyFile>,
+}
+
+impl Deref for Site {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
 }
 
 impl Site {
@@ -31,7 +40,7 @@ impl Site {
         let mut settings = vec!["shards=1", "kafka.listen=127.0.0.1:0", "kinesis.listen=127.0.0.1:0"];
         settings.extend(key_setting.as_deref());
         settings.extend(more);
-        Site { broker: Broker::start(data, &settings).unwrap(), key }
+        Site { broker: Broker::start(data, &settings).unwrap() }
     }
 
     pub(crate) fn kill_and_restart(&mut self) {
@@ -40,67 +49,33 @@ impl Site {
     }
 
     pub(crate) async fn client(&self) -> Client {
-        let mut builder = Client::builder(self.broker.address()).request_timeout(wait::PATIENCE);
-        if let Some(key) = &self.key {
-            builder = builder.cluster_key_file(&key.path);
-        }
-        builder.connect().await.unwrap()
-    }
-
-    /// A plaintext connection.
-    pub(crate) fn channel(&self) -> Channel {
-        Channel::from_shared(self.broker.uri()).unwrap().connect_lazy()
-    }
-
-    /// Runs `caudal` with the words of `line`, followed by `arguments`. Returns its stdout, or its stderr if it fails.
-    pub(crate) fn try_run(&self, line: &str, arguments: &[&str], stdin: &str) -> Result<String, String> {
-        let mut words = vec!["--timeout", "2m"];
-        words.extend(line.split(' '));
-        words.extend(arguments);
-        let output = match &self.key {
-            Some(key) => key.caudal(self.broker.address(), &words, stdin.as_bytes()).unwrap(),
-            None => broker_bin::caudal(self.broker.address(), &words, stdin.as_bytes()).unwrap(),
-        };
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
-    }
-
-    pub(crate) fn run(&self, line: &str) -> String {
-        self.try_run(line, &[], "").unwrap_or_else(|error| panic!("caudal {line}: {error}"))
-    }
-
-    pub(crate) fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.run(&format!("{line} --json"))).unwrap()
+        sdk::connect(self).await
     }
 
     /// Creates a topic without retention. In this and the following methods, flags may follow the topic's name.
     pub(crate) fn create_topic(&self, topic: &str) {
-        self.run(&format!("topic create {topic} -c retention.ms=-1"));
+        self.ok(format!("topic create {topic} -c retention.ms=-1"));
     }
 
     /// Writes records in the form `KEY=VALUE KEY=VALUE`. An empty value is a tombstone.
     pub(crate) fn produce(&self, topic: &str, records: &str) {
-        self.try_run(&format!("produce {topic} --tombstone -f"), &["%k=%v "], &format!("{records} "))
-            .unwrap();
+        self.input(format!("{records} ")).ok((format!("produce {topic} --tombstone -f"), ["%k=%v "]));
     }
 
     /// All records, in the form `OFFSET:KEY=VALUE OFFSET:KEY=VALUE`. A tombstone has the value `null`.
     pub(crate) fn consume(&self, topic: &str) -> String {
-        let records = self.try_run(&format!("consume {topic} -e --null null -f"), &["%o:%k=%v "], "");
-        records.unwrap().trim_end().to_owned()
+        self.ok((format!("consume {topic} -e --null null -f"), ["%o:%k=%v "])).trim_end().to_owned()
     }
 
     /// Waits until [`Site::consume`] returns `expected`.
     #[track_caller]
     pub(crate) fn wait_for(&self, topic: &str, expected: &str) {
-        if !wait::polls().any(|()| self.consume(topic) == expected) {
-            assert_eq!(self.consume(topic), expected, "{topic}");
-        }
+        wait::until(&format!("{topic} has its records"), || wait::equal(self.consume(topic), expected));
     }
 
     /// All records with all their fields, by partition and offset.
     pub(crate) fn records(&self, topic: &str) -> Value {
-        let lines = self.run(&format!("consume {topic} -e --json"));
+        let lines = self.ok(format!("consume {topic} -e --json"));
         let mut records: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         records.sort_by_key(|record| record["partition"].as_i64());
         records.into()
@@ -117,14 +92,12 @@ impl Site {
 }
 
 /// Repeats a call while the broker is unavailable, as it is until its partitions have elected it.
-pub(crate) async fn retried<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
-    for () in wait::polls() {
-        match call().await {
-            Err(status) if status.code() == Code::Unavailable => {}
-            result => return result.unwrap().into_inner(),
-        }
-    }
-    panic!("the broker remains unavailable")
+pub(crate) async fn when_available<T>(mut call: impl AsyncFnMut() -> Result<Response<T>, Status>) -> T {
+    wait::until_async("the broker is available", async || match call().await {
+        Err(status) if status.code() == Code::Unavailable => Err(status.into()),
+        result => Ok(result.unwrap().into_inner()),
+    })
+    .await
 }
 
 /// Asserts that `found` equals `saved`, except that its objects may have more fields.

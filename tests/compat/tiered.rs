@@ -28,19 +28,16 @@ fn start(directory: &Path, name: &str, upload_interval: &str) -> Site {
 }
 
 async fn wait_for_storage(admin: &Admin, condition: impl Fn(&PartitionStorage) -> bool) {
-    for () in wait::polls() {
-        let partitions = admin.tiered_storage("events").await.unwrap();
-        if partitions.len() == 2 && partitions.iter().all(&condition) {
-            return;
-        }
-    }
-    panic!("unexpected tiered storage: {:?}", admin.tiered_storage("events").await);
+    wait::until_async("both partitions are stored as expected", async || {
+        wait::that(admin.tiered_storage("events").await?, |all| all.len() == 2 && all.iter().all(&condition))
+    })
+    .await;
 }
 
 /// Writes a record, and waits until it is in the store.
 async fn upload(site: &Site, partition: i32, record: &str) {
     site.produce(&format!("events -p {partition}"), record);
-    let last: i64 = site.run(&format!("consume events -p {partition} -o -1 -e -f %o")).parse().unwrap();
+    let last: i64 = site.ok(format!("consume events -p {partition} -o -1 -e -f %o")).parse().unwrap();
     let admin = site.client().await.admin();
     wait_for_storage(&admin, |storage| storage.partition != partition || storage.remote_end > last).await;
 }
@@ -62,7 +59,7 @@ async fn write(directory: &Path) -> Value {
     for number in 0..OBJECTS {
         upload(&site, 0, &format!("object={number}")).await;
     }
-    site.run("topic trim events -p 0 --before-offset 2 --yes");
+    site.ok("topic trim events -p 0 --before-offset 2 --yes");
     site.create_topic("filler");
     snapshot_control_partition(client.admin(), "filler").await;
     upload(&site, 0, "last=1").await;
@@ -89,10 +86,10 @@ async fn continue_uploads(site: &mut Site) {
     let grown = site.records("events");
     site.kill_and_restart();
     assert_eq!(site.records("events"), grown);
-    site.run("remote verify events");
+    site.ok("remote verify events");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_tiered_topic_is_read_from_its_store_and_uploads_continue() {
     for fixture in fixtures().await {
         let mut site = start(&fixture.path, "1", "100ms");
@@ -104,12 +101,12 @@ async fn a_tiered_topic_is_read_from_its_store_and_uploads_continue() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_recovers_a_tiered_topic_from_its_store() {
     for fixture in fixtures().await {
         let mut site = start(&fixture.path, "new", "100ms");
         // Without `--force`, the result would depend on the age of the archive.
-        site.run("remote recover events --force --yes");
+        site.ok("remote recover events --force --yes");
         assert_includes(&site.records("events"), &fixture.saved["uploaded"]);
         continue_uploads(&mut site).await;
     }

@@ -1,18 +1,15 @@
 //! A cluster to a client that talks to one broker of it, whichever that is.
 
-use caudal_harness::broker_bin::caudal;
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Fixture, wait};
 use caudal_proto::v1::{DeleteTopicsRequest, DescribeTopicsRequest, FetchFormat, Reason};
 use caudal_tests::api::{Api, reason};
-use caudal_tests::load::pause;
 
 /// What gRPC takes where nobody says otherwise.
 const USUAL_MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_there_is_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).unwrap();
+    let mut cluster = Fixture::new().cluster(3);
     let names: Vec<String> = (0..9000).map(|n| format!("{n:0>249}")).collect();
     for broker in &cluster.brokers {
         let mut topics = Api::connect(broker).await.topics.max_decoding_message_size(64 << 20);
@@ -27,27 +24,22 @@ async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_th
     api.create("t", 1, &[]).await;
     cluster.brokers[1].kill().unwrap();
     cluster.brokers[2].kill().unwrap();
-    let mut answers = Vec::new();
-    while answers.len() < 300 {
+    // Once the broker knows that it is isolated, it sends readers to the others.
+    wait::until_async("the broker no longer takes the topic for an empty one", async || {
         let result = api.fetch_now("t", 0, 0, FetchFormat::Records).await;
-        answers.push(result.error.map(|error| (error.reason(), error.retriable)));
-        // Once the broker knows that it is isolated, it sends readers to the others.
-        if matches!(answers.last(), Some(Some((Reason::LeaderNotReady | Reason::NotLeader, true)))) {
-            let written =
-                caudal(cluster.brokers[0].address(), &["produce", "t", "--delivery-timeout", "6s"], b"x\n");
-            let said = String::from_utf8(written.unwrap().stderr).unwrap();
-            assert!(said.contains("waiting for a leader of t:0"), "{said}");
-            return;
-        }
-        pause(100);
-    }
-    panic!("it takes the topic for an empty one: {answers:?}");
+        let error = result.error.map(|error| (error.reason(), error.retriable));
+        wait::that(error, |error| matches!(error, Some((Reason::LeaderNotReady | Reason::NotLeader, true))))
+    })
+    .await;
+    let producer = cluster.brokers[0].input("x\n").spawn("produce t");
+    wait::until("the producer explains its wait", || {
+        wait::contains(producer.stderr(), "waiting for a leader of t:0")
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_does_not_hear_the_others_does_not_say_that_there_is_no_topic() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).unwrap();
+    let mut cluster = Fixture::new().cluster(3);
     let api = Api::connect(&cluster.brokers[0]).await;
     api.create("old", 1, &[]).await;
     let describe = async |topic: &str| {
@@ -63,39 +55,28 @@ async fn a_broker_that_does_not_hear_the_others_does_not_say_that_there_is_no_to
     assert_eq!(describe("old").await.unwrap(), None, "what it knows it tells");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_end_goes_back_when_all_brokers_were_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).unwrap();
-    let made = caudal(&cluster.addresses(), &["topic", "create", "t", "-r", "3"], b"").unwrap();
-    assert!(made.status.success(), "{made:?}");
-    let written = caudal(&cluster.addresses(), &["produce", "t"], &b"x\n".repeat(500)).unwrap();
-    assert!(written.status.success(), "{written:?}");
+    let mut cluster = Fixture::new().topic("t -r 3").cluster(3);
+    cluster.input("x\n".repeat(500)).ok("produce t");
     for broker in &mut cluster.brokers {
         broker.kill().unwrap();
     }
-    std::thread::scope(|scope| {
-        for broker in &mut cluster.brokers {
-            scope.spawn(|| broker.restart().unwrap());
-        }
-    });
+    cluster.restart(&[0, 1, 2]);
     let mut apis = Vec::new();
     for broker in &cluster.brokers {
         apis.push(Api::connect(broker).await);
     }
-    for _ in 0..300 {
-        let mut served = false;
+    wait::until_async("a broker serves the partition", async || {
+        let mut errors = Vec::new();
         for api in &apis {
             let result = api.fetch_now("t", 0, 0, FetchFormat::Batches).await;
             if result.error.is_none() {
                 assert_eq!(result.high_watermark, 500);
-                served = true;
             }
+            errors.push(result.error);
         }
-        if served {
-            return;
-        }
-        pause(100);
-    }
-    panic!("nobody leads");
+        wait::that(errors, |errors| errors.contains(&None))
+    })
+    .await;
 }

@@ -11,54 +11,40 @@ mod storage;
 mod users;
 mod warnings;
 
+use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use caudal_client::{Client, NewRecord, TransactionalProducer};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::{PATIENCE, until};
+use caudal_client::{NewRecord, TransactionalProducer};
+use caudal_harness::wait::{self, PATIENCE};
+use caudal_harness::{Cli, Cluster, Fixture};
+use caudal_tests::outcome::Outcome;
+use caudal_tests::sdk;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::recover::run;
+/// A cluster, with the queries that compare an original and its restored copy.
+struct Site(Cluster);
 
-/// A cluster, which is destroyed when this is dropped.
-struct Site {
-    cluster: Cluster,
-    _directory: TempDir,
+impl Deref for Site {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.0
+    }
+}
+
+impl DerefMut for Site {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        &mut self.0
+    }
 }
 
 impl Site {
-    fn start(brokers: usize, settings: &[&str]) -> Site {
-        let directory = tempfile::tempdir().unwrap();
-        Site {
-            cluster: Cluster::start_with(directory.path(), brokers, settings).unwrap(),
-            _directory: directory,
-        }
-    }
-
-    /// The exit code, stdout and stderr of a command line, whose words contain no spaces.
-    fn run(&self, line: &str, stdin: &str) -> (i32, String, String) {
-        let words: Vec<&str> = line.split_whitespace().chain(["--timeout", "100s"]).collect();
-        run(&self.cluster, &words, stdin)
-    }
-
-    #[track_caller]
-    fn feed(&self, line: &str, stdin: &str) -> String {
-        let (code, stdout, stderr) = self.run(line, stdin);
-        assert_eq!(code, 0, "{line}: {stdout}{stderr}");
-        stdout
-    }
-
-    #[track_caller]
-    fn ok(&self, line: &str) -> String {
-        self.feed(line, "")
-    }
-
-    #[track_caller]
-    fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()
+    /// A single broker.
+    fn start() -> Site {
+        Site(Fixture::new().cluster(1))
     }
 
     /// The warnings of a command that succeeds, one per line.
@@ -70,39 +56,29 @@ impl Site {
 
     /// The broker's time. Everything that happens afterwards has a later one.
     async fn now_ms(&self) -> i64 {
-        let probe = self.client().await.admin().new_queue("clock").share_group(true).validate_only(true);
+        let probe = sdk::connect(self).await.admin().new_queue("clock").share_group(true).validate_only(true);
         let now_ms = probe.create().await.unwrap().created_ms;
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        wait::pause_async(Duration::from_millis(2)).await;
         now_ms
-    }
-
-    #[track_caller]
-    fn fails(&self, line: &str, message: &str) {
-        let (code, _, stderr) = self.run(line, "");
-        assert!(code == 1 && stderr.contains(message), "{line}: exit code {code}: {stderr}");
     }
 
     /// Every field of every record of a partition, except the leader epoch.
     fn records(&self, topic: &str, partition: usize) -> String {
-        self.ok(&format!(r"consume {topic} -p {partition} -e --null NULL -f %o,%d,%k=%v,%h{{%k=%v;}}\n"))
+        self.ok(format!(r"consume {topic} -p {partition} -e --null NULL -f %o,%d,%k=%v,%h{{%k=%v;}}\n"))
     }
 
     fn values(&self, topic: &str) -> String {
-        self.ok(&format!(r"consume {topic} -e --null NULL -f %o:%k=%v;"))
-    }
-
-    async fn client(&self) -> Client {
-        Client::builder(&self.cluster.addresses()).request_timeout(PATIENCE).connect().await.unwrap()
+        self.ok(format!(r"consume {topic} -e --null NULL -f %o:%k=%v;"))
     }
 
     async fn transactional_producer(&self) -> TransactionalProducer {
-        let builder = self.client().await.transactional_producer("writer");
+        let builder = sdk::connect(self).await.transactional_producer("writer");
         builder.transaction_timeout(Duration::from_secs(3600)).build().await.unwrap()
     }
 
     /// The committed offsets of a group, by topic and partition.
     fn offsets(&self, group: &str) -> Vec<(String, i64, i64)> {
-        let described = self.json(&format!("group describe {group}"));
+        let described = self.json(format!("group describe {group}"));
         let partitions = described["groups"][0]["partitions"].as_array().unwrap().iter();
         let number = |value: &Value| value.as_i64().unwrap_or_else(|| panic!("{described}"));
         let topic = |it: &Value| it["topic"].as_str().unwrap().to_owned();
@@ -114,7 +90,7 @@ impl Site {
 
     /// The settings, bounds and records of all topics.
     async fn everything(&self) -> Vec<String> {
-        let (admin, mut lines) = (self.client().await.admin(), Vec::new());
+        let (admin, mut lines) = (sdk::connect(self).await.admin(), Vec::new());
         for topic in admin.list_topics(false).await.unwrap() {
             let name = topic.name.as_str();
             let configs = admin.describe_topics(&[name]).await.unwrap().remove(0).1.unwrap().configs;
@@ -199,28 +175,28 @@ fn back_up_under_load(site: &Site, backup: &Directory, lines: &str) {
             let stop = &stop;
             scope.spawn(move || {
                 for _ in (0..200).take_while(|_| !stop.load(Ordering::Relaxed)) {
-                    site.feed(line, stdin);
+                    site.input(stdin).ok(line);
                 }
             });
         }
-        let runs = [(); 3].map(|()| site.run(&format!("backup create {backup}"), ""));
+        let runs = [(); 3].map(|()| site.run(format!("backup create {backup}")));
         stop.store(true, Ordering::Relaxed);
-        assert!(runs.iter().all(|(code, ..)| *code == 0), "{runs:?}");
+        assert!(runs.iter().all(|run| run.code == 0), "{runs:?}");
     });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_backed_up_under_load_destroyed_and_restored_into_a_smaller_one() {
-    let (mut source, backup) = (Site::start(3, &[]), Directory::new());
+    let (mut source, backup) = (Site(Fixture::new().cluster(3)), Directory::new());
     source.ok("topic create orders -p 3 -c min.insync.replicas=1 -c max.message.bytes=500000");
     source.ok("topic create payments -c message.timestamp.type=LogAppendTime -c durability=memory");
     source.ok("topic create empty -p 2");
     let lines: String = (0..100).map(|number| format!("order-{number}\n")).collect();
     for partition in 0..3 {
-        source.feed(&format!("produce orders -p {partition} -k key"), &lines);
+        source.input(&lines).ok(format!("produce orders -p {partition} -k key"));
     }
-    source.feed(r"produce orders -p 0 -f %k=%v\n", "empty=\n");
-    source.feed(r"produce orders -p 0 -f %k=%v\n --tombstone", "null=\n");
+    source.input("empty=\n").ok(r"produce orders -p 0 -f %k=%v\n");
+    source.input("null=\n").ok(r"produce orders -p 0 -f %k=%v\n --tombstone");
     source.ok("topic trim orders -p 1 --before-offset 42 --yes");
     source.ok("group seek billing --topic orders --to start --execute");
     let mut producer = source.transactional_producer().await;
@@ -230,25 +206,25 @@ async fn a_cluster_is_backed_up_under_load_destroyed_and_restored_into_a_smaller
     producer.abort().await.unwrap();
 
     back_up_under_load(&source, &backup, &lines);
-    source.feed("produce payments -k k", "last\n");
-    source.cluster.brokers[0].kill().unwrap();
-    source.ok(&format!("backup create {backup}"));
-    assert_eq!(source.json(&format!("backup create {backup}"))["copied_records"], 0);
+    source.input("last\n").ok("produce payments -k k");
+    source.brokers[0].kill().unwrap();
+    source.ok(format!("backup create {backup}"));
+    assert_eq!(source.json(format!("backup create {backup}"))["copied_records"], 0);
     let (everything, offsets) = (source.everything().await, source.offsets("billing"));
     let orders = [0, 1, 2].map(|partition| source.records("orders", partition));
     drop(source);
 
-    let target = Site::start(1, &["topic.retention.ms=60000"]);
-    assert_eq!(target.json(&format!("backup verify {backup}"))["runs"], 5);
-    target.ok(&format!("backup restore {backup} --dry-run"));
+    let target = Site(Fixture::new().setting("topic.retention.ms=60000").cluster(1));
+    assert_eq!(target.json(format!("backup verify {backup}"))["runs"], 5);
+    target.ok(format!("backup restore {backup} --dry-run"));
     assert_eq!(target.everything().await, [""; 0]);
-    target.ok(&format!("backup restore {backup}"));
+    target.ok(format!("backup restore {backup}"));
     assert_eq!(target.everything().await, everything);
     assert_eq!(target.offsets("billing"), offsets);
     assert!(!target.values("payments").contains("aborted"));
-    assert_eq!(target.feed("produce empty -p 0 --print %o", "new\n"), "0");
+    assert_eq!(target.input("new\n").ok("produce empty -p 0 --print %o"), "0");
 
-    target.ok(&format!("backup restore {backup} --run 2 --topic orders --as early"));
+    target.ok(format!("backup restore {backup} --run 2 --topic orders --as early"));
     for (partition, all) in orders.iter().enumerate() {
         let early = target.records("early", partition);
         assert!(!early.is_empty() && all.starts_with(&early), "partition {partition}");
@@ -257,25 +233,25 @@ async fn a_cluster_is_backed_up_under_load_destroyed_and_restored_into_a_smaller
 
 #[test]
 fn a_topic_is_restored_up_to_a_time_with_the_offsets_and_log_start_of_the_run_before() {
-    let (site, backup) = (Site::start(1, &[]), Directory::new());
+    let (site, backup) = (Site::start(), Directory::new());
     site.ok("topic create t -c message.timestamp.after.max.ms=9223372036854775807");
-    site.feed("produce t", "a\nb\n");
+    site.input("a\nb\n").ok("produce t");
     site.ok("group seek g --topic t --to 1 --execute");
-    let until = site.json(&format!("backup create {backup}"))["time_ms"].as_i64().unwrap();
+    let until = site.json(format!("backup create {backup}"))["time_ms"].as_i64().unwrap();
     // One batch, which is cut in the middle.
-    site.feed(r"produce t -f %d,%v\n", &format!("{until},c\n{},d\n{until},e\n", until + 1));
+    site.input(format!("{until},c\n{},d\n{until},e\n", until + 1)).ok(r"produce t -f %d,%v\n");
     site.ok("group seek g --topic t --to end --execute");
     site.ok("group seek later --topic t --to end --execute");
     site.ok("topic trim t --before-offset 2 --yes");
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
     site.ok("topic delete t --yes");
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
 
-    site.fails(&format!("backup restore {backup} --topic t"), "pass --run 2");
+    site.run(format!("backup restore {backup} --topic t")).assert_fails(1, "pass --run 2");
     let restored =
-        site.json(&format!("backup restore {backup} --topic t --run 2 --until {until} --skip-offsets 100"));
+        site.json(format!("backup restore {backup} --topic t --run 2 --until {until} --skip-offsets 100"));
     assert_eq!((&restored["restored_records"], &restored["warnings"]), (&json!(3), &json!([])));
-    site.feed("produce t", "new\n");
+    site.input("new\n").ok("produce t");
     assert_eq!(site.values("t"), "0:NULL=a;1:NULL=b;2:NULL=c;105:NULL=new;");
     assert_eq!([site.offsets("g")[0].2, site.offsets("later")[0].2], [1, 3]);
 }

@@ -1,47 +1,36 @@
 //! What operators see of automatic repair and balancing, and how they control it. The simulator tests the decisions.
 
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::suite::size;
+use caudal_harness::{Broker, Cluster, Fixture, wait};
 use caudal_tests::console::assert_page;
 use caudal_tests::http::scrape;
 use serde_json::{Value, json};
 
-use crate::cluster::done;
-use crate::rebalance::{grown, is_healthy, list, until};
+use crate::rebalance::{grown, list};
 
-/// The exit code, the JSON document and the stderr of `caudal cluster LINE`.
-fn attempt(cluster: &Cluster, line: &str) -> (i32, Value, String) {
-    let words: Vec<&str> = ["cluster", "--json"].into_iter().chain(line.split(' ')).collect();
-    let output = caudal(&cluster.addresses(), &words, b"").unwrap();
-    let document = serde_json::from_slice(&output.stdout).unwrap_or_default();
-    (output.status.code().unwrap(), document, String::from_utf8(output.stderr).unwrap())
-}
-
-fn run(cluster: &Cluster, line: &str) -> Value {
-    let (code, document, error) = attempt(cluster, line);
-    assert_eq!(code, 0, "{line}: {error}{document}");
-    document
-}
-
-fn find(items: &Value, kind: &str) -> Option<Value> {
-    items.as_array()?.iter().find(|it| it["kind"] == kind).cloned()
+fn find<'a>(items: &'a Value, kind: &str) -> Option<&'a Value> {
+    items.as_array()?.iter().find(|it| it["kind"] == kind)
 }
 
 /// Waits until health reports a problem, and returns its text.
 fn problem(cluster: &Cluster, kind: &str) -> String {
-    let mut found = None;
-    until(kind, || {
-        found = find(&attempt(cluster, "health").1["problems"], kind);
-        found.is_some()
+    wait::until(&format!("health reports {kind}"), || {
+        let output = cluster.run("cluster health --json");
+        let health: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
+        Ok(find(&health["problems"], kind).ok_or(output)?["text"].as_str().unwrap().to_owned())
+    })
+}
+
+#[track_caller]
+fn wait_until_idle(cluster: &Cluster) {
+    wait::until("the balancer is idle", || {
+        wait::that(cluster.json("cluster balancer status"), |status| status["state"] == "idle")
     });
-    found.unwrap()["text"].as_str().unwrap().to_owned()
 }
 
 /// Balancing fills no disk beyond 70 percent, and these brokers use that of the machine.
 fn has_space(cluster: &Cluster) -> bool {
-    list(&run(cluster, "balancer status")["nodes"]).iter().all(|node| {
+    list(&cluster.json("cluster balancer status")["nodes"]).iter().all(|node| {
         let [used, capacity] = ["disk_used_bytes", "disk_bytes"].map(|key| node[key].as_u64().unwrap_or(0));
         3 * used <= 2 * capacity
     })
@@ -53,11 +42,9 @@ fn metric(brokers: &[Broker], name: &str) -> f64 {
 
 #[test]
 fn settings_and_pins_are_validated_and_stored() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 1, &["node.name=first"]).unwrap();
-    done(&cluster, &["topic", "create", "t", "-p", "3"]);
-    let settings = |cluster: &Cluster| {
-        let status = run(cluster, "balancer status");
+    let mut broker = Fixture::new().setting("node.name=first").topic("t -p 3").broker();
+    let settings = |broker: &Broker| {
+        let status = broker.json("cluster balancer status");
         json!(["mode", "dead_after_ms", "bytes_per_second", "pinned_partitions"].map(|key| &status[key]))
     };
     for (line, code, text) in [
@@ -73,152 +60,155 @@ fn settings_and_pins_are_validated_and_stored() {
         ("pin ", 1, "topic"),
         ("remove 1 --cancel", 1, "not being removed"),
     ] {
-        let (exit, _, error) = attempt(&cluster, line);
-        assert!(exit == code && error.contains(text), "{line}: {exit}: {error}");
+        let error = broker.fails(("cluster --json", Vec::from_iter(line.split(' '))), code);
+        assert!(error.contains(text), "{line}: {error}");
     }
-    assert_eq!(settings(&cluster), json!(["full", 900_000, 50 << 20, 0]));
+    assert_eq!(settings(&broker), json!(["full", 900_000, 50 << 20, 0]));
 
     for line in ["balancer set --mode repair --dead-after 1h --rate 1MiB/s", "pin t", "unpin t:1"] {
-        run(&cluster, line);
+        broker.json(("cluster", line));
     }
-    cluster.brokers[0].kill().unwrap();
-    cluster.brokers[0].restart().unwrap();
-    assert_eq!(settings(&cluster), json!(["repair", 3_600_000, 1 << 20, 2]));
-    let pins: Value =
-        list(&run(&cluster, "partitions t")["partitions"]).iter().map(|it| it["pin"].clone()).collect();
+    broker.kill().unwrap();
+    broker.restart().unwrap();
+    broker.wait_until_usable();
+    assert_eq!(settings(&broker), json!(["repair", 3_600_000, 1 << 20, 2]));
+    let partitions = broker.json("cluster partitions t")["partitions"].take();
+    let pins: Value = partitions.as_array().unwrap().iter().map(|it| it["pin"].clone()).collect();
     assert_eq!(pins, json!(["replicas", null, "replicas"]));
-    assert_page(&cluster.brokers[0], "/topics/t/partitions", "pinned replicas");
-    assert_eq!(metric(&cluster.brokers, "caudal_balancer_mode{mode=\"repair\"}"), 1.0);
-    until("the broker has its name", || run(&cluster, "nodes")["nodes"][0]["name"] == "first");
-    let node = run(&cluster, "nodes")["nodes"][0].take();
+    assert_page(&broker, "/topics/t/partitions", "pinned replicas");
+    wait::until("the metric has the mode", || {
+        wait::equal(scrape(&broker).get("caudal_balancer_mode{mode=\"repair\"}"), Some(&1.0))
+    });
+    let node = wait::until("the broker has its name", || {
+        wait::that(broker.json("cluster nodes")["nodes"][0].take(), |node| node["name"] == "first")
+    });
     assert!(node["release"] == env!("CARGO_PKG_VERSION") && node["supported_format_level"] == 4, "{node}");
 }
 
 #[test]
 fn a_broker_without_a_replica_describes_the_leader_and_the_offsets() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[]).unwrap();
-    done(&cluster, &["topic", "create", "t", "-r", "1"]);
-    assert!(caudal(&cluster.addresses(), &["produce", "t"], b"a\nb\nc\n").unwrap().status.success());
-    done(&cluster, &["topic", "trim", "t", "-p", "0", "--before-offset", "1", "--yes"]);
+    let cluster = Fixture::new().topic("t -r 1").cluster(3);
+    cluster.input("a\nb\nc\n").ok("produce t");
+    cluster.ok("topic trim t -p 0 --before-offset 1 --yes");
     for broker in &cluster.brokers {
-        until("the broker describes the partition", || {
-            let output = caudal(broker.address(), &["topic", "describe", "t", "--json"], b"").unwrap();
-            let text = String::from_utf8(output.stdout).unwrap().replace(' ', "");
-            text.contains("\"log_start\":1") && text.contains("\"high_watermark\":3")
+        wait::until("the broker describes the partition", || {
+            let text = broker.run("topic describe t --json").success()?.replace(' ', "");
+            wait::that(text, |text| text.contains("\"log_start\":1") && text.contains("\"high_watermark\":3"))
         });
     }
 }
 
 #[test]
 fn changes_are_audited_and_dry_runs_are_not() {
-    let directory = tempfile::tempdir().unwrap();
-    let key = KeyFile::create(directory.path()).unwrap();
-    let broker = Broker::start(&directory.path().join("data"), &[&key.setting()]).unwrap();
+    let broker = Fixture::new().secured().broker();
     for line in
         ["balancer set --mode manual --dry-run", "balancer set --mode repair", "balancer pause", "pin --all"]
     {
-        let words: Vec<&str> = ["cluster"].into_iter().chain(line.split(' ')).collect();
-        assert!(key.caudal(broker.address(), &words, b"").unwrap().status.success(), "{line}");
+        broker.ok(("cluster", line));
     }
     for entry in ["mode to repair", "paused the balancer", "pinned all partitions"] {
-        until(entry, || broker.log().contains(entry));
+        wait::until("the change is audited", || wait::contains(broker.log(), entry));
     }
     assert!(!broker.log().contains("mode to manual"));
 }
 
 #[test]
 fn a_blocked_removal_and_a_blocked_move_are_explained_until_the_broker_is_replaced() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut cluster, _) = grown(directory.path(), 1);
+    let (mut cluster, _) = grown(1);
     cluster.brokers[3].kill().unwrap();
     problem(&cluster, "node-down");
-    until("the balancer is idle", || run(&cluster, "balancer status")["state"] == "idle");
+    wait_until_idle(&cluster);
     for line in ["remove 3 --dry-run", "move __groups:0 --to 1,2,4 --dry-run"] {
-        until(line, || attempt(&cluster, line).2.contains("warning: node 4 is down"));
+        wait::until("the dry run warns", || {
+            wait::contains(cluster.run(("cluster --json", line)).stderr, "warning: node 4 is down")
+        });
     }
-    run(&cluster, "remove 3 --yes");
-    let (code, _, error) = attempt(&cluster, "remove 4 --yes");
-    assert!(code == 1 && error.contains("remove 3 --cancel"), "{error}");
-    assert_ne!(run(&cluster, "balancer status")["state"], "idle");
+    cluster.json("cluster remove 3 --yes");
+    let error = cluster.fails("cluster remove 4 --yes --json", 1);
+    assert!(error.contains("remove 3 --cancel"), "{error}");
+    assert_ne!(cluster.json("cluster balancer status")["state"], "idle");
     let text = problem(&cluster, "no-target");
     assert!(text.contains("node 3") && text.contains("add, start or undrain"), "{text}");
-    until("the status agrees", || {
-        find(&run(&cluster, "balancer status")["waits"], "no-target")
-            .is_some_and(|it| it["needs_operator"] == true)
+    wait::until("the status agrees", || {
+        wait::that(cluster.json("cluster balancer status"), |status| {
+            find(&status["waits"], "no-target").is_some_and(|it| it["needs_operator"] == true)
+        })
     });
-    until("the alert fires", || metric(&cluster.brokers[..3], "caudal_balancer_blocked") == 1.0);
-    run(&cluster, "remove 3 --cancel");
-    until("the balancer is idle again", || run(&cluster, "balancer status")["state"] == "idle");
+    wait::until("the alert fires", || {
+        wait::equal(metric(&cluster.brokers[..3], "caudal_balancer_blocked"), 1.0)
+    });
+    cluster.json("cluster remove 3 --cancel");
+    wait_until_idle(&cluster);
 
-    run(&cluster, "move __groups:0 --to 1,2,4 --yes");
-    until("the move is blocked", || {
-        let first = run(&cluster, "move-status")["partitions"][0].clone();
-        first["topic"] == "__groups"
-            && first["move_reason"] == "manual"
-            && first["blocked"] == "node 4 is down"
+    cluster.json("cluster move __groups:0 --to 1,2,4 --yes");
+    wait::until("the move is blocked", || {
+        wait::that(cluster.json("cluster move-status")["partitions"][0].take(), |first| {
+            first["topic"] == "__groups"
+                && first["move_reason"] == "manual"
+                && first["blocked"] == "node 4 is down"
+        })
     });
     assert_page(&cluster.brokers[0], "/", "aria-label=\"Moves\"");
 
-    run(&cluster, "balancer pause");
+    cluster.json("cluster balancer pause");
     std::fs::remove_dir_all(cluster.brokers[3].data()).unwrap();
     cluster.brokers[3].restart().unwrap();
     assert!(problem(&cluster, "repair-paused").contains("caudal cluster balancer resume"));
-    assert_eq!(run(&cluster, "nodes")["nodes"][3]["replaced_by"], 5);
+    assert_eq!(cluster.json("cluster nodes")["nodes"][3]["replaced_by"], 5);
     assert_page(&cluster.brokers[0], "/", "Replaced by 5");
-    run(&cluster, "balancer resume");
-    until("the cluster is healthy", || is_healthy(&cluster));
-    assert!(run(&cluster, "remove 4")["done"].as_str().unwrap().contains("already left"));
+    cluster.json("cluster balancer resume");
+    cluster.wait_until_healthy();
+    assert!(cluster.json("cluster remove 4")["done"].as_str().unwrap().contains("already left"));
 }
 
 #[test]
 fn three_brokers_with_unreplicated_offsets_are_not_healthy() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 1).unwrap();
-    until("__groups exists", || run(&cluster, "partitions --internal").to_string().contains("__groups"));
-    run(&cluster, "balancer pause");
-    cluster.join(directory.path(), 2).unwrap();
-    run(&cluster, "drain 3");
-    run(&cluster, "balancer resume");
+    let mut cluster = Fixture::new().cluster(1);
+    wait::until("__groups exists", || {
+        wait::contains(cluster.ok("cluster partitions --internal"), "__groups")
+    });
+    cluster.json("cluster balancer pause");
+    cluster.join(2);
+    cluster.wait_until_usable();
+    cluster.json("cluster drain 3");
+    cluster.json("cluster balancer resume");
     assert!(problem(&cluster, "groups-under-replicated").contains("16 partitions"));
-    run(&cluster, "undrain 3");
-    until("the cluster is healthy", || is_healthy(&cluster));
+    cluster.json("cluster undrain 3");
+    cluster.wait_until_healthy();
 }
 
 /// Only the full form waits for the moves, which begin after a minute.
 #[test]
 fn full_mode_shows_its_plan_and_its_moves_leave_the_cluster_healthy() {
-    let directory = tempfile::tempdir().unwrap();
-    let (cluster, _) = grown(directory.path(), size(1, 12 * 1024));
-    let plan = run(&cluster, "balancer set --mode full --dry-run");
+    let (cluster, _) = grown(size(1, 12 * 1024));
+    let plan = cluster.json("cluster balancer set --mode full --dry-run");
     let fills = list(&plan["moves"]).iter().any(|it| list(&it["to"]).contains(&json!(4)));
     assert!(fills || !has_space(&cluster), "{plan}");
-    assert_eq!(attempt(&cluster, "balancer set --mode full").0, 2);
-    assert_eq!(run(&cluster, "balancer status")["mode"], "repair");
+    cluster.fails("cluster balancer set --mode full --json", 2);
+    assert_eq!(cluster.json("cluster balancer status")["mode"], "repair");
     assert_eq!(
-        run(&cluster, "balancer set --mode full --rate 64KiB --pin-existing --yes")["moves"],
+        cluster.json("cluster balancer set --mode full --rate 64KiB --pin-existing --yes")["moves"],
         json!([])
     );
-    assert_eq!(run(&cluster, "balancer status")["pinned_partitions"], 4 + 16);
+    assert_eq!(cluster.json("cluster balancer status")["pinned_partitions"], 4 + 16);
     if size(true, false) {
         return;
     }
 
     assert!(has_space(&cluster), "set TMPDIR to a disk that is at most two thirds full");
-    run(&cluster, "unpin large");
-    until("a copy is in progress", || {
-        list(&run(&cluster, "move-status")["partitions"])
-            .iter()
-            .any(|it| it["copied_bytes"].as_u64() > Some(0))
+    cluster.json("cluster unpin large");
+    wait::until("a copy is in progress", || {
+        let moves = list(&cluster.json("cluster move-status")["partitions"]);
+        wait::that(moves, |moves| moves.iter().any(|it| it["copied_bytes"].as_u64() > Some(0)))
     });
-    assert!(find(&run(&cluster, "health")["warnings"], "balancer-moving").is_some());
+    assert!(find(&cluster.json("cluster health")["warnings"], "balancer-moving").is_some());
     assert_eq!(metric(&cluster.brokers, "caudal_under_replicated_partitions"), 0.0);
     assert!(metric(&cluster.brokers, "caudal_balancer_moves{reason=\"balance\"}") > 0.0);
     assert!(metric(&cluster.brokers, "caudal_balancer_remaining_bytes") > 0.0);
     assert_page(&cluster.brokers[0], "/", "The cluster is healthy.");
-    assert_eq!(run(&cluster, "rebalance --cancel")["cancelled"], 0);
+    assert_eq!(cluster.json("cluster rebalance --cancel")["cancelled"], 0);
 
-    run(&cluster, "balancer set --rate 1MiB");
-    run(&cluster, "rebalance --yes");
-    assert_eq!(run(&cluster, "balancer status")["moves"], json!([]));
+    cluster.json("cluster balancer set --rate 1MiB");
+    cluster.json("cluster rebalance --yes");
+    assert_eq!(cluster.json("cluster balancer status")["moves"], json!([]));
 }

@@ -84,7 +84,7 @@ impl Replaced for Bytes {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_lie_is_refused_by_name_and_leaves_nothing() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -99,7 +99,7 @@ async fn every_lie_is_refused_by_name_and_leaves_nothing() {
     assert_eq!((receipt.base_offset, receipt.last_offset), (0, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_codec_goes_through_untouched() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -122,7 +122,7 @@ fn v1_batches() -> caudal_proto::v1::FetchFormat {
     caudal_proto::v1::FetchFormat::Batches
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_above_the_topics_limit_is_refused_with_both_sizes() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[("max.message.bytes", "1000")]).await;
@@ -134,7 +134,7 @@ async fn a_batch_above_the_topics_limit_is_refused_with_both_sizes() {
     stage.api.send_batch(TOPIC, 0, batch(&[b"small"], Codec::None)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_bomb_is_refused_and_never_inflated_in_memory() {
     // 256 MiB of zeros in a few hundred kilobytes.
     let zeros = vec![0; 16 << 20];

@@ -2,20 +2,18 @@
 //! documents every metric that it exports.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-use caudal_tests::api::start;
+use caudal_harness::Fixture;
 use caudal_tests::http::{get, window};
+use caudal_tests::repository::in_repository;
 
 fn file(name: &str) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the tests lie in the repository");
-    std::fs::read_to_string(root.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+    std::fs::read_to_string(in_repository(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
 /// The families of a running broker and their types.
 fn shown() -> BTreeMap<String, String> {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
+    let broker = Fixture::new().broker();
     let (status, page) = get(window(&broker), "/metrics");
     assert_eq!(status, 200, "{page}");
     let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));

@@ -1,14 +1,11 @@
 //! Budgets that users share: a warning comes first, and existing work continues when they are full.
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::{self, polls};
+use caudal_harness::suite::size;
+use caudal_harness::{Broker, Cli, Fixture, Output, wait};
 use caudal_proto::v1;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_tests::http::scrape;
 use tonic::{Code, Status};
-
-use crate::recover::{done, healthy, run};
 
 /// Names of groups with the same coordinator partition as `billing`.
 fn neighbours() -> impl Iterator<Item = String> {
@@ -38,45 +35,41 @@ async fn commit(broker: &Broker, group: &str, partitions: i32) -> bool {
             .first()
             .map_or(Ok(()), |error| Err(Status::unknown(format!("{error:?}"))))
     };
-    let mut last = None;
-    for () in polls() {
-        match attempt().await {
-            Ok(()) => return true,
-            Err(status)
-                if status.code() == Code::ResourceExhausted
-                    && status.message().contains("max_group_bytes") =>
-            {
-                return false;
-            }
-            Err(status) => last = Some(status),
-        }
-    }
-    panic!("{group} cannot commit: {last:?}");
+    let is_full = |status: &Status| {
+        status.code() == Code::ResourceExhausted && status.message().contains("max_group_bytes")
+    };
+    wait::until_async("the coordinator accepts or rejects the commit", async || match attempt().await {
+        Ok(()) => Ok(true),
+        Err(status) => wait::that(status, is_full).map(|_| false),
+    })
+    .await
 }
 
-fn warns(cluster: &Cluster) -> bool {
-    let (code, _, stderr) = run(cluster, &["cluster", "health"], "");
-    code == 0 && stderr.contains("warning: budget-nearly-full: group_bytes on node")
+fn is_warning(health: &Output) -> bool {
+    health.code == 0 && health.stderr.contains("warning: budget-nearly-full: group_bytes on node")
 }
 
-#[tokio::test]
+fn warns(cli: &Cli) -> bool {
+    is_warning(&cli.run("cluster health"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn health_warns_before_new_groups_are_rejected_and_an_existing_group_still_rejoins() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 1, &["max_group_bytes=1MiB"]).unwrap();
-    let (broker, names) = (&cluster.brokers[0], neighbours().take(26).collect::<Vec<_>>());
-    done(&cluster, &["topic", "create", "t", "-p", "10"], "");
-    done(&cluster, &["produce", "t", "-p", "0"], "a\nb\n");
-    let consume = || done(&cluster, &["consume", "t", "-g", "billing", "-n", "1"], "");
+    let broker = Fixture::new().setting("max_group_bytes=1MiB").broker();
+    let names = neighbours().take(26).collect::<Vec<_>>();
+    broker.ok("topic create t -p 10");
+    broker.input("a\nb\n").ok("produce t -p 0");
+    let consume = || broker.ok("consume t -g billing -n 1");
     assert_eq!(consume(), "a\n");
-    assert!(!warns(&cluster));
+    assert!(!warns(&broker));
     for name in &names[..25] {
-        assert!(commit(broker, name, 10).await, "{name}");
+        assert!(commit(&broker, name, 10).await, "{name}");
     }
-    wait::until("health warns", || warns(&cluster)).await;
-    assert!(!commit(broker, &names[25], 10).await);
+    wait::until("health warns", || wait::that(broker.run("cluster health"), is_warning));
+    assert!(!commit(&broker, &names[25], 10).await);
     assert_eq!(consume(), "b\n");
 
-    let metrics = scrape(broker);
+    let metrics = scrape(&broker);
     assert!(metrics["caudal_budget_used{budget=\"group_bytes\"}"] > 1e6);
     assert!(metrics["caudal_budget_used{budget=\"connections\"}"] >= 1.0);
     let page = include_str!("../../docs/reference/limits.md");
@@ -85,54 +78,54 @@ async fn health_warns_before_new_groups_are_rejected_and_an_existing_group_still
     }
 
     for name in &names[..7] {
-        done(&cluster, &["group", "delete", name, "--yes"], "");
+        broker.ok(["group", "delete", name, "--yes"]);
     }
-    assert!(commit(broker, &names[25], 10).await && !warns(&cluster));
+    assert!(commit(&broker, &names[25], 10).await && !warns(&broker));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rejection_below_the_threshold_warns_until_the_request_would_fit() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 1, &["max_group_bytes=1MiB"]).unwrap();
-    let (broker, names) = (&cluster.brokers[0], neighbours().take(4).collect::<Vec<_>>());
-    done(&cluster, &["topic", "create", "t", "-p", "66"], "");
+    let broker = Fixture::new().setting("max_group_bytes=1MiB").broker();
+    let names = neighbours().take(4).collect::<Vec<_>>();
+    broker.ok("topic create t -p 66");
     for name in &names[..3] {
-        assert!(commit(broker, name, 66).await, "{name}");
+        assert!(commit(&broker, name, 66).await, "{name}");
     }
-    assert!(!warns(&cluster));
-    assert!(!commit(broker, &names[3], 66).await);
-    wait::until("health warns", || warns(&cluster)).await;
-    let (_, _, stderr) = run(&cluster, &["cluster", "health"], "");
+    assert!(!warns(&broker));
+    assert!(!commit(&broker, &names[3], 66).await);
+    let stderr = wait::until("health warns", || wait::that(broker.run("cluster health"), is_warning)).stderr;
     assert!(stderr.contains("did not fit") && !stderr.contains("format level"), "{stderr}");
-    done(&cluster, &["group", "delete", &names[0], "--yes"], "");
-    wait::until("the warning ends", || !warns(&cluster)).await;
+    broker.ok(["group", "delete", &names[0], "--yes"]);
+    wait::until("the warning ends", || {
+        wait::that(broker.run("cluster health"), |health| !is_warning(health))
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unused_group_expires_after_the_configured_retention() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 1, &["offset_retention=1s"]).unwrap();
-    done(&cluster, &["topic", "create", "t", "-p", "1"], "");
-    assert!(commit(&cluster.brokers[0], "billing", 1).await);
-    wait::until("the group expires", || !done(&cluster, &["group", "list"], "").contains("billing")).await;
+    let broker = Fixture::new().setting("offset_retention=1s").broker();
+    broker.ok("topic create t -p 1");
+    assert!(commit(&broker, "billing", 1).await);
+    wait::until("the group expires", || {
+        wait::that(broker.ok("group list"), |list| !list.contains("billing"))
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_was_down_catches_up_with_a_large_coordinator() {
     // The long form needs a snapshot of more than 64 MiB.
-    let groups = if std::env::var_os("CAUDAL_LONG").is_some() { 1200 } else { 20 };
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &["max_group_bytes=128MiB"]).unwrap();
-    healthy(&cluster);
+    let groups = size(20, 1200);
+    let mut cluster = Fixture::new().setting("max_group_bytes=128MiB").cluster(3);
+    cluster.wait_until_healthy();
     cluster.brokers[2].kill().unwrap();
-    done(&cluster, &["topic", "create", "t", "-p", "20", "-r", "3"], "");
+    cluster.ok("topic create t -p 20 -r 3");
     for name in neighbours().take(groups) {
         assert!(commit(&cluster.brokers[0], &name, 20).await, "{name}");
     }
     cluster.brokers[2].restart().unwrap();
-    healthy(&cluster);
+    cluster.wait_until_healthy();
     cluster.brokers[0].kill().unwrap();
     assert!(commit(&cluster.brokers[2], "billing", 1).await);
-    let listed = || run(&cluster, &["group", "list"], "").1.matches("job-").count();
-    wait::until("all groups are listed", || listed() == groups).await;
+    let listed = || cluster.run("group list").stdout.matches("job-").count();
+    wait::until("all groups are listed", || wait::equal(listed(), groups));
 }

@@ -2,39 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use caudal_harness::broker_bin::caudal;
+use caudal_harness::Cli;
 use caudal_proto::v1::{DescribeTopicsRequest, FetchFormat, OffsetAnchor, Reason};
 use caudal_tests::api::{Stage, reason};
-
-const TOPIC: &str = "precious";
-
-/// The segment files of the data folder that hold a text, and where.
-fn holding(folder: &Path, text: &str) -> Vec<(PathBuf, usize)> {
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).expect("a folder can be listed") {
-        let path = entry.expect("a folder can be listed").path();
-        if path.is_dir() {
-            found.extend(holding(&path, text));
-        } else if path.extension().is_some_and(|e| e == "log") {
-            let bytes = std::fs::read(&path).expect("a segment can be read");
-            let at = bytes.windows(text.len()).position(|window| window == text.as_bytes());
-            found.extend(at.map(|at| (path, at)));
-        }
-    }
-    found
-}
+use caudal_tests::disk::{TOPIC, flip, holding};
 
 /// Changes one bit of the only place on the disk that holds a text.
 fn damage(data: &Path, text: &str) -> PathBuf {
     let found = holding(data, text);
-    let [(path, at)] = &found[..] else { panic!("{text:?} is at {found:?}") };
-    let mut bytes = std::fs::read(path).expect("a segment can be read");
-    bytes[*at] ^= 0x20;
-    std::fs::write(path, bytes).expect("a segment can be written");
+    let [(path, _)] = &found[..] else { panic!("{text:?} is at {found:?}") };
+    flip(data, text);
     path.clone()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_changed_byte_is_named_and_everything_else_is_served() {
     let mut stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -42,10 +23,10 @@ async fn a_changed_byte_is_named_and_everything_else_is_served() {
         stage.api.send_values(TOPIC, 0, &[&format!("value-{n}-a"), &format!("value-{n}-b")]).await;
     }
     // An orderly stop syncs everything and says so in the durable mark: what is wrong below it is damage.
-    stage.broker.terminate().unwrap();
-    assert!(stage.broker.wait().unwrap().success());
+    assert!(stage.broker.stop().unwrap().success());
     let file = damage(stage.broker.data(), "value-10-b");
     stage.restart().await;
+    stage.wait_until_usable();
 
     for offset in [20, 21] {
         let result = stage.api.fetch_now(TOPIC, 0, offset, FetchFormat::Records).await;
@@ -75,29 +56,27 @@ async fn a_changed_byte_is_named_and_everything_else_is_served() {
     stage.crash().await;
     assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 61);
 
-    stage.broker.terminate().unwrap();
-    assert!(stage.broker.wait().unwrap().success());
-    let verify = caudal("", &["log", "verify", stage.broker.data().to_str().unwrap()], b"").unwrap();
-    let said =
-        format!("{}{}", String::from_utf8_lossy(&verify.stdout), String::from_utf8_lossy(&verify.stderr));
-    assert_eq!(verify.status.code(), Some(1), "{said}");
+    assert!(stage.broker.stop().unwrap().success());
+    let verify = Cli::offline().run(("log verify", [stage.data()]));
+    let said = verify.stdout + &verify.stderr;
+    assert_eq!(verify.code, 1, "{said}");
     assert!(said.contains(file.file_name().unwrap().to_str().unwrap()), "it names the file: {said}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_last_record_costs_itself_and_nothing_else() {
     let mut stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
     for value in ["first", "last"] {
         stage.api.send_values(TOPIC, 0, &[value]).await;
     }
-    stage.broker.terminate().unwrap();
-    assert!(stage.broker.wait().unwrap().success());
+    assert!(stage.broker.stop().unwrap().success());
     let file = damage(stage.broker.data(), "last");
     // As after a crash: the start reads every frame.
     std::fs::remove_file(file.with_extension("idx")).unwrap();
     for next in [2, 3] {
         stage.restart().await;
+        stage.wait_until_usable();
         let result = stage.api.fetch_now(TOPIC, 0, 1, FetchFormat::Records).await;
         assert_eq!(reason(&result.error), Reason::DataDamaged);
         let result = stage.api.fetch_now(TOPIC, 0, 0, FetchFormat::Records).await;
@@ -107,16 +86,14 @@ async fn a_damaged_last_record_costs_itself_and_nothing_else() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_byte_that_changes_under_a_running_broker_is_not_served() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
     stage.api.send_values(TOPIC, 0, &["first"]).await;
     stage.api.send_values(TOPIC, 0, &["soon-another"]).await;
     stage.api.send_values(TOPIC, 0, &["last"]).await;
-    let [(path, at)] = &holding(stage.broker.data(), "soon-another")[..] else { panic!("it is there once") };
-    let file = std::fs::File::options().write(true).open(path).unwrap();
-    std::os::unix::fs::FileExt::write_all_at(&file, b"S", *at as u64).unwrap();
+    damage(stage.data(), "soon-another");
     let result = stage.api.fetch_now(TOPIC, 0, 1, FetchFormat::Records).await;
     assert_eq!(reason(&result.error), Reason::DataDamaged);
     let result = stage.api.fetch_now(TOPIC, 0, 0, FetchFormat::Records).await;
@@ -125,26 +102,20 @@ async fn a_byte_that_changes_under_a_running_broker_is_not_served() {
     assert_eq!(result.records[0].offset, 2, "the one after it is served");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_is_left_of_a_log_that_has_lost_its_end_can_be_read() {
     let mut stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
     for n in 0..30 {
         stage.api.send_values(TOPIC, 0, &[&format!("value-{n:02}")]).await;
     }
-    stage.broker.terminate().unwrap();
-    assert!(stage.broker.wait().unwrap().success());
+    assert!(stage.broker.stop().unwrap().success());
     let [(path, at)] = &holding(stage.broker.data(), "value-20")[..] else { panic!("it is there once") };
     std::fs::File::options().write(true).open(path).unwrap().set_len(*at as u64).unwrap();
     std::fs::remove_file(path.with_extension("idx")).unwrap();
     stage.restart().await;
-    let address = stage.broker.address().to_owned();
-    let said = |words: &[&str]| {
-        let out = caudal(&address, words, b"").unwrap();
-        String::from_utf8_lossy(&out.stdout).into_owned()
-    };
     let left: String = (0..20).map(|n| format!("value-{n:02}\n")).collect();
-    assert_eq!(said(&["consume", TOPIC, "-e"]), left);
-    let health = said(&["cluster", "health"]);
+    assert_eq!(stage.run(["consume", TOPIC, "-e"]).stdout, left);
+    let health = stage.run("cluster health").stdout;
     assert!(health.contains("closed") && !health.contains("no-leader"), "{health}");
 }

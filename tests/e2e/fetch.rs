@@ -1,5 +1,6 @@
 //! Fetch: from any offset, by time, waiting, within limits; what lies outside is refused with the bounds.
 
+use caudal_harness::wait;
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::list_offsets_item::At;
 use caudal_proto::v1::{
@@ -11,7 +12,7 @@ use caudal_tests::batches::batch;
 
 const TOPIC: &str = "river";
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_offset_can_be_read_and_outside_says_the_bounds() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -39,7 +40,7 @@ async fn every_offset_can_be_read_and_outside_says_the_bounds() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_waits_for_what_is_to_come() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -48,11 +49,11 @@ async fn a_fetch_waits_for_what_is_to_come() {
     let mut fetch = stage.api.fetch.clone();
     let waiting = tokio::spawn(async move { fetch.fetch(request).await });
     stage.api.send_values(TOPIC, 0, &["at last"]).await;
-    let results = waiting.await.unwrap().unwrap().into_inner().results;
+    let results = wait::done("the fetch", waiting).await.unwrap().unwrap().into_inner().results;
     assert_eq!((results[0].batches.len(), results[0].high_watermark), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_is_bounded_and_gives_one_batch_whole() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -71,7 +72,7 @@ async fn a_fetch_is_bounded_and_gives_one_batch_whole() {
     assert_eq!(ask(1, item).await[0], 1, "one batch comes however small the limit");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn offsets_by_time() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -89,7 +90,7 @@ async fn offsets_by_time() {
     assert_eq!(at(3001).await, (-1, -1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_trim_moves_the_start_exactly_and_for_good() {
     let mut stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;

@@ -14,12 +14,11 @@ use caudal_proto::v1::{
 };
 use caudal_tests::api::{Api, NO_STALL_TIMEOUT, Stage, named, reason};
 use caudal_tests::batches::{WHEN, batch};
-use caudal_tests::beside::{Beside, own_memory};
+use caudal_tests::beside::Beside;
 use caudal_tests::hostile::call;
 use caudal_tests::http2::Said;
 use tokio::task::JoinSet;
 use tonic::Code;
-use tonic::transport::Channel;
 
 /// One shard, which everybody shares.
 async fn stage() -> Stage {
@@ -28,7 +27,7 @@ async fn stage() -> Stage {
     stage
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_place_that_is_named_often_is_inflated_once() {
     let stage = stage().await;
     let record = vec![0; 40 << 20];
@@ -51,7 +50,7 @@ async fn one_place_that_is_named_often_is_inflated_once() {
     beside.end(400 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_that_grow_when_they_are_decoded_are_refused_before() {
     let stage = stage().await;
     let beside = Beside::begin(&stage).await;
@@ -71,7 +70,7 @@ async fn messages_that_grow_when_they_are_decoded_are_refused_before() {
     beside.end(300 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_that_is_named_often_counts_as_often() {
     let stage = stage().await;
     stage.api.create("wide", 21, &[]).await;
@@ -88,7 +87,7 @@ async fn a_topic_that_is_named_often_counts_as_often() {
     beside.end(300 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_cannot_be_one_is_not_sent_back_whole() {
     let stage = stage().await;
     let long = "x".repeat(1 << 20);
@@ -101,7 +100,7 @@ async fn a_name_that_cannot_be_one_is_not_sent_back_whole() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn batches_that_no_reader_could_take_are_refused_while_others_write() {
     let stage = stage().await;
     let bombs = [Codec::Zstd, Codec::Gzip].map(|codec| batch(&[&vec![0; 80 << 20]], codec));
@@ -111,12 +110,12 @@ async fn batches_that_no_reader_could_take_are_refused_while_others_write() {
         let api = stage.api.clone();
         sending.spawn(async move { api.send_batch("t", 0, bomb).await.unwrap_err().reason });
     }
-    assert_eq!(sending.join_all().await, [Reason::BatchInflatesTooLarge; 20]);
+    assert_eq!(wait::done("all responses", sending.join_all()).await, [Reason::BatchInflatesTooLarge; 20]);
     beside.end(200 << 20).await;
     assert_eq!(stage.api.offset("t", 0, OffsetAnchor::End).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn health_and_reflection_take_small_messages() {
     let stage = stage().await;
     let beside = Beside::begin(&stage).await;
@@ -129,13 +128,12 @@ async fn health_and_reflection_take_small_messages() {
     beside.end(200 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_group_that_is_described_often_holds_up_nobody() {
     const PARTITIONS: i32 = 1000;
     let stage = stage().await;
     stage.api.create("wide", PARTITIONS, &[]).await;
-    let endpoint = Channel::from_shared(stage.broker.uri()).unwrap();
-    let mut groups = GroupServiceClient::new(endpoint.connect().await.unwrap());
+    let mut groups = GroupServiceClient::new(stage.channel());
     let offsets = (0..PARTITIONS).map(|partition| v1::OffsetToCommit {
         topic: "wide".to_owned(),
         partition,
@@ -147,12 +145,7 @@ async fn a_large_group_that_is_described_often_holds_up_nobody() {
         offsets: offsets.collect(),
         ..Default::default()
     };
-    // The partitions that hold groups may still elect their leaders.
-    for () in wait::polls() {
-        if groups.commit_offsets(commit.clone()).await.is_ok_and(|done| done.into_inner().errors.is_empty()) {
-            break;
-        }
-    }
+    assert_eq!(groups.commit_offsets(commit).await.unwrap().into_inner().errors, []);
     let beside = Beside::begin(&stage).await;
     let mut describing = JoinSet::new();
     for _ in 0..50 {
@@ -162,7 +155,7 @@ async fn a_large_group_that_is_described_often_holds_up_nobody() {
             groups.describe_group(request).await.unwrap().into_inner().partitions.len()
         });
     }
-    assert_eq!(describing.join_all().await, [PARTITIONS as usize; 50]);
+    assert_eq!(wait::done("all responses", describing.join_all()).await, [PARTITIONS as usize; 50]);
     beside.end(200 << 20).await;
 }
 
@@ -175,13 +168,14 @@ fn silent_streams(stage: &Stage, count: u32) -> TcpStream {
     said.to(stage.broker.address())
 }
 
-// Opening the streams blocks this thread, and the healthy client must still answer pings.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread")]
 async fn streams_that_are_opened_and_never_used_take_nobodys_place() {
     let stage = stage().await;
     let beside = Beside::begin(&stage).await;
     let silent: Vec<TcpStream> = (0..12).map(|_| silent_streams(&stage, 1000)).collect();
-    wait::until("a connection is closed to make room for others", || silent.iter().any(is_closed)).await;
+    wait::until("a connection is closed to make room for others", || {
+        Ok(silent.iter().position(is_closed).ok_or("all are open")?)
+    });
     let late = Api::connect(&stage.broker).await;
     late.send_values("t", 0, &["late"]).await;
     beside.end(400 << 20).await;
@@ -200,7 +194,7 @@ fn is_closed(mut connection: &TcpStream) -> bool {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_a_busy_minute_took_is_given_back() {
     let stage = stage().await;
     let large = batch(&[&vec![b'x'; 900 << 10]], Codec::None);
@@ -213,13 +207,11 @@ async fn what_a_busy_minute_took_is_given_back() {
             }
         });
     }
-    while let Some(sent) = sending.join_next().await {
-        sent.unwrap();
-    }
-    is_given_back(&stage).await;
+    wait::done("all batches", sending.join_all()).await;
+    is_given_back(&stage);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_unused_streams_took_is_given_back() {
     let stage = stage().await;
     for _ in 0..size(2, 8) {
@@ -228,15 +220,15 @@ async fn what_unused_streams_took_is_given_back() {
         stage.api.send_values("t", 0, &["x"]).await;
         drop(silent);
     }
-    is_given_back(&stage).await;
+    is_given_back(&stage);
 }
 
 /// Waits until a broker that nobody asks for anything has little memory.
-async fn is_given_back(stage: &Stage) {
-    wait::until("the broker has less than 60 MiB", || own_memory(stage.broker.pid()) < 60 << 20).await;
+fn is_given_back(stage: &Stage) {
+    wait::until("the broker has less than 60 MiB", || wait::that(stage.memory(), |bytes| *bytes < 60 << 20));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_produce_call_is_written_in_parts_and_in_order() {
     let stage = stage().await;
     let data = Some(v1::produce_item::Data::Batch(batch(&[&vec![7; 1_000_000]], Codec::None)));

@@ -1,12 +1,11 @@
 //! Looking after consumer groups over several brokers: any of them tells of any group, also while one is missing.
 
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Fixture, wait};
 use caudal_proto::v1::group_service_client::GroupServiceClient;
 use caudal_proto::v1::{self, Reason};
 use caudal_tests::api::Stage;
-use caudal_tests::http::scrape;
-use caudal_tests::load::pause;
+use caudal_tests::http::{scrape, wait_for_metric};
+use caudal_tests::sdk;
 use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
@@ -15,20 +14,9 @@ type Client = GroupServiceClient<Channel>;
 /// Groups enough that each broker coordinates some.
 const GROUPS: usize = 24;
 
-/// How often something is looked at, a tenth of a second apart, before it counts as never coming.
-const LOOKS: usize = 600;
-
 async fn connect(address: &str) -> Client {
     let endpoint = Channel::from_shared(format!("http://{address}")).expect("an address is a URI");
     GroupServiceClient::new(endpoint.connect().await.expect("the broker takes connections"))
-}
-
-async fn connect_all(cluster: &Cluster) -> Vec<Client> {
-    let mut clients = Vec::new();
-    for broker in &cluster.brokers {
-        clients.push(connect(broker.address()).await);
-    }
-    clients
 }
 
 fn name(number: usize) -> String {
@@ -44,54 +32,57 @@ async fn commit(any: &mut Client, group: &str) {
         ..Default::default()
     });
     let offsets: Vec<_> = offsets.collect();
-    for _ in 0..LOOKS {
+    wait::until_async(&format!("{group} commits"), async || {
         let find = v1::FindCoordinatorRequest { group_id: group.to_owned() };
-        if let Ok(found) = any.find_coordinator(find).await {
-            let mut coordinator = connect(&found.into_inner().address).await;
-            let request = v1::CommitOffsetsRequest {
-                group_id: group.to_owned(),
-                offsets: offsets.clone(),
-                ..Default::default()
-            };
-            if coordinator.commit_offsets(request).await.is_ok_and(|done| done.into_inner().errors.is_empty())
-            {
-                return;
-            }
-        }
-        pause(100);
-    }
-    panic!("{group} cannot commit");
+        let mut coordinator = connect(&any.find_coordinator(find).await?.into_inner().address).await;
+        let request = v1::CommitOffsetsRequest {
+            group_id: group.to_owned(),
+            offsets: offsets.clone(),
+            ..Default::default()
+        };
+        wait::equal(coordinator.commit_offsets(request).await?.into_inner().errors, [])
+    })
+    .await;
 }
 
-async fn describe(client: &mut Client, group: &str) -> Option<v1::DescribeGroupResponse> {
-    let request = v1::DescribeGroupRequest { group_id: group.to_owned() };
-    client.describe_group(request).await.ok().map(tonic::Response::into_inner)
+/// Describes a group, once no more than `unknown` of its partitions have an error. Any broker may be in an election.
+async fn describe(client: &mut Client, group: &str, unknown: usize) -> v1::DescribeGroupResponse {
+    wait::until_async(&format!("{group} is described"), async || {
+        let request = v1::DescribeGroupRequest { group_id: group.to_owned() };
+        wait::that(client.describe_group(request).await?.into_inner(), |response| {
+            response.partitions.iter().filter(|partition| partition.error.is_some()).count() <= unknown
+        })
+    })
+    .await
 }
 
-fn run(cluster: &Cluster, arguments: &[&str], stdin: &[u8]) {
-    let out = caudal(&cluster.addresses(), arguments, stdin).expect("it runs");
-    assert!(out.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&out.stderr));
+/// The list of groups, once every coordinator has responded.
+async fn list(client: &mut Client) -> v1::ListGroupsResponse {
+    wait::until_async("the groups are listed", async || {
+        let response = client.list_groups(v1::ListGroupsRequest::default()).await?.into_inner();
+        wait::that(response, |response| response.errors.is_empty())
+    })
+    .await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn any_broker_tells_of_any_group_and_names_what_a_missing_one_knows() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).expect("three brokers start");
-    run(&cluster, &["topic", "create", "t", "-p", "3", "-r", "1"], b"");
+    let mut cluster = Fixture::new().topic("t -p 3 -r 1").cluster(3);
     for partition in ["0", "1", "2"] {
-        run(&cluster, &["produce", "t", "-p", partition], b"a\nb\nc\n");
+        cluster.input("a\nb\nc\n").ok(("produce t -p", partition));
     }
-    let mut clients = connect_all(&cluster).await;
+    let mut clients: Vec<Client> =
+        cluster.brokers.iter().map(|broker| Client::new(broker.channel())).collect();
     for number in 0..GROUPS {
         commit(&mut clients[0], &name(number)).await;
     }
     let mut coordinators = std::collections::BTreeSet::new();
     for client in &mut clients {
-        let listed = client.list_groups(v1::ListGroupsRequest::default()).await.unwrap().into_inner();
-        assert_eq!((listed.groups.len(), &listed.errors[..]), (GROUPS, &[][..]));
+        let listed = list(client).await;
+        assert_eq!(listed.groups.len(), GROUPS);
         coordinators.extend(listed.groups.iter().map(|group| group.coordinator));
         for number in 0..GROUPS {
-            let told = describe(client, &name(number)).await.expect("it is told");
+            let told = describe(client, &name(number), 0).await;
             let lags: Vec<_> = told.partitions.iter().map(|partition| partition.lag_records).collect();
             assert_eq!(lags, [Some(2); 3]);
             assert!(told.partitions.iter().all(|partition| partition.lag_ms.is_some_and(|ms| ms >= 0)));
@@ -102,24 +93,15 @@ async fn any_broker_tells_of_any_group_and_names_what_a_missing_one_knows() {
 
     cluster.brokers[2].kill().unwrap();
     for number in 0..GROUPS {
-        let mut told = None;
-        for _ in 0..LOOKS {
-            told = describe(&mut clients[number % 2], &name(number)).await;
-            if told.is_some() {
-                break;
-            }
-            pause(100);
-        }
-        let partitions = told.expect("another broker coordinates it by now").partitions;
+        let partitions = describe(&mut clients[number % 2], &name(number), 1).await.partitions;
         let known = partitions.iter().filter(|partition| partition.lag_records == Some(2)).count();
         let unknown: Vec<_> = partitions.iter().filter(|partition| partition.error.is_some()).collect();
         assert_eq!((known, unknown.len()), (2, 1), "{partitions:?}");
         assert_eq!((unknown[0].lag_records, unknown[0].lag_ms), (None, None));
     }
-    let listed = clients[0].list_groups(v1::ListGroupsRequest::default()).await.unwrap().into_inner();
-    assert_eq!(listed.groups.len(), GROUPS, "{:?}", listed.errors);
+    assert_eq!(list(&mut clients[0]).await.groups.len(), GROUPS);
     cluster.brokers[2].restart().unwrap();
-    cluster.stop().expect("all stop in order");
+    cluster.stop();
 }
 
 /// Members and offsets are the coordinator's alone: others say who that is.
@@ -137,20 +119,7 @@ async fn named_where_it_is_not_coordinated(clients: &mut [Client]) {
     assert_eq!(refused, 2);
 }
 
-/// The value of a series once it is this one; it must come.
-fn until(broker: &Broker, series: &str, wanted: Option<f64>) {
-    let mut last = None;
-    for _ in 0..LOOKS {
-        last = scrape(broker).get(series).copied();
-        if last == wanted {
-            return;
-        }
-        pause(100);
-    }
-    panic!("{series} is {last:?}, not {wanted:?}");
-}
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_metrics_of_a_group_follow_it_and_go_with_it() {
     let stage = Stage::new().await;
     stage.api.create("t", 3, &[]).await;
@@ -160,15 +129,15 @@ async fn the_metrics_of_a_group_follow_it_and_go_with_it() {
     let mut client = connect(stage.broker.address()).await;
     commit(&mut client, "g").await;
     let of = |family: &str| format!("{family}{{group=\"g\",topic=\"t\",partition=\"1\"}}");
-    until(&stage.broker, &of("caudal_group_lag_records"), Some(2.0));
+    wait_for_metric(&stage, &of("caudal_group_lag_records"), Some(2.0));
     let page = scrape(&stage.broker);
     assert!(page[&of("caudal_group_lag_seconds")] >= 0.0);
     assert_eq!((page["caudal_groups"], page["caudal_group_members{group=\"g\"}"]), (1.0, 0.0));
     stage.api.send_values("t", 1, &["d"]).await;
-    until(&stage.broker, &of("caudal_group_lag_records"), Some(3.0));
+    wait_for_metric(&stage, &of("caudal_group_lag_records"), Some(3.0));
     let delete = v1::DeleteGroupsRequest { group_ids: vec!["g".to_owned()], validate_only: false };
     client.delete_groups(delete).await.unwrap();
-    until(&stage.broker, &of("caudal_group_lag_records"), None);
+    wait_for_metric(&stage, &of("caudal_group_lag_records"), None);
     assert_eq!(scrape(&stage.broker)["caudal_groups"], 0.0);
 }
 
@@ -177,11 +146,11 @@ async fn the_metrics_of_a_queue_count_its_records_until_it_is_deleted() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
     stage.api.send_values("t", 0, &["task"; 10]).await;
-    let client = caudal_client::Client::builder(stage.broker.address()).connect().await.unwrap();
+    let client = sdk::connect(&stage).await;
     client.admin().new_queue("q").topic("t").create().await.unwrap();
     let (receiver, mut held) = (client.queue_receiver("q").build().await.unwrap(), Vec::new());
     for offset in 0..10 {
-        let message = receiver.next().await.unwrap();
+        let message = wait::done("a message", receiver.next()).await.unwrap();
         match offset {
             0..2 => held.push(message),
             2..5 => message.release_after(std::time::Duration::from_secs(3600)).await.unwrap(),
@@ -200,8 +169,8 @@ async fn the_metrics_of_a_queue_count_its_records_until_it_is_deleted() {
         (r#"caudal_queue_outcomes_total{queue="q",outcome="dropped"}"#, 1.0),
         (r#"caudal_queue_outcomes_total{queue="q",outcome="removed"}"#, 0.0),
     ] {
-        until(&stage.broker, series, Some(value));
+        wait_for_metric(&stage, series, Some(value));
     }
     client.admin().delete_queue("q", false).await.unwrap();
-    until(&stage.broker, r#"caudal_queue_lag_records{queue="q"}"#, None);
+    wait_for_metric(&stage, r#"caudal_queue_lag_records{queue="q"}"#, None);
 }

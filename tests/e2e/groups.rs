@@ -1,24 +1,18 @@
 //! Consumers that share a group: copies of a service that come, go, and are killed, and brokers that are.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use caudal_client::{Client, GroupConfig, NewRecord, NewTopic};
-use caudal_harness::broker_bin::{binary, caudal};
-use caudal_harness::cluster_bin::Cluster;
+use caudal_client::{Client, GroupConfig, NewRecord};
+use caudal_harness::wait::{self, PATIENCE};
+use caudal_harness::{Cli, Fixture, Process};
 use caudal_proto::v1::FindCoordinatorRequest;
 use caudal_proto::v1::group_service_client::GroupServiceClient;
-use caudal_tests::api::start;
+use caudal_tests::sdk;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 const TOPIC: &str = "orders";
 const GROUP: &str = "billing";
-
-/// Longer than any test needs: it bounds one that hangs.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// What somebody handled: who, which partition, which offset.
 type Handled = (usize, i32, i64);
@@ -38,15 +32,11 @@ impl Ledger {
     /// Waits until so many different records are handled.
     async fn until(&mut self, records: usize) {
         let mut places = self.places();
-        let all = async {
-            while places.len() < records {
-                let (who, partition, offset) = self.told.recv().await.expect("somebody works");
-                self.all.push((who, partition, offset));
-                places.insert((partition, offset));
-            }
-        };
-        if tokio::time::timeout(PATIENCE, all).await.is_err() {
-            panic!("{} of {records} records are handled within {PATIENCE:?}", places.len());
+        while places.len() < records {
+            let what = format!("record {} of {records}", places.len() + 1);
+            let (who, partition, offset) = wait::done(&what, self.told.recv()).await.expect("somebody works");
+            self.all.push((who, partition, offset));
+            places.insert((partition, offset));
         }
     }
 
@@ -78,7 +68,7 @@ struct Copy {
 impl Copy {
     async fn start(client: &Client, who: usize, tell: &mpsc::Sender<Handled>) -> Copy {
         let building = client.consumer().group(GROUP).subscribe([TOPIC]).build();
-        let mut consumer = tokio::time::timeout(PATIENCE, building).await.expect("it joins in time").unwrap();
+        let mut consumer = wait::done("the member to join", building).await.unwrap();
         let (stop, mut stopped) = oneshot::channel();
         let tell = tell.clone();
         let work = tokio::spawn(async move {
@@ -100,52 +90,43 @@ impl Copy {
 
     async fn close(self) {
         self.stop.send(()).unwrap();
-        self.work.await.unwrap();
+        wait::done("the member to leave", self.work).await.unwrap();
     }
 }
 
 /// `caudal consume` as a member, which can be killed.
-fn process(address: &str, who: usize, tell: &mpsc::Sender<Handled>) -> Child {
-    let mut child = Command::new(binary())
-        .args(["consume", TOPIC, "-g", GROUP, "-f", r"%p %o\n"])
-        .env("CAUDAL_BROKERS", address)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the binary under test runs");
-    let stdout = child.stdout.take().expect("stdout is piped");
-    let tell = tell.clone();
+fn process(cli: &Cli, who: usize, tell: &mpsc::Sender<Handled>) -> Process {
+    let member = cli.spawn(["consume", TOPIC, "-g", GROUP, "-f", r"%p %o\n"]);
+    let (lines, tell) = (member.lines(), tell.clone());
     std::thread::spawn(move || {
-        for line in BufReader::new(stdout).lines() {
-            let line = line.expect("lines of text");
-            // The last one of a process that was killed may be cut.
-            let Some((partition, offset)) = line.split_once(' ') else { return };
-            let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else { return };
-            if tell.blocking_send((who, partition, offset)).is_err() {
+        for line in lines {
+            let (partition, offset) = line.split_once(' ').unwrap();
+            if tell.blocking_send((who, partition.parse().unwrap(), offset.parse().unwrap())).is_err() {
                 return;
             }
         }
     });
-    child
+    member
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn three_share_twelve_partitions_one_is_killed_and_no_record_is_lost() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
-    let client = Client::connect(broker.address()).await.unwrap();
-    client.admin().create_topic(NewTopic::new(TOPIC).partitions(12)).await.unwrap();
+    let broker = Fixture::new().topic("orders -p 12").broker();
+    let client = sdk::connect(&broker).await;
     let (tell, mut ledger) = Ledger::new();
-    let mut members: Vec<Child> = (0..3).map(|who| process(broker.address(), who, &tell)).collect();
+    let mut members: Vec<Process> = (0..3).map(|who| process(&broker, who, &tell)).collect();
     let mut written = 0;
-    while (0..3).any(|who| ledger.partitions(who, 0).is_empty()) {
+    wait::until_async("every member has handled a record", async || {
         write(&client, written..written + 120).await;
         written += 120;
         ledger.until(written).await;
-    }
+        wait::that([0, 1, 2].map(|who| ledger.partitions(who, 0)), |all| {
+            all.iter().all(|own| !own.is_empty())
+        })
+    })
+    .await;
     write(&client, written..written + 3000).await;
-    members[0].kill().unwrap();
-    members[0].wait().unwrap();
+    members.remove(0).kill();
     write(&client, written + 3000..written + 6000).await;
     ledger.until(written + 6000).await;
     let mut times: BTreeMap<(i32, i64), Vec<usize>> = BTreeMap::new();
@@ -154,18 +135,12 @@ async fn three_share_twelve_partitions_one_is_killed_and_no_record_is_lost() {
     }
     let twice = times.iter().find(|(_, by)| by.len() > 1 && !by.contains(&0));
     assert_eq!(twice, None, "only what the dead one had not committed is handled again");
-    for member in &mut members[1..] {
-        member.kill().unwrap();
-        member.wait().unwrap();
-    }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn copies_that_come_and_go_in_order_handle_each_record_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
-    let client = Client::connect(broker.address()).await.unwrap();
-    client.admin().create_topic(NewTopic::new(TOPIC).partitions(6)).await.unwrap();
+    let broker = Fixture::new().topic("orders -p 6").broker();
+    let client = sdk::connect(&broker).await;
     let (tell, mut ledger) = Ledger::new();
     let mut copies = vec![Copy::start(&client, 0, &tell).await];
     for round in 0..5 {
@@ -180,38 +155,27 @@ async fn copies_that_come_and_go_in_order_handle_each_record_once() {
     assert_eq!(ledger.all.len(), ledger.places().len(), "none twice");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_stops_at_the_ends_does_so_while_further_records_come() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
-    let client = Client::connect(broker.address()).await.unwrap();
-    client.admin().create_topic(NewTopic::new(TOPIC)).await.unwrap();
-    write(&client, 0..50).await;
-    let address = broker.address().to_owned();
-    let mut read = tokio::task::spawn_blocking(move || {
-        caudal(&address, &["consume", TOPIC, "-g", GROUP, "-o", "start", "-e"], b"").unwrap()
-    });
+    let broker = Fixture::new().topic("orders").broker();
+    let client = sdk::connect(&broker).await;
+    broker.input("x\n".repeat(50)).ok("produce orders");
     let producer = client.producer().build().await.unwrap();
-    let read = async {
-        loop {
-            // There is always another one before it has waited.
-            tokio::select! {
-                out = &mut read => return out.unwrap(),
-                sent = producer.send(NewRecord::to(TOPIC).value("more")) => drop(sent.unwrap().await.unwrap()),
-            }
+    let member = broker.spawn("consume orders -g billing -o start -e");
+    let producing = async {
+        // There is always another one before it has waited.
+        while member.is_running() {
+            producer.send(NewRecord::to(TOPIC).value("more")).await.unwrap().await.unwrap();
         }
     };
-    let out = tokio::time::timeout(PATIENCE, read).await.expect("it stops");
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-    assert!(out.stdout.iter().filter(|byte| **byte == b'\n').count() >= 50);
+    wait::done("the member to stop", producing).await;
+    assert!(member.finish().success().unwrap().lines().count() >= 50);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn who_leaves_for_good_keeps_no_partition_under_its_name() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
-    let client = Client::connect(broker.address()).await.unwrap();
-    client.admin().new_topic(TOPIC).partitions(2).create().await.unwrap();
+    let broker = Fixture::new().topic("orders -p 2").broker();
+    let client = sdk::connect(&broker).await;
     let join = async |name| {
         // A session that outlives the test.
         let group = GroupConfig::new(GROUP).instance_id(name).session_timeout(10 * PATIENCE);
@@ -219,44 +183,44 @@ async fn who_leaves_for_good_keeps_no_partition_under_its_name() {
     };
     let (going, mut staying) = (join("a").await, join("b").await);
     going.leave().await.unwrap();
-    write(&client, 0..30).await;
+    broker.input("0:a\n1:b\n").ok(r"produce orders -f %p:%v\n");
     let mut partitions = BTreeSet::new();
     let both = async {
         while partitions.len() < 2 {
             partitions.insert(staying.next().await.unwrap().unwrap().partition);
         }
     };
-    tokio::time::timeout(PATIENCE, both).await.expect("the other one has both partitions");
+    wait::done("the other member to read both partitions", both).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_coordinator_that_dies_moves_no_partition_and_loses_no_commit() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).expect("three brokers start");
-    let client = Client::connect(&cluster.addresses()).await.unwrap();
-    client.admin().create_topic(NewTopic::new(TOPIC).partitions(6).replicas(3)).await.unwrap();
+    let mut cluster = Fixture::new().topic("orders -p 6 -r 3").cluster(3);
+    let client = sdk::connect(&cluster).await;
     let (tell, mut ledger) = Ledger::new();
     let copies = [Copy::start(&client, 0, &tell).await, Copy::start(&client, 1, &tell).await];
     let mut written = 0;
-    // Until each has its half.
-    let mut since = 0;
-    while (0..2).any(|who| ledger.partitions(who, since).len() != 3) {
-        since = ledger.all.len();
+    let before = wait::until_async("each member has its half", async || {
+        let since = ledger.all.len();
         write(&client, written..written + 120).await;
         written += 120;
         ledger.until(written).await;
-    }
-    let before: Vec<_> = (0..2).map(|who| ledger.partitions(who, since)).collect();
+        wait::that([0, 1].map(|who| ledger.partitions(who, since)), |all| {
+            all.iter().all(|own| own.len() == 3)
+        })
+    })
+    .await;
 
     let mut groups = GroupServiceClient::connect(cluster.brokers[0].uri()).await.unwrap();
     let request = FindCoordinatorRequest { group_id: GROUP.to_owned() };
-    let address = groups.find_coordinator(request).await.unwrap().into_inner().address;
+    let find = async || Ok(groups.find_coordinator(request.clone()).await?.into_inner().address);
+    let address = wait::until_async("the group has a coordinator", find).await;
     let coordinator = cluster.brokers.iter_mut().find(|broker| broker.address() == address).unwrap();
     coordinator.kill().unwrap();
     let since = ledger.all.len();
     write(&client, written..written + 1200).await;
     ledger.until(written + 1200).await;
-    let after: Vec<_> = (0..2).map(|who| ledger.partitions(who, since)).collect();
+    let after = [0, 1].map(|who| ledger.partitions(who, since));
     assert_eq!(before, after, "everybody has what they had");
     for copy in copies {
         copy.close().await;
@@ -267,6 +231,6 @@ async fn a_coordinator_that_dies_moves_no_partition_and_loses_no_commit() {
     let config = GroupConfig::new(GROUP).auto_commit(None);
     let mut late = client.consumer().group(config).subscribe([TOPIC]).build().await.unwrap();
     write(&client, 0..1).await;
-    let record = tokio::time::timeout(PATIENCE, late.next()).await.expect("a record").unwrap().unwrap();
+    let record = wait::done("a record", late.next()).await.unwrap().unwrap();
     assert!(!ledger.places().contains(&(record.partition, record.offset)), "it is the new one: {record:?}");
 }

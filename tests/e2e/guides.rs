@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use crate::page_runner::{in_repository, run};
+use caudal_tests::repository::in_repository;
+
+use crate::page_runner::run;
 
 const GETTING_STARTED: &str = "getting-started.md";
 

@@ -49,7 +49,7 @@ fn is_closed(mut stream: &TcpStream) -> bool {
     closed
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
@@ -62,7 +62,9 @@ async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed
         .collect();
     // Those beyond their client's share are closed at once. The share depends on the limit of open files.
     let closed = || silent.iter().filter(|stream| is_closed(stream)).count();
-    wait::until("each connection is accepted or closed", || accepted() - earlier + closed() >= count).await;
+    wait::until("each connection is accepted or closed", || {
+        wait::that(accepted() - earlier + closed(), |handled| *handled >= count)
+    });
     let (grown, held) = (stage.broker.memory().saturating_sub(memory), accepted() - earlier);
     assert!(
         grown < NOISE_BYTES + held as u64 * SILENT_BYTES_MAX,
@@ -80,13 +82,14 @@ async fn connections_that_say_nothing_cost_little_keep_nobody_out_and_are_closed
         assert_ne!(read, Err(std::io::ErrorKind::WouldBlock), "a silent connection stays open");
         read.unwrap_or(0)
     };
-    let said = move || silent.into_iter().map(received).sum::<usize>();
-    assert_eq!(tokio::task::spawn_blocking(said).await.unwrap(), 0, "the broker answers only who speaks");
-    wait::until("the broker has closed its sockets", || open_files(stage.broker.pid()) <= files + 100).await;
+    assert_eq!(silent.into_iter().map(received).sum::<usize>(), 0, "the broker answers only who speaks");
+    wait::until("the broker has closed its sockets", || {
+        wait::that(open_files(stage.pid()), |open| *open <= files + 100)
+    });
     still_serves(&stage).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn bytes_that_are_no_http2() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
@@ -104,16 +107,18 @@ async fn bytes_that_are_no_http2() {
     said.push((0..=255).cycle().take(100_000).collect());
     for bytes in said {
         let mut socket = TcpStream::connect(stage.broker.address()).unwrap();
+        socket.set_read_timeout(Some(wait::PATIENCE)).unwrap();
         // It may close before all is written.
         let _closed = socket.write_all(&bytes);
         let _closed = socket.shutdown(std::net::Shutdown::Write);
         let mut answer = Vec::new();
-        let _closed = socket.read_to_end(&mut answer);
+        let read = socket.read_to_end(&mut answer).map_err(|error| error.kind());
+        assert_ne!(read, Err(std::io::ErrorKind::WouldBlock), "the connection stays open");
         still_serves(&stage).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_that_are_no_protobuf_and_methods_that_are_not_there() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
@@ -145,7 +150,7 @@ async fn messages_that_are_no_protobuf_and_methods_that_are_not_there() {
     still_serves(&stage).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn requests_with_more_parts_than_the_limit() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
@@ -164,7 +169,7 @@ async fn requests_with_more_parts_than_the_limit() {
     still_serves(&stage).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn topic_ids_that_are_none() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;

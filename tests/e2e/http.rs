@@ -3,21 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
-use std::process::Stdio;
+use std::net::TcpStream;
 
-use caudal_harness::broker_bin::{caudal, serve};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::port;
-use caudal_harness::wait::polls;
-use caudal_tests::api::{Stage, start};
+use caudal_harness::broker_bin::serve;
+use caudal_harness::{Cli, Cluster, Fixture, port, wait};
+use caudal_tests::api::Stage;
 use caudal_tests::http::{get, raw, samples, scrape, status, window};
-use caudal_tests::load::pause;
 
 /// The control partition, and those that hold consumer groups.
 const OWN: f64 = 17.0;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn metrics_tell_what_was_produced_and_fetched() {
     let stage = Stage::with(&["shards=2"]).await;
     stage.api.create("orders", 4, &[]).await;
@@ -27,11 +23,8 @@ async fn metrics_tell_what_was_produced_and_fetched() {
         stage.api.send_values("orders", partition, &["a", "b", "c"]).await;
     }
     // The SDK: a produce stream, and a fetch stream.
-    let address = stage.broker.address();
-    let sent = caudal(address, &["produce", "orders"], b"k\nl\nm\nn\no\n").unwrap();
-    assert!(sent.status.success(), "{}", String::from_utf8_lossy(&sent.stderr));
-    let read = caudal(address, &["consume", "orders", "-e"], b"").unwrap();
-    assert_eq!(read.stdout.iter().filter(|byte| **byte == b'\n').count(), 17);
+    stage.input("k\nl\nm\nn\no\n").ok("produce orders");
+    assert_eq!(stage.ok("consume orders -e").lines().count(), 17);
     assert_eq!(stage.api.read_all("orders", 2).await.len() as u64, {
         let now = scrape(&stage.broker);
         now["caudal_partition_high_watermark{topic=\"orders\",partition=\"2\"}"] as u64
@@ -66,15 +59,14 @@ async fn metrics_tell_what_was_produced_and_fetched() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_counted_by_their_reason() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
     let before = scrape(&stage.broker);
     stage.api.send_batch("t", 0, vec![0; 10]).await.unwrap_err();
     stage.api.send_batch("gone", 0, vec![0; 10]).await.unwrap_err();
-    let no_node = caudal(stage.broker.address(), &["cluster", "drain", "99"], b"").unwrap();
-    assert!(!no_node.status.success());
+    stage.fails("cluster drain 99", 1);
     let after = scrape(&stage.broker);
     assert_eq!(after["caudal_batches_total{outcome=\"CORRUPT_BATCH\"}"], 1.0);
     assert_eq!(after["caudal_batches_total{outcome=\"UNKNOWN_TOPIC\"}"], 1.0);
@@ -89,18 +81,16 @@ async fn refusals_are_counted_by_their_reason() {
 
 #[test]
 fn readiness_follows_the_broker_and_life_does_not() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
+    let mut broker = Fixture::new().broker();
     let address = window(&broker).to_owned();
     assert_eq!(get(&address, "/healthz"), (200, "alive\n".to_owned()));
     assert_eq!(get(&address, "/readyz"), (200, "ready\n".to_owned()));
-    let drain = |verb| {
-        let out = caudal(broker.address(), &["cluster", verb, broker.ready("node").unwrap()], b"").unwrap();
-        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-    };
-    let until = |status| {
-        let mut said = polls().map(|()| get(&address, "/readyz"));
-        said.find(|(now, _)| *now == status).unwrap_or_else(|| panic!("never {status}")).1
+    let drain = |verb| broker.ok(format!("cluster {verb} {}", broker.node()));
+    let until = |status: u16| {
+        wait::until(&format!("/readyz responds with {status}"), || {
+            wait::that(get(&address, "/readyz"), |(now, _)| *now == status)
+        })
+        .1
     };
     drain("drain");
     assert!(until(503).contains("is drained"), "it says why");
@@ -113,104 +103,80 @@ fn readiness_follows_the_broker_and_life_does_not() {
 #[test]
 fn a_broker_that_waits_for_its_cluster_says_so() {
     let folder = tempfile::tempdir().unwrap();
-    let free = || SocketAddr::from(([127, 0, 0, 1], port::free().unwrap()));
-    let (http, peer, nobody) = (free(), free(), free());
-    let seeds = format!("cluster.seeds={peer},{nobody}");
-    let settings = [format!("peer.listen={peer}"), format!("http.listen={http}"), seeds].map(Into::into);
-    let mut waiting = serve(&folder.path().join("data"), &settings, "127.0.0.1:0")
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let mut said = polls().map(|()| match TcpStream::connect(http) {
-        Ok(_) => get(&http.to_string(), "/readyz"),
-        Err(_) => (0, String::new()),
+    let [http, peer, nobody] = [(); 3].map(|()| format!("127.0.0.1:{}", port::free().unwrap()));
+    let settings = [
+        format!("peer.listen={peer}"),
+        format!("http.listen={http}"),
+        format!("cluster.seeds={peer},{nobody}"),
+    ];
+    let _waiting = Cli::offline().spawn(serve(folder.path(), &settings.each_ref().map(String::as_str)));
+    let (_, why) = wait::until("/readyz names the missing seed", || {
+        TcpStream::connect(&http)?;
+        wait::that(get(&http, "/readyz"), |(status, why)| *status == 503 && why.contains(&nobody))
     });
-    let found = said.find(|(status, why)| *status == 503 && why.contains(&nobody.to_string()));
-    let alive = get(&http.to_string(), "/healthz").0;
-    let (status, page) = get(&http.to_string(), "/metrics");
-    waiting.kill().unwrap();
-    waiting.wait().unwrap();
-    assert!(found.is_some_and(|(_, why)| why.starts_with("waiting for the cluster: ")));
+    assert!(why.starts_with("waiting for the cluster: "), "{why}");
+    let alive = get(&http, "/healthz").0;
+    let (status, page) = get(&http, "/metrics");
     assert_eq!((alive, status, samples(&page)["caudal_ready"]), (200, 200, 0.0));
 }
 
 #[test]
 fn readiness_ends_before_the_broker_does() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(folder.path(), 3).expect("three brokers start");
-    let out = caudal(&cluster.addresses(), &["topic", "create", "t", "-p", "12", "-r", "3"], b"").unwrap();
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let cluster = Fixture::new().topic("t -p 12 -r 3").cluster(3);
     // Nobody can take over, so that the orderly stop waits for a while.
     cluster.brokers[1].pause().unwrap();
     cluster.brokers[2].pause().unwrap();
     let address = window(&cluster.brokers[0]).to_owned();
     cluster.brokers[0].terminate().unwrap();
-    let mut stopping = false;
-    for _ in 0..1000 {
-        let Ok(_) = TcpStream::connect(&address) else { break };
-        let (status, why) = get(&address, "/readyz");
-        if status == 503 && why.contains("shutting down") {
-            stopping = true;
-            break;
-        }
-        pause(5);
-    }
-    cluster.brokers[1].go_on().unwrap();
-    cluster.brokers[2].go_on().unwrap();
-    assert!(stopping, "it said that it stops before it was gone");
+    // `get` fails the test if the broker has exited.
+    wait::until("/readyz reports the shutdown", || {
+        wait::that(get(&address, "/readyz"), |(status, why)| *status == 503 && why.contains("shutting down"))
+    });
 }
 
 #[test]
 fn lag_and_missing_replicas_are_seen_by_the_leader() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(folder.path(), 3).expect("three brokers start");
-    let out = caudal(&cluster.addresses(), &["topic", "create", "t", "-p", "6", "-r", "3"], b"").unwrap();
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let mut cluster = Fixture::new().topic("t -p 6 -r 3").cluster(3);
     let brokers = |cluster: &Cluster, up: &[usize]| -> Vec<BTreeMap<String, f64>> {
         up.iter().map(|at| scrape(&cluster.brokers[*at])).collect()
     };
     let sum =
         |pages: &[BTreeMap<String, f64>], name: &str| -> f64 { pages.iter().map(|page| page[name]).sum() };
-    let pages = brokers(&cluster, &[0, 1, 2]);
-    assert_eq!(sum(&pages, "caudal_leaders"), 6.0 + OWN);
-    assert_eq!(sum(&pages, "caudal_control_leader"), 1.0);
-    assert_eq!(sum(&pages, "caudal_nodes"), 9.0);
     let lags = |pages: &[BTreeMap<String, f64>], name: &str| -> Vec<(String, f64)> {
         let all = pages.iter().flatten().filter(|(series, _)| series.starts_with(name));
         all.map(|(series, value)| (series.clone(), *value)).collect()
     };
-    assert_eq!(lags(&pages, "caudal_replica_lag_entries{topic=\"t\"").len(), 12, "two for each partition");
-    let node = cluster.brokers[2].ready("node").unwrap().to_owned();
+    wait::until("the metrics show all leaders and their followers", || {
+        let pages = brokers(&cluster, &[0, 1, 2]);
+        let sums = ["caudal_leaders", "caudal_control_leader", "caudal_nodes"].map(|name| sum(&pages, name));
+        wait::equal(sums, [6.0 + OWN, 1.0, 9.0])?;
+        // Two for each partition.
+        wait::equal(lags(&pages, "caudal_replica_lag_entries{topic=\"t\"").len(), 12)
+    });
+    let dead = format!("node=\"{}\"}}", cluster.brokers[2].node());
     cluster.brokers[2].kill().unwrap();
-    let sent = caudal(&cluster.addresses(), &["produce", "t"], b"a\nb\nc\nd\ne\nf\n").unwrap();
-    assert!(sent.status.success(), "{}", String::from_utf8_lossy(&sent.stderr));
-    let mut seen = false;
-    for _ in 0..300 {
+    cluster.input("a\nb\nc\nd\ne\nf\n").ok("produce t");
+    wait::until("the metrics show the missing replica", || {
         let pages = brokers(&cluster, &[0, 1]);
-        let dead = format!("node=\"{node}\"}}");
-        let behind = lags(&pages, "caudal_replica_lag_entries{topic=\"t\"");
-        let behind = behind.iter().filter(|(series, lag)| series.ends_with(&dead) && *lag >= 1.0).count();
-        seen = sum(&pages, "caudal_under_replicated_partitions") == 6.0 + OWN && behind >= 1;
-        if seen {
-            assert_eq!(sum(&pages, &format!("caudal_node_up{{{dead}")), 0.0);
-            assert!(sum(&pages, &format!("caudal_peer_dropped_messages_total{{{dead}")) > 0.0);
-            break;
-        }
-        pause(100);
-    }
-    assert!(seen, "the missing replica is seen");
+        wait::equal(sum(&pages, "caudal_under_replicated_partitions"), 6.0 + OWN)?;
+        wait::that(lags(&pages, "caudal_replica_lag_entries{topic=\"t\""), |lags| {
+            lags.iter().any(|(series, lag)| series.ends_with(&dead) && *lag >= 1.0)
+        })?;
+        wait::equal(sum(&pages, &format!("caudal_node_up{{{dead}")), 0.0)?;
+        wait::that(sum(&pages, &format!("caudal_peer_dropped_messages_total{{{dead}")), |dropped| {
+            *dropped > 0.0
+        })
+    });
     cluster.brokers[2].restart().unwrap();
-    let healed =
-        polls().any(|()| sum(&brokers(&cluster, &[0, 1, 2]), "caudal_under_replicated_partitions") == 0.0);
-    assert!(healed, "it catches up");
-    cluster.stop().expect("all stop in order");
+    wait::until("the replica catches up", || {
+        wait::equal(sum(&brokers(&cluster, &[0, 1, 2]), "caudal_under_replicated_partitions"), 0.0)
+    });
+    cluster.stop();
 }
 
 #[test]
 fn hostile_requests_are_answered_or_closed_and_others_are_served() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = start(&folder.path().join("data"), &[]);
+    let mut broker = Fixture::new().broker();
     let address = window(&broker).to_owned();
     let long_path = format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(100_000));
     let large_head = format!("GET /healthz HTTP/1.1\r\nX: {}\r\n\r\n", "a".repeat(100_000));

@@ -23,7 +23,7 @@ fn pair((id, epoch): (i64, i16), sequence: i32) -> Bytes {
     builder.finish(Codec::None, Some(Producer { id, epoch, sequence })).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_sent_again_is_answered_with_its_first_receipt() {
     let mut stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -47,7 +47,7 @@ async fn a_batch_sent_again_is_answered_with_its_first_receipt() {
     assert_eq!(stage.api.send_batch(TOPIC, 0, pair(me, 6)).await.unwrap().base_offset, 6);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn gaps_strangers_and_old_epochs_are_refused() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -67,7 +67,7 @@ async fn gaps_strangers_and_old_epochs_are_refused() {
     assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 16);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_id_is_given_once_also_across_crashes() {
     let mut stage = Stage::new().await;
     let mut ids = std::collections::BTreeSet::new();

@@ -5,14 +5,14 @@ use caudal_client::{
     Client, Error, IMPORT_SOURCE, ImportedLog, NewOffset, NewRecord, Reason, SeekTo, Start, TopicAlteration,
     TopicImport, TopicPartitions, TrimBefore,
 };
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::{PATIENCE, done, polls};
+use caudal_harness::{Cluster, Fixture, wait};
 use caudal_proto::batch::{self, Builder, Codec, Producer};
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::{self, FetchFormat};
 use caudal_tests::api::{Api, named};
 use caudal_tests::compaction::EAGER;
 use caudal_tests::import::{SOURCE, at};
+use caudal_tests::sdk;
 
 fn bounds(log: Result<ImportedLog, Error>) -> (i64, i64) {
     log.map(|log| (log.log_start, log.end)).unwrap()
@@ -27,19 +27,18 @@ struct Setup {
     cluster: Cluster,
     client: Client,
     import: TopicImport,
-    _directory: tempfile::TempDir,
 }
 
 impl Setup {
     async fn start(brokers: usize, settings: &[(&str, &str)]) -> Setup {
-        let directory = tempfile::tempdir().unwrap();
-        let cluster = Cluster::start(directory.path(), brokers).unwrap();
-        let client = Client::builder(&cluster.addresses()).request_timeout(PATIENCE).connect().await.unwrap();
+        let cluster = Fixture::new().cluster(brokers);
+        let client = sdk::connect(&cluster).await;
         let topic = client.admin().new_topic("t").if_not_exists();
         let settings = settings.iter().chain([&SOURCE]);
         settings.fold(topic, |topic, (key, value)| topic.config(*key, *value)).create().await.unwrap();
+        cluster.wait_until_usable();
         let import = client.admin().import_into("t", SOURCE.1).await.unwrap();
-        Setup { cluster, client, import, _directory: directory }
+        Setup { cluster, client, import }
     }
 
     /// The offsets and timestamps that a consumer gets up to `end`.
@@ -47,7 +46,7 @@ impl Setup {
         let mut consumer = self.client.consumer().build().await.unwrap();
         consumer.assign_until("t", 0, Start::Start, end).await.unwrap();
         let mut records = Vec::new();
-        while let Some(record) = done("a record", consumer.next()).await.unwrap() {
+        while let Some(record) = wait::done("a record", consumer.next()).await.unwrap() {
             records.push((record.offset, record.timestamp_ms));
         }
         records
@@ -59,7 +58,7 @@ impl Setup {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_keep_their_offsets_and_times_whatever_the_topic_demands_of_producers() {
     let strict = [("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "100")];
     let mut setup = Setup::start(1, &strict).await;
@@ -78,7 +77,7 @@ async fn records_keep_their_offsets_and_times_whatever_the_topic_demands_of_prod
     assert_eq!(setup.consume(far + 9).await, [(7, 7), (11, 11), (12, 12), (19, 19), (far + 1, 5)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_the_importer_changes_the_log_until_the_import_is_finished() {
     let setup = Setup::start(1, &[]).await;
     let (admin, import) = (setup.client.admin(), &setup.import);
@@ -109,7 +108,7 @@ async fn only_the_importer_changes_the_log_until_the_import_is_finished() {
     assert_eq!(api.send_values("t", 0, &["new"]).await.base_offset, 6);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_import_appends_nothing() {
     let setup = Setup::start(1, &[]).await;
     let good = at(&[5, 6], Codec::None);
@@ -136,7 +135,7 @@ async fn an_invalid_import_appends_nothing() {
     assert_eq!(bounds(setup.import.bounds(0).await), (0, 0));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn imported_group_offsets_never_replace_one_that_was_committed_here() {
     let setup = Setup::start(3, &[]).await;
     let admin = setup.client.admin();
@@ -161,12 +160,11 @@ async fn imported_group_offsets_never_replace_one_that_was_committed_here() {
     assert_eq!((a.committed, &*a.metadata, b.committed), (Some(40), "m", Some(45)));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_import_continues_at_a_new_leader_and_is_finished_while_a_broker_is_down() {
     let mut setup = Setup::start(3, &[]).await;
     assert_eq!(bounds(setup.import.append(0, 0, &[at(&[5, 7], Codec::Lz4)]).await), (0, 8));
-    let mut leader = 0;
-    for (index, broker) in setup.cluster.brokers.iter().enumerate() {
+    for broker in &setup.cluster.brokers {
         let data = Some(v1::produce_item::Data::Batch(at(&[1], Codec::None)));
         let items = vec![v1::ProduceItem { topic: Some(named("t")), partition: Some(0), data }];
         let mut request = tonic::Request::new(v1::ProduceRequest { acks: 0, items });
@@ -175,9 +173,8 @@ async fn an_import_continues_at_a_new_leader_and_is_finished_while_a_broker_is_d
             ProduceServiceClient::connect(broker.uri()).await.unwrap().produce(request).await.unwrap();
         let relayed = response.into_inner().results.remove(0).result;
         assert!(matches!(relayed, Some(v1::produce_result::Result::Error(_))), "{relayed:?}");
-        let fetched = Api::connect(broker).await.fetch_now("t", 0, 0, FetchFormat::Batches).await;
-        leader = if fetched.error.is_none() { index } else { leader };
     }
+    let leader = setup.cluster.leader("t", 0);
     setup.cluster.brokers[leader].kill().unwrap();
     assert_eq!(bounds(setup.import.append(0, 8, &[at(&[21], Codec::None)]).await), (0, 22));
     setup.client.admin().finish_import(&["t"]).await.unwrap();
@@ -185,7 +182,7 @@ async fn an_import_continues_at_a_new_leader_and_is_finished_while_a_broker_is_d
     assert_eq!(setup.consume(22).await, [(5, 5), (7, 7), (21, 21)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_says_up_to_where_tombstones_may_be_gone() {
     let setup = Setup::start(1, &[&EAGER[..], &[("delete.retention.ms", "0")]].concat()).await;
     let api = Api::connect(&setup.cluster.brokers[0]).await;
@@ -193,17 +190,16 @@ async fn a_fetch_says_up_to_where_tombstones_may_be_gone() {
     assert_eq!(api.fetch_now("t", 0, 90, FetchFormat::Records).await.tombstones_to, 0);
     setup.import.append(0, 90, &[at(&[97, 100], Codec::None)]).await.unwrap();
     setup.import.advance(0, 101, 110).await.unwrap();
-    for () in polls() {
+    let fetched = wait::until_async("the tombstone is removed", async || {
         let fetched = api.fetch_now("t", 0, 90, FetchFormat::Records).await;
         assert_eq!(fetched.error, None);
-        if fetched.records.is_empty() {
-            return assert!(fetched.tombstones_to > 100, "{fetched:?}");
-        }
-    }
-    panic!("the tombstone is never removed");
+        wait::that(fetched, |fetched| fetched.records.is_empty())
+    })
+    .await;
+    assert!(fetched.tombstones_to > 100, "{fetched:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_takes_consumers_to_the_end_of_an_import_whose_last_offsets_have_no_records() {
     let setup = Setup::start(1, &[]).await;
     setup.import.advance(0, 0, 9).await.unwrap();

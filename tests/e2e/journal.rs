@@ -3,21 +3,19 @@
 mod damage;
 
 use std::fs;
+use std::ops::Deref;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use caudal_broker::ids::TopicId;
 use caudal_broker::log::{DiskFs, SegmentHeader, SegmentWrite, journal, paths};
-use caudal_client::{Client, NewRecord, TransactionalProducer};
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::{PATIENCE, polls};
+use caudal_client::{NewRecord, TransactionalProducer};
+use caudal_harness::{Broker, Cluster, Fixture, Output, wait};
 use caudal_tests::api::Api;
 use caudal_tests::http::scrape;
+use caudal_tests::sdk;
 use tokio::task::JoinSet;
-
-use crate::recover::{done, healthy, run};
 
 const PARTITIONS: usize = 8;
 
@@ -26,7 +24,14 @@ struct Setup {
     cluster: Cluster,
     /// Each round writes its value to every partition.
     rounds: usize,
-    _directory: tempfile::TempDir,
+}
+
+impl Deref for Setup {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
 }
 
 fn value(round: usize) -> String {
@@ -44,15 +49,13 @@ fn position(bytes: &[u8], text: &str) -> Option<usize> {
 
 impl Setup {
     fn start(brokers: usize) -> Setup {
-        let directory = tempfile::tempdir().unwrap();
-        let cluster = Cluster::start(directory.path(), brokers).unwrap();
-        let mut setup = Setup { cluster, rounds: 0, _directory: directory };
+        let mut setup = Setup { cluster: Fixture::new().cluster(brokers), rounds: 0 };
         setup.create_topic();
         setup
     }
 
     fn create_topic(&mut self) {
-        self.command(&format!("topic create t -p {PARTITIONS} -r {}", self.cluster.brokers.len()));
+        self.cluster.create_topic(&format!("t -p {PARTITIONS} -r {}", self.cluster.brokers.len()));
         self.rounds = 0;
         self.write_until_journaled();
     }
@@ -61,20 +64,14 @@ impl Setup {
         &self.cluster.brokers[0]
     }
 
-    fn command(&self, line: &str) -> String {
-        done(&self.cluster, &line.split(' ').chain(["--timeout", "100s"]).collect::<Vec<_>>(), "")
-    }
-
     /// Runs a command with the data directory as its last argument. Returns its exit code and all its output.
     fn offline(&self, words: &[&str]) -> (i32, String) {
-        let arguments = [words, &[self.broker().data().to_str().unwrap()]].concat();
-        let (code, output, errors) = run(&self.cluster, &arguments, "");
-        (code, output + &errors)
+        let Output { code, stdout, stderr, .. } = self.run((words, [self.broker().data()]));
+        (code, stdout + &stderr)
     }
 
     fn consume(&self, arguments: &str) -> Vec<String> {
-        let mut lines: Vec<_> =
-            self.command(&format!("consume {arguments}")).lines().map(String::from).collect();
+        let mut lines: Vec<_> = self.ok(format!("consume {arguments}")).lines().map(String::from).collect();
         lines.sort();
         lines
     }
@@ -82,7 +79,7 @@ impl Setup {
     fn write(&mut self) {
         self.rounds += 1;
         let lines: String = (0..PARTITIONS).map(|at| format!("{at} {}\n", value(self.rounds))).collect();
-        done(&self.cluster, &["produce", "t", "-f", r"%p %v\n", "--timeout", "100s"], &lines);
+        self.input(&lines).ok(["produce", "t", "-f", r"%p %v\n"]);
     }
 
     fn journaled(&self) -> Vec<SegmentWrite> {
@@ -95,23 +92,24 @@ impl Setup {
 
     /// Timing decides which writes share a sync.
     fn write_until_journaled(&mut self) {
-        assert!(polls().any(|()| {
+        wait::until("a write is journaled", || {
             self.write();
-            !self.journaled_in_last_round().is_empty() && scrape(self.broker())["caudal_journal_bytes"] > 0.0
-        }));
+            wait::that(self.journaled_in_last_round(), |writes| !writes.is_empty())?;
+            wait::that(scrape(self.broker())["caudal_journal_bytes"], |bytes| *bytes > 0.0)
+        });
     }
 
     /// Kills the broker while its journal has records of the last round. On a busy machine, a checkpoint may come first.
     fn crash(&mut self) {
-        assert!(polls().any(|()| {
+        wait::until("the broker is killed with a live journal", || {
             self.write_until_journaled();
             self.cluster.brokers[0].kill().unwrap();
-            let is_live = !self.journaled_in_last_round().is_empty();
-            if !is_live {
+            if self.journaled_in_last_round().is_empty() {
                 self.restart();
+                return Err("a checkpoint came first".into());
             }
-            is_live
-        }));
+            Ok(())
+        });
     }
 
     fn restart(&mut self) {
@@ -145,8 +143,7 @@ impl Setup {
 
     /// Writes the value to every partition in a transaction, and leaves that open.
     async fn begin_transaction(&self, value: &str) -> TransactionalProducer {
-        let client =
-            Client::builder(&self.cluster.addresses()).request_timeout(PATIENCE).connect().await.unwrap();
+        let client = sdk::connect(self).await;
         let builder = client.transactional_producer("billing").transaction_timeout(Duration::from_secs(3600));
         let mut producer = builder.build().await.unwrap();
         producer.begin().unwrap();
@@ -176,15 +173,16 @@ impl Setup {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recreated_topic_a_queue_and_an_open_transaction_are_replayed() {
     let mut setup = Setup::start(1);
-    setup.command("topic delete t --yes");
+    setup.ok("topic delete t --yes");
     setup.create_topic();
-    setup.command("queue create jobs --topic t");
+    setup.ok("queue create jobs --topic t");
     let (mut load, mut accepted) = (setup.background_load().await, Vec::new());
-    assert!(polls().any(|()| {
+    wait::until("an acknowledgement is journaled", || {
         setup.write();
         accepted.extend(setup.consume("--queue jobs -n 3"));
-        setup.journaled().iter().any(|write| write.segment.partition.topic == TopicId::GROUPS)
-    }));
+        let topics = Vec::from_iter(setup.journaled().iter().map(|write| write.segment.partition.topic));
+        wait::that(topics, |topics| topics.contains(&TopicId::GROUPS))
+    });
     let stable = values(setup.rounds);
     setup.rounds += 1;
     let mut producer = setup.begin_transaction(&value(setup.rounds)).await;
@@ -192,7 +190,7 @@ async fn a_recreated_topic_a_queue_and_an_open_transaction_are_replayed() {
 
     setup.cut_power();
     setup.restart();
-    healthy(&setup.cluster);
+    setup.wait_until_healthy();
     assert_eq!(setup.consume("t -e"), stable);
     producer.commit().await.unwrap();
     let all = values(setup.rounds);
@@ -238,18 +236,17 @@ fn a_journal_that_is_deleted_under_a_running_broker_is_restored() {
     }
     setup.cut_power();
     setup.restart();
-    healthy(&setup.cluster);
+    setup.wait_until_healthy();
     assert_eq!(setup.consume("t -e"), values(setup.rounds));
 }
 
 #[test]
 fn after_a_graceful_shutdown_the_journal_is_empty_and_not_needed() {
     let mut setup = Setup::start(1);
-    setup.broker().terminate().unwrap();
-    assert!(setup.cluster.brokers[0].wait().unwrap().success());
+    setup.cluster.stop();
     assert!(setup.is_journal_empty());
     setup.journal_files().iter().for_each(|file| fs::remove_file(file).unwrap());
     setup.restart();
-    healthy(&setup.cluster);
+    setup.wait_until_healthy();
     assert_eq!(setup.consume("t -e"), values(setup.rounds));
 }

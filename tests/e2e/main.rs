@@ -1,7 +1,7 @@
-//! End to end: real processes, real sockets, the command line, the API as any client sees it.
+//! The end-to-end tests of the quick suite: real processes, real sockets, the CLI, and the API as any client sees it.
 //!
-//! Each test starts a broker of its own on port 0 over a scratch folder. Each file holds one subject; its tests say
-//! what must hold, and `docs/reference/guarantees.md` names them.
+//! Each test starts a single broker of its own, and takes a few seconds at most. Clusters and slow tests are in
+//! `tests/system/`. Each file has one subject; `docs/reference/guarantees.md` names the tests of each guarantee.
 
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
@@ -12,12 +12,15 @@ mod balancer;
 mod batches;
 mod board;
 mod budgets;
+mod cli;
 mod cluster;
 mod compaction;
 mod console;
 mod damage;
 mod deleted_files;
 mod elections;
+mod environment;
+mod failover;
 mod fetch;
 mod first_minute;
 mod formation;

@@ -9,17 +9,15 @@ mod queues;
 mod schemas;
 mod users;
 
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::fs;
 use std::time::Duration;
 
-use caudal_client::{Client, NewRecord, TransactionalProducer};
-use caudal_harness::broker_bin::{Broker, binary, caudal};
+use caudal_client::{NewRecord, TransactionalProducer};
 use caudal_harness::port::Port;
-use caudal_harness::wait::{PATIENCE, polls};
+use caudal_harness::{Broker, Cli, Fixture, Output, Process, wait};
+use caudal_tests::outcome::Outcome;
+use caudal_tests::sdk;
 use serde_json::Value;
-use tempfile::TempDir;
 
 /// A source and a target.
 struct Sites {
@@ -27,49 +25,37 @@ struct Sites {
     target: Broker,
     /// The source's Kafka port, which stays the same after a restart.
     kafka: Port,
-    directory: TempDir,
 }
 
 impl Sites {
     fn start() -> Sites {
-        Sites::start_with(&[])
+        Sites::with_source(Fixture::new())
     }
 
-    fn start_with(source_settings: &[&str]) -> Sites {
-        let (directory, kafka) = (tempfile::tempdir().unwrap(), Port::reserve().unwrap());
-        let listen = format!("kafka.listen={}", kafka.address());
-        let source =
-            Broker::start(&directory.path().join("source"), &[source_settings, &[listen.as_str()]].concat())
-                .unwrap();
-        let target = Broker::start(&directory.path().join("target"), &[]).unwrap();
-        Sites { source, target, kafka, directory }
+    fn with_source(source: Fixture) -> Sites {
+        let kafka = Port::reserve().unwrap();
+        let source = source.setting(format!("kafka.listen={}", kafka.address())).broker();
+        Sites { source, target: Fixture::new().broker(), kafka }
     }
 
     /// Runs `caudal migrate ARGUMENTS --from SOURCE`.
-    fn migrate(&self, arguments: &str) -> Outcome {
-        attempt(&self.target, &format!("migrate {arguments} --from {}", self.kafka.address()), "")
+    fn migrate(&self, arguments: &str) -> Output {
+        self.spawn(arguments).finish()
     }
 
     /// Runs a cutover of a source whose clients have stopped.
-    fn finish(&self, arguments: &str) -> Outcome {
+    fn finish(&self, arguments: &str) -> Output {
         self.migrate(&format!("finish --quiet-period 0s {arguments}"))
     }
 
     /// Starts `caudal migrate ARGUMENTS --from SOURCE` in the background.
     fn spawn(&self, arguments: &str) -> Process {
-        let (log, path) = tempfile::NamedTempFile::new_in(&self.directory).unwrap().keep().unwrap();
-        let mut command = Command::new(binary());
-        command.arg("migrate").args(arguments.split_whitespace()).args(["--from", &self.kafka.address()]);
-        command.args(["-b", self.target.address(), "--timeout", "100s"]).stdin(Stdio::null());
-        Process {
-            child: command.stdout(File::try_clone(&log).unwrap()).stderr(log).spawn().unwrap(),
-            log: path,
-        }
+        self.target.spawn(format!("migrate {arguments} --from {}", self.kafka.address()))
     }
 
     /// A producer on the source whose transactions do not time out during a test.
     async fn producer(&self, id: &str) -> TransactionalProducer {
-        connect(&self.source)
+        sdk::connect(&self.source)
             .await
             .transactional_producer(id)
             .transaction_timeout(Duration::from_secs(3600))
@@ -86,34 +72,25 @@ impl Sites {
 
     #[track_caller]
     fn wait_until_same(&self, topic: &str) {
-        wait_until("the copy has caught up", || bounds(&self.target, topic) == bounds(&self.source, topic));
+        wait::until("the copy has caught up", || {
+            wait::equal(bounds(&self.target, topic), bounds(&self.source, topic))
+        });
         self.assert_same(topic);
     }
 }
 
-async fn connect(broker: &Broker) -> Client {
-    Client::builder(broker.address()).request_timeout(PATIENCE).connect().await.unwrap()
-}
-
-/// A background command. Dropping it sends SIGKILL.
-struct Process {
-    child: Child,
-    log: PathBuf,
-}
-
-impl Process {
-    fn output(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
-    }
+/// The progress of a `caudal migrate` that runs in the background.
+trait Progress {
+    /// Standard output, then standard error.
+    fn output(&self) -> String;
 
     #[track_caller]
-    fn wait_for(&self, text: &str) {
-        assert!(polls().any(|()| self.output().contains(text)), "no {text:?} in: {}", self.output());
+    fn wait_for(&self, text: &str) -> String {
+        wait::until("the migration prints a text", || wait::contains(self.output(), text))
     }
 
     fn metrics(&self) -> String {
-        self.wait_for("/metrics");
-        let output = self.output();
+        let output = self.wait_for("/metrics");
         let (address, _) = output.split_once("http://").unwrap().1.split_once('/').unwrap();
         caudal_tests::http::get(address, "/metrics").1
     }
@@ -121,71 +98,21 @@ impl Process {
     #[track_caller]
     fn wait_for_metric(&self, sample: &str) {
         let line = format!("\ncaudal_migrate_{sample}\n");
-        assert!(polls().any(|()| self.metrics().contains(&line)), "no {sample} in: {}", self.metrics());
-    }
-
-    #[track_caller]
-    fn assert_exits_with(&mut self, code: i32) {
-        let status = polls().find_map(|()| self.child.try_wait().unwrap());
-        assert_eq!(status.and_then(|status| status.code()), Some(code), "{}", self.output());
+        wait::until("the migration exports a sample", || wait::contains(self.metrics(), &line));
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop((self.child.kill(), self.child.wait()));
+impl Progress for Process {
+    fn output(&self) -> String {
+        self.stdout() + &self.stderr()
     }
-}
-
-#[derive(Debug)]
-pub(crate) struct Outcome {
-    code: Option<i32>,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
-impl From<Output> for Outcome {
-    fn from(output: Output) -> Outcome {
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        Outcome { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
-    }
-}
-
-impl Outcome {
-    #[track_caller]
-    pub(crate) fn success(self) -> String {
-        assert_eq!(self.code, Some(0), "{self:?}");
-        self.stdout
-    }
-
-    #[track_caller]
-    pub(crate) fn assert_fails(&self, code: i32, text: &str) {
-        assert!(
-            self.code == Some(code) && self.stderr.contains(text),
-            "expected {code} and {text:?}: {self:?}"
-        );
-    }
-
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_str(&self.stdout).unwrap_or_default()
-    }
-}
-
-pub(crate) fn attempt(broker: &Broker, line: &str, input: &str) -> Outcome {
-    let words: Vec<_> = line.split_whitespace().chain(["--timeout", "100s"]).collect();
-    caudal(broker.address(), &words, input.as_bytes()).unwrap().into()
-}
-
-#[track_caller]
-pub(crate) fn run(broker: &Broker, line: &str) -> String {
-    attempt(broker, line, "").success()
 }
 
 /// Writes one record for each word, which is `KEY=VALUE`. An empty value is a tombstone.
 #[track_caller]
 fn write(broker: &Broker, topic: &str, partition: i32, words: &str) {
     let lines: String = words.split(' ').map(|word| format!("{word}\n")).collect();
-    attempt(broker, &format!(r"produce {topic} -p {partition} -f %k=%v\n --tombstone"), &lines).success();
+    broker.input(&lines).ok(format!(r"produce {topic} -p {partition} -f %k=%v\n --tombstone"));
 }
 
 /// Begins a transaction with one record in partition 0.
@@ -197,7 +124,7 @@ async fn begin(producer: &mut TransactionalProducer, topic: &str, value: &str) {
 
 /// The committed records of all partitions, with everything that a migration preserves.
 fn records(broker: &Broker, topic: &str) -> Vec<Value> {
-    let lines = run(broker, &format!("consume {topic} -e -f json"));
+    let lines = broker.ok(format!("consume {topic} -e -f json"));
     let mut records: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     records.sort_by_key(|record| (record["partition"].as_i64(), record["offset"].as_i64()));
     records
@@ -205,11 +132,11 @@ fn records(broker: &Broker, topic: &str) -> Vec<Value> {
 
 /// `OFFSET:VALUE` of the committed records in a topic of one partition.
 fn values(broker: &Broker, topic: &str) -> String {
-    run(broker, &format!(r"consume {topic} -e -f %o:%v\n")).trim().replace('\n', " ")
+    broker.ok(format!(r"consume {topic} -e -f %o:%v\n")).trim().replace('\n', " ")
 }
 
 fn describe(broker: &Broker, topic: &str) -> Value {
-    attempt(broker, &format!("topic describe {topic} --json"), "").json()["topics"][0].clone()
+    broker.run(format!("topic describe {topic} --json")).json_or_null()["topics"][0].clone()
 }
 
 /// The log start and the high watermark of each partition; empty if the topic does not exist.
@@ -230,10 +157,10 @@ fn is_importing(broker: &Broker, topic: &str) -> bool {
 
 /// A group's committed offset in its first partition.
 fn committed(broker: &Broker, group: &str) -> Option<i64> {
-    attempt(broker, &format!("group describe {group} --json"), "").json()["groups"][0]["partitions"][0]["committed"].as_i64()
+    broker.run(format!("group describe {group} --json")).json_or_null()["groups"][0]["partitions"][0]["committed"].as_i64()
 }
 
 #[track_caller]
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    assert!(polls().any(|()| condition()), "timed out waiting until {what}");
+fn wait_until_committed(broker: &Broker, group: &str, offset: i64) {
+    wait::until("the group has its offset", || wait::equal(committed(broker, group), Some(offset)));
 }

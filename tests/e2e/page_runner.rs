@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::{Child, Stdio};
 
-use caudal_harness::broker_bin::binary;
-use caudal_harness::port;
-use caudal_harness::wait::polls;
+use caudal_harness::cli::binary;
+use caudal_harness::{Process, environment, port, wait};
+use caudal_tests::repository::in_repository;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 /// A page that uses one of these in a block that runs is rejected: they reach beyond the test's directory or machine.
@@ -49,11 +49,6 @@ for listener in $RUNNER_LISTENERS; do
 done
 exec "$RUNNER_BINARY" "$@" >"$RUNNER/ready/$$"
 "#;
-
-/// The path of a file in the repository.
-pub(crate) fn in_repository(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
-}
 
 /// The lines of shell that a page runs.
 fn commands(page: &str) -> Vec<&str> {
@@ -148,6 +143,36 @@ pub(crate) struct Outcome {
     pub(crate) ready: Vec<String>,
 }
 
+fn read_log(path: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
+}
+
+/// The shell of a page. Dropping it kills all processes that it has started.
+struct Shell<'a> {
+    child: Child,
+    log: &'a Path,
+}
+
+impl Shell<'_> {
+    fn exit_code(self) -> Option<i32> {
+        // The shell is reaped only after the kill, so that the id of its process group cannot be reused.
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let pid = Pid::from_child(&self.child);
+        wait::until("the page ends", || Ok(waitid(WaitId::Pid(pid), options)?.ok_or("it is running")?))
+            .exit_status()
+    }
+}
+
+impl Drop for Shell<'_> {
+    fn drop(&mut self) {
+        kill_process_group(Pid::from_child(&self.child), Signal::KILL).unwrap();
+        self.child.wait().unwrap();
+        if std::thread::panicking() {
+            eprintln!("--- output of the page\n{}", read_log(self.log));
+        }
+    }
+}
+
 /// Runs the page, then kills the processes that it has started. The error contains their output.
 pub(crate) fn run(page: &str) -> Result<Outcome, String> {
     let mut ports = Ports::default();
@@ -162,13 +187,15 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
     fs::write(root.join("wrapper"), WRAPPER).unwrap();
     fs::set_permissions(root.join("wrapper"), fs::Permissions::from_mode(0o755)).unwrap();
     // A file that this process wrote may still be open in another test's forked child, and then cannot be executed.
-    assert!(Command::new("cp").args(["wrapper", "bin/caudal"]).current_dir(root).status().unwrap().success());
+    Process::spawn(environment::command("cp").args(["wrapper", "bin/caudal"]).current_dir(root))
+        .finish()
+        .success()
+        .unwrap();
     let listeners = DEFAULT_LISTENERS.map(|(name, port)| format!("{name},{port},{}", ports.free(port)));
     let log = fs::File::options().create(true).append(true).open(root.join("log")).unwrap();
-    let mut shell = Command::new("bash")
+    let shell = environment::command("bash")
         .arg(root.join("script"))
         .current_dir(root.join("work"))
-        .env_clear()
         .env("PATH", format!("{}/bin:{}", root.display(), std::env::var("PATH").unwrap()))
         .envs([("HOME", root), ("RUNNER", root), ("RUNNER_BINARY", &fs::canonicalize(binary()).unwrap())])
         .env("RUNNER_BROKERS", ports.replace("127.0.0.1:7171"))
@@ -179,18 +206,10 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
         .process_group(0)
         .spawn()
         .unwrap();
-    // The shell is reaped only after the kill, so that the id of its process group cannot be reused.
-    let pid = Pid::from_child(&shell);
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    let has_exited = polls().any(|()| waitid(WaitId::Pid(pid), options).unwrap().is_some());
-    kill_process_group(pid, Signal::KILL).unwrap();
-    let status = shell.wait().unwrap();
-    let output = String::from_utf8_lossy(&fs::read(root.join("log")).unwrap()).into_owned();
-    if !status.success() {
-        return Err(format!(
-            "{output}\n{}",
-            if has_exited { status.to_string() } else { "timed out".to_owned() }
-        ));
+    let code = Shell { child: shell, log: &root.join("log") }.exit_code();
+    let output = read_log(&root.join("log"));
+    if code != Some(0) {
+        return Err(format!("{output}\nexit code {code:?}"));
     }
     let ready = fs::read_dir(root.join("ready")).unwrap();
     Ok(Outcome {

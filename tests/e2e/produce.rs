@@ -10,7 +10,7 @@ use caudal_tests::batches::batch;
 
 const TOPIC: &str = "orders";
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_receipt_says_where_it_is_and_who_has_it() {
     let stage = Stage::new().await;
     let id = stage.api.create(TOPIC, 2, &[]).await;
@@ -28,7 +28,7 @@ async fn a_receipt_says_where_it_is_and_who_has_it() {
     assert!(!first.duplicate);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn plain_records_come_back_as_they_were() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -58,7 +58,7 @@ async fn plain_records_come_back_as_they_were() {
     assert_eq!(got, sent);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_item_refused_leaves_the_others() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -103,7 +103,7 @@ async fn one_item_refused_leaves_the_others() {
     assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn weaker_acknowledgements_say_less() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -124,7 +124,7 @@ async fn weaker_acknowledgements_say_less() {
     assert_eq!((receipt.base_offset, receipt.synced.len()), (2, 1), "after the one that was not answered");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_timestamp_more_than_an_hour_ahead_is_refused_and_the_past_is_not() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -140,7 +140,7 @@ async fn a_timestamp_more_than_an_hour_ahead_is_refused_and_the_past_is_not() {
     stage.api.send(TOPIC, 0, at(0)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_recreated_topic_is_another_topic() {
     let stage = Stage::new().await;
     let first = stage.api.create(TOPIC, 1, &[]).await;

@@ -1,51 +1,57 @@
 //! The readiness probe for rolling restarts waits, once per start, until the broker's replicas are in sync.
 
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::polls;
+use caudal_harness::{Broker, Fixture, wait};
 use caudal_tests::http::{get, window};
+use serde_json::{Value, json};
 
 const IN_SYNC: &str = "/readyz?replicas=in-sync";
 
-/// Waits for a response with this status, and returns its body.
-fn await_status(broker: &Broker, path: &str, status: u16) -> String {
-    let found = polls().map(|()| get(window(broker), path)).find(|(now, _)| *now == status);
-    found.unwrap_or_else(|| panic!("{path} returns {:?}", get(window(broker), path))).1
+#[track_caller]
+fn await_status(broker: &Broker, path: &str, status: u16) {
+    wait::until(&format!("{path} returns {status}"), || {
+        wait::that(get(window(broker), path), |(now, _)| *now == status)
+    });
 }
 
-/// Repeats a command until it succeeds and its output is accepted.
-fn await_output(broker: &Broker, arguments: &[&str], accepts: impl Fn(&str) -> bool) {
-    let mut outputs = polls().map(|()| caudal(broker.address(), arguments, b"").unwrap());
-    let found = outputs.any(|out| out.status.success() && accepts(&String::from_utf8_lossy(&out.stdout)));
-    assert!(found, "{arguments:?}: {:?}", caudal(broker.address(), arguments, b""));
+/// Waits until the broker is in sync or gives this reason, and returns that response.
+#[track_caller]
+fn await_reason(broker: &Broker, reason: &str) -> (u16, String) {
+    wait::until(&format!("the probe reports {reason:?}"), || {
+        wait::that(get(window(broker), IN_SYNC), |(status, why)| *status == 200 || why.contains(reason))
+    })
 }
 
-/// Waits until the state of the topic's only partition, as JSON without spaces, is accepted.
-fn await_partition(broker: &Broker, accepts: impl Fn(&str) -> bool) {
-    await_output(broker, &["cluster", "partitions", "t", "--json"], |json| accepts(&json.replace(' ', "")));
+#[track_caller]
+fn await_partition(broker: &Broker, what: &str, accepts: impl Fn(&Value) -> bool) {
+    wait::until(what, || {
+        let output = wait::that(broker.run("cluster partitions t --json"), |output| output.code == 0)?;
+        wait::that(output.json()["partitions"][0].take(), &accepts)
+    });
 }
 
 #[test]
 fn a_single_broker_is_in_sync() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(directory.path(), 1).unwrap();
-    assert_eq!(await_status(&cluster.brokers[0], IN_SYNC, 200), "ready\n");
+    let broker = Fixture::new().broker();
+    wait::until("the broker is in sync", || {
+        wait::equal(get(window(&broker), "/readyz?replicas=in-sync"), (200, "ready\n".to_owned()))
+    });
 }
 
 #[test]
 fn a_restarted_broker_waits_once_for_its_replicas() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
-    await_output(&cluster.brokers[0], &["topic", "create", "t", "-p", "1", "-r", "3"], |_| true);
-    cluster.join(directory.path(), 2).unwrap();
+    let mut cluster = Fixture::new().topic("t -p 1 -r 3").cluster(3);
+    cluster.join(2);
+    cluster.wait_until_usable();
     // The partition shares only one broker with the control partition's voters, so it can lose its quorum alone.
     let [broker, _, _, others @ ..] = &mut cluster.brokers[..] else { unreachable!() };
     let nodes = [&*broker, &others[0], &others[1]].map(|one| one.ready("node").unwrap()).join(",");
-    await_output(broker, &["cluster", "health"], |_| true);
-    await_output(broker, &["cluster", "move", "t:0", "--to", &nodes, "--yes"], |_| true);
-    let is_moved = |json: &str| json.contains("\"node_id\":5") && json.contains("\"moving_to\":[]");
-    await_partition(broker, is_moved);
-    await_output(broker, &["cluster", "health"], |_| true);
+    wait::until("the cluster is healthy", || Ok(broker.run("cluster health").success()?));
+    broker.ok(["cluster", "move", "t:0", "--to", &nodes, "--yes"]);
+    await_partition(broker, "the partition has moved", |partition| {
+        partition["replicas"].as_array().unwrap().iter().any(|replica| replica["node_id"] == 5)
+            && partition["moving_to"] == json!([])
+    });
+    wait::until("the cluster is healthy", || Ok(broker.run("cluster health").success()?));
     for joined in others.iter() {
         await_status(joined, IN_SYNC, 200);
     }
@@ -56,8 +62,7 @@ fn a_restarted_broker_waits_once_for_its_replicas() {
     broker.kill().unwrap();
     broker.restart().unwrap();
     await_status(broker, "/readyz", 200);
-    let mut responses = polls().map(|()| get(window(broker), IN_SYNC));
-    let (status, why) = responses.find(|(status, why)| *status == 200 || why.contains("in sync")).unwrap();
+    let (status, why) = await_reason(broker, "in sync");
     assert_eq!(status, 503, "{why}");
 
     for other in others.iter_mut() {
@@ -68,31 +73,31 @@ fn a_restarted_broker_waits_once_for_its_replicas() {
     for other in others.iter_mut() {
         other.kill().unwrap();
     }
-    await_partition(broker, |json| json.contains("\"leader_node\":null"));
+    await_partition(broker, "the partition has no leader", |partition| {
+        partition.get("leader_node") == Some(&Value::Null)
+    });
     await_status(broker, IN_SYNC, 200);
 
     let node = broker.ready("node").unwrap();
-    await_output(broker, &["cluster", "drain", node], |_| true);
+    broker.ok(["cluster", "drain", node]);
     await_status(broker, IN_SYNC, 503);
 }
 
 #[test]
 fn a_wiped_broker_is_in_sync_only_after_its_takeover() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
+    let mut cluster = Fixture::new().cluster(3);
     let [first, _, wiped] = &mut cluster.brokers[..] else { unreachable!() };
-    await_output(first, &["cluster", "health"], |_| true);
+    wait::until("the cluster is healthy", || Ok(first.run("cluster health").success()?));
     // One of these partitions is lost with the directory, so that the predecessor remains a member.
-    await_output(first, &["topic", "create", "t", "-p", "3", "-r", "1"], |_| true);
-    await_output(first, &["cluster", "balancer", "pause", "--yes"], |_| true);
+    first.ok("topic create t -p 3 -r 1");
+    first.ok("cluster balancer pause --yes");
     wiped.kill().unwrap();
     std::fs::remove_dir_all(wiped.data()).unwrap();
     wiped.restart().unwrap();
     await_status(wiped, "/readyz", 200);
-    let mut responses = polls().map(|()| get(window(wiped), IN_SYNC));
-    let (status, why) = responses.find(|(status, why)| *status == 200 || why.contains("__groups")).unwrap();
+    let (status, why) = await_reason(wiped, "__groups");
     assert!(status == 503 && why.contains("taking over from node"), "{why}");
 
-    await_output(first, &["cluster", "balancer", "resume"], |_| true);
+    first.ok("cluster balancer resume");
     await_status(wiped, IN_SYNC, 200);
 }

@@ -30,7 +30,7 @@ use caudal_tests::kafka::long_names;
 use prost::Message;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 use tonic::transport::Channel;
 
 /// The most memory that one request may take.
@@ -172,7 +172,7 @@ fn ways() -> Vec<Way> {
 impl Way {
     /// Goes this way for some seconds.
     async fn go(&self, stage: &Stage, seconds: u64) {
-        let over = sleep(Duration::from_secs(seconds));
+        let over = wait::pause_async(Duration::from_secs(seconds));
         match &self.does {
             Does::Asks(path, message) => {
                 let (path, message) = (*path, Bytes::from(message.clone()));
@@ -218,7 +218,7 @@ impl Way {
                         open.push_back(said.to(stage.broker.address()));
                         if open.len() > self.connections {
                             open.pop_front();
-                            sleep(Duration::from_millis(100)).await;
+                            wait::pause_async(Duration::from_millis(100)).await;
                         }
                         tokio::task::yield_now().await;
                     }
@@ -278,7 +278,7 @@ impl Healthy {
         tokio::spawn(async move {
             loop {
                 seen.fetch_max(own_memory(broker), Ordering::Relaxed);
-                sleep(Duration::from_millis(2)).await;
+                wait::pause_async(Duration::from_millis(2)).await;
             }
         });
         let (clock, mut waits) = (Clock::start(), Vec::new());
@@ -287,8 +287,11 @@ impl Healthy {
         while !stopped.load(Ordering::Relaxed) || waits.is_empty() {
             due.tick().await;
             let since = clock.micros();
-            let written = api.send_values("healthy", 0, &["x"]).await;
-            let read = api.fetch_now("healthy", 0, written.base_offset, FetchFormat::Records).await;
+            let round = async {
+                let written = api.send_values("healthy", 0, &["x"]).await;
+                api.fetch_now("healthy", 0, written.base_offset, FetchFormat::Records).await
+            };
+            let read = wait::done("the healthy client's record", round).await;
             assert_eq!((read.error, read.records.len()), (None, 1));
             waits.push(clock.micros() - since);
         }
@@ -325,7 +328,7 @@ async fn stage() -> Stage {
     stage
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn any_single_request_takes_its_share() {
     let stage = stage().await;
     eprintln!(
@@ -335,7 +338,7 @@ async fn any_single_request_takes_its_share() {
         let Does::Asks(path, message) = way.does else { continue };
         let endpoint = Channel::from_shared(stage.broker.uri()).unwrap();
         let (channel, message) = (endpoint.connect().await.unwrap(), Bytes::from(message));
-        let (before, worked) = (own_memory(stage.broker.pid()), shards_ms(stage.broker.pid()));
+        let (before, worked) = (stage.memory(), shards_ms(stage.broker.pid()));
         let (healthy, clock) = (Healthy::begin(&stage), Clock::start());
         // Refused or not.
         let _answer = ask(&channel, path, message).await;
@@ -347,11 +350,11 @@ async fn any_single_request_takes_its_share() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn whatever_one_client_does_others_are_served_and_memory_is_given_back() {
     let seconds = std::env::var("CAUDAL_GREEDY_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let stage = stage().await;
-    let before = own_memory(stage.broker.pid());
+    let before = stage.memory();
     eprintln!(
         "| one client, {seconds} s | half wait | p99 | worst | memory | left ten seconds later |\n|---|---|---|---|---|---|"
     );
@@ -363,12 +366,9 @@ async fn whatever_one_client_does_others_are_served_and_memory_is_given_back() {
         let healthy = Healthy::begin(&stage);
         way.go(&stage, seconds).await;
         let noticed = healthy.end();
-        let mut left = u64::MAX;
-        let is_returned = || {
-            left = own_memory(stage.broker.pid()).saturating_sub(before);
-            left <= LEFT_MAX
-        };
-        wait::until(&format!("the memory of \"{}\" is returned", way.name), is_returned).await;
+        let left = wait::until(&format!("the memory of \"{}\" is returned", way.name), || {
+            wait::that(stage.memory().saturating_sub(before), |left| *left <= LEFT_MAX)
+        });
         let (half, p99, worst) = (noticed.wait(50), noticed.wait(99), noticed.wait(100));
         let (memory, left) = (noticed.memory >> 20, left >> 20);
         eprintln!("| {} | {half} | {p99} | {worst} | {memory} MB | {left} MB |", way.name);

@@ -17,7 +17,7 @@ use caudal_proto::v1::{
 use caudal_tests::api::{Api, NO_STALL_TIMEOUT, Stage, named};
 use caudal_tests::batches::batch;
 use caudal_tests::http::scrape;
-use caudal_tests::streams::{ask, fetch_stream, subscribe};
+use caudal_tests::streams::{ask, fetch_stream, next, subscribe};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -34,7 +34,7 @@ async fn produce_stream(
     to.send(open).await.unwrap();
     let mut answers =
         api.produce.clone().produce_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
-    let first = answers.message().await.unwrap().and_then(|m| m.message);
+    let first = next(&mut answers).await.unwrap().and_then(|m| m.message);
     assert!(matches!(&first, Some(Answer::Opened(o)) if o.window_bytes > 0 && o.shards > 0), "{first:?}");
     (to, answers)
 }
@@ -45,7 +45,7 @@ fn send(sequence: u64, topic: &str, values: &[&[u8]]) -> ProduceStreamRequest {
     ProduceStreamRequest { message: Some(Send::Send(send)) }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn answers_come_in_order_and_an_error_ends_nothing_else() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -56,7 +56,7 @@ async fn answers_come_in_order_and_an_error_ends_nothing_else() {
     }
     drop(to);
     let (mut offsets, mut errors) = (Vec::new(), Vec::new());
-    while let Some(answer) = answers.message().await.unwrap() {
+    while let Some(answer) = next(&mut answers).await.unwrap() {
         match answer.message.expect("a message") {
             Answer::Result(r) => match r.result.expect("a result") {
                 produce_send_result::Result::Receipt(receipt) => {
@@ -73,7 +73,7 @@ async fn answers_come_in_order_and_an_error_ends_nothing_else() {
     assert_eq!(errors, [(7, Reason::UnknownTopic)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_window_is_granted_again_as_answers_come() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -92,7 +92,7 @@ async fn the_window_is_granted_again_as_answers_come() {
             window -= size;
             to.send(send(sent, TOPIC, &[&value])).await.unwrap();
         }
-        match answers.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
+        match next(&mut answers).await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
             Answer::Opened(opened) => window = opened.window_bytes,
             Answer::Window(granted) => window += granted.bytes,
             Answer::Result(result) => {
@@ -104,7 +104,7 @@ async fn the_window_is_granted_again_as_answers_come() {
     assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 60);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_that_takes_its_answers_late_gets_all_of_them() {
     const BATCHES: u64 = 60_000;
     let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
@@ -123,38 +123,39 @@ async fn a_producer_that_takes_its_answers_late_gets_all_of_them() {
         let metrics = scrape(&stage.broker);
         let handled =
             metrics.get(r#"caudal_batches_total{outcome="UNKNOWN_TOPIC"}"#).map_or(0, |n| *n as u64);
-        std::mem::replace(&mut before, handled) == handled
-            && metrics[r#"caudal_memory_bytes{budget="responses"}"#] > 0.0
-            && sent.load(Ordering::Relaxed) > handled + PRODUCE_IN_FLIGHT_MAX as u64
+        let (sent, unread) =
+            (sent.load(Ordering::Relaxed), metrics[r#"caudal_memory_bytes{budget="responses"}"#]);
+        wait::equal(std::mem::replace(&mut before, handled), handled)?;
+        wait::that((sent, handled, unread), |_| unread > 0.0 && sent > handled + PRODUCE_IN_FLIGHT_MAX as u64)
     };
-    wait::until("unread responses block the stream", is_blocked).await;
+    wait::until("unread responses block the stream", is_blocked);
     let mut answered = 0;
-    while let Some(answer) = wait::done("the next response", answers.message()).await.unwrap() {
+    while let Some(answer) = next(&mut answers).await.unwrap() {
         answered += u64::from(matches!(answer.message, Some(Answer::Result(_))));
     }
     assert_eq!(answered, BATCHES);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_that_skips_a_sequence_or_does_not_open_is_refused() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
     let (to, mut answers) = produce_stream(&stage.api, Acks::All).await;
     to.send(send(2, TOPIC, &[b"x"])).await.unwrap();
-    let status = answers.message().await.expect_err("sequence 1 was left out");
+    let status = next(&mut answers).await.expect_err("sequence 1 was left out");
     assert_eq!(status.code(), tonic::Code::InvalidArgument, "{status}");
 
     let (to, from) = channel(1);
     to.send(send(1, TOPIC, &[b"x"])).await.unwrap();
     let refused = match stage.api.produce.clone().produce_stream(ReceiverStream::new(from)).await {
-        Ok(answers) => answers.into_inner().message().await.map(|_| ()),
+        Ok(answers) => next(&mut answers.into_inner()).await.map(|_| ()),
         Err(status) => Err(status),
     };
     assert_eq!(refused.expect_err("no open came first").code(), tonic::Code::InvalidArgument);
     assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_that_vanishes_leaves_whole_batches() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -166,38 +167,48 @@ async fn a_producer_that_vanishes_leaves_whole_batches() {
         }
         drop((to, answers, api));
     }
-    // One more, answered: all before it on its partition are decided.
-    stage.api.send_values(TOPIC, 0, &["last"]).await;
+    // The broker may still be reading from the closed connections, so batches can also follow this record.
+    let last = stage.api.send_values(TOPIC, 0, &["last"]).await.base_offset as usize;
     let all = stage.api.read_all(TOPIC, 0).await;
     let values: Vec<&str> = all.iter().map(|(_, value)| value.as_str()).collect();
-    let (last, batches) = values.split_last().expect("there is the last");
-    assert_eq!(*last, "last");
-    assert!(batches.chunks(3).all(|whole| whole == ["a", "b", "c"]), "{batches:?}");
+    assert_eq!(values[last], "last");
+    let mut batches = values[..last].chunks(3).chain(values[last + 1..].chunks(3));
+    assert!(batches.all(|whole| whole == ["a", "b", "c"]), "{values:?}");
 }
 
 /// The next batches: generation and base offsets.
 async fn batches(told: &mut Streaming<caudal_proto::v1::FetchStreamResponse>) -> (u32, Vec<i64>) {
-    loop {
-        match told.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
-            Told::Batches(b) => {
-                let bases = b.batches.iter().map(|b| Header::parse(b).expect("a batch").base_offset);
-                return (b.generation, bases.collect());
-            }
-            Told::Heartbeat(_) => {}
-            other => panic!("{other:?}"),
+    match after_heartbeats(told).await {
+        Told::Batches(b) => {
+            let bases = b.batches.iter().map(|b| Header::parse(b).expect("a batch").base_offset);
+            (b.generation, bases.collect())
         }
+        other => panic!("{other:?}"),
     }
+}
+
+/// The next response that is not a heartbeat.
+async fn after_heartbeats(stream: &mut Streaming<caudal_proto::v1::FetchStreamResponse>) -> Told {
+    let skipping = async {
+        loop {
+            match stream.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
+                Told::Heartbeat(_) => {}
+                other => return other,
+            }
+        }
+    };
+    wait::done("a response other than a heartbeat", skipping).await
 }
 
 /// The next heartbeat: high watermark and place of the subscription; batches are an error.
 async fn heartbeat(told: &mut Streaming<caudal_proto::v1::FetchStreamResponse>) -> (i64, i64) {
-    match told.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
+    match next(told).await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
         Told::Heartbeat(beat) => (beat.tails[0].high_watermark, beat.tails[0].next_offset),
         other => panic!("{other:?}"),
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn subscribe_follow_seek_pause_and_heartbeats() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -221,20 +232,18 @@ async fn subscribe_follow_seek_pause_and_heartbeats() {
     to.send(ask(Ask::Pause(FetchPause { subscription: 1 }))).await.unwrap();
     // The broker handles the messages of a stream in order, so this error proves that it has seen the pause.
     to.send(subscribe(2, "nowhere", 0)).await.unwrap();
-    loop {
-        match told.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
-            Told::Error(_) => break,
-            Told::Heartbeat(_) => {}
-            other => panic!("{other:?}"),
-        }
-    }
+    let response = after_heartbeats(&mut told).await;
+    assert!(matches!(response, Told::Error(_)), "{response:?}");
     stage.api.send_values(TOPIC, 0, &["2"]).await;
-    while heartbeat(&mut told).await != (3, 2) {}
+    wait::until_async("a heartbeat shows the new record", async || {
+        wait::equal(heartbeat(&mut told).await, (3, 2))
+    })
+    .await;
     to.send(ask(Ask::Resume(FetchResume { subscription: 1 }))).await.unwrap();
     assert_eq!(batches(&mut told).await, (1, vec![2]));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_bad_subscription_leaves_the_others() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -245,7 +254,7 @@ async fn one_bad_subscription_leaves_the_others() {
     to.send(subscribe(3, TOPIC, 0)).await.unwrap();
     let (mut errors, mut read) = (Vec::new(), 0);
     while errors.len() < 2 || read < 1 {
-        match told.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
+        match after_heartbeats(&mut told).await {
             Told::Error(e) => errors.push((e.subscription, e.error.expect("an error").reason())),
             Told::Batches(b) => read += usize::from(b.subscription == 3),
             _ => {}
@@ -255,7 +264,7 @@ async fn one_bad_subscription_leaves_the_others() {
     assert_eq!(errors, [(1, Reason::UnknownTopic), (2, Reason::OffsetOutOfRange)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn credit_bounds_what_is_sent() {
     let stage = Stage::new().await;
     stage.api.create(TOPIC, 1, &[]).await;
@@ -273,7 +282,7 @@ async fn credit_bounds_what_is_sent() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_reader_that_never_reads_holds_up_nobody() {
     let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
     stage.api.create(TOPIC, 1, &[]).await;

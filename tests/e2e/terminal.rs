@@ -2,9 +2,8 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
-use std::process::Command;
 
-use caudal_harness::broker_bin::{Broker, binary, caudal};
+use caudal_harness::{Broker, Fixture, Process};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 /// What a command prints on a terminal: a new pseudoterminal that echoes it unchanged.
@@ -14,9 +13,10 @@ fn on_terminal(broker: &Broker, arguments: &[&str]) -> String {
     modes.make_raw();
     modes.local_modes = LocalModes::ECHO;
     tcsetattr(&terminal, OptionalActions::Now, &modes).unwrap();
-    let mut command = Command::new(binary());
-    command.args(arguments).env("CAUDAL_BROKERS", broker.address()).stdout(terminal.try_clone().unwrap());
-    assert!(command.output().unwrap().status.success(), "{arguments:?}");
+    Process::spawn(broker.command(arguments).stdout(terminal.try_clone().unwrap()))
+        .finish()
+        .success()
+        .unwrap();
     terminal.write_all(b"\0").unwrap();
     let printed = BufReader::new(terminal).split(0).next().unwrap().unwrap();
     String::from_utf8_lossy(&printed).into_owned()
@@ -24,14 +24,11 @@ fn on_terminal(broker: &Broker, arguments: &[&str]) -> String {
 
 #[test]
 fn control_characters_are_escaped_on_a_terminal_and_exact_in_a_pipe() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(directory.path(), &[]).unwrap();
-    let run = |arguments: &[&str], stdin: &[u8]| caudal(broker.address(), arguments, stdin).unwrap().stdout;
+    let broker = Fixture::new().topic("t -p 1").broker();
     let text = "\u{1b}[2J\u{9b}31m\r\tGröße";
     let lines = [text.as_bytes(), b"\n\x9b\n"].concat();
-    run(&["topic", "create", "t", "-p", "1"], b"");
-    run(&["produce", "t", "-H", "h\u{7}=\u{8}"], &lines);
-    assert_eq!(run(&["consume", "t", "-n", "2"], b""), lines);
+    broker.input(&lines).ok("produce t -H h\u{7}=\u{8}");
+    assert_eq!(broker.run("consume t -n 2").bytes, lines);
     assert_eq!(
         on_terminal(&broker, &["consume", "t", "-n", "2"]),
         "\\u001b[2J\\u009b31m\\u000d\tGröße\n\\x9b\n"

@@ -8,7 +8,7 @@ use caudal_proto::v1::{
 };
 use caudal_tests::api::{Stage, named, reason};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn names_that_cannot_be() {
     let stage = Stage::new().await;
     let long = "x".repeat(250);
@@ -21,7 +21,7 @@ async fn names_that_cannot_be() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn numbers_of_partitions_and_replicas_that_cannot_be() {
     let stage = Stage::new().await;
     for partitions in [0, -1, 10_001, 1_000_000, i32::MIN, i32::MAX] {
@@ -39,7 +39,7 @@ async fn numbers_of_partitions_and_replicas_that_cannot_be() {
     assert_eq!((reason(&absent.error), absent.partitions, absent.replicas), (Reason::Unspecified, 1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn configuration_that_cannot_be() {
     let stage = Stage::new().await;
     let cases = [
@@ -63,7 +63,7 @@ async fn configuration_that_cannot_be() {
     stage.api.create("t", 1, &[("cleanup.policy", "delete"), ("retention.ms", "1000")]).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn duplicates_and_their_idempotent_form() {
     let stage = Stage::new().await;
     let id = stage.api.create("t", 2, &[]).await;
@@ -91,7 +91,7 @@ async fn duplicates_and_their_idempotent_form() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn topics_survive_crashes_with_their_ids_and_configuration() {
     let mut stage = Stage::new().await;
     let id = stage.api.create("t", 3, &[("retention.ms", "5000")]).await;
@@ -139,7 +139,7 @@ async fn topics_survive_crashes_with_their_ids_and_configuration() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_metadata_names_who_leads_what() {
     let stage = Stage::new().await;
     let id = stage.api.create("t", 3, &[]).await;
@@ -157,7 +157,7 @@ async fn the_metadata_names_who_leads_what() {
     assert_eq!(reason(&answer.topics[1].error), Reason::UnknownTopic);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_brokers_own_topics_are_listed_only_when_asked_for_and_never_touched() {
     let stage = Stage::new().await;
     let list = async |internal: bool| {

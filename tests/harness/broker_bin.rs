@@ -1,77 +1,98 @@
-//! A broker as a process of its own: `caudal serve` over a folder, to start, kill and stop.
+//! A broker as a process: `caudal serve` on a directory, to start, kill and stop.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::LazyLock;
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::process::{ExitStatus, Stdio};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use tonic::transport::Channel;
+
+use crate::cli::Cli;
+use crate::cluster_key::KeyFile;
+use crate::fixture::Shared;
 use crate::port::Port;
-use crate::wait::PATIENCE;
+use crate::process::{self, Process, Signal};
+use crate::{usable, wait};
 
-/// The `caudal` binary under test: `CAUDAL_BIN`, else the one that Cargo built beside the running test.
-pub fn binary() -> PathBuf {
-    if let Some(path) = std::env::var_os("CAUDAL_BIN") {
-        return PathBuf::from(path);
-    }
-    let test = std::env::current_exe().expect("a test knows its own path");
-    let profile = test.parent().and_then(Path::parent).expect("tests lie in target/PROFILE/deps");
-    profile.join("caudal-under-test")
-}
-
-/// Runs a command line of `caudal` against the broker at `address`, with `stdin`, to its end.
-pub fn caudal(address: &str, arguments: &[&str], stdin: &[u8]) -> io::Result<std::process::Output> {
-    caudal_with(&[("CAUDAL_BROKERS", address)], arguments, stdin)
-}
-
-/// The same with these environment variables.
-pub fn caudal_with(
-    variables: &[(&str, &str)],
-    arguments: &[&str],
-    stdin: &[u8],
-) -> io::Result<std::process::Output> {
-    let mut child = Command::new(binary())
-        .args(arguments)
-        .envs(variables.iter().copied())
-        .env("NO_COLOR", "1")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    let mut pipe = child.stdin.take().expect("stdin is piped");
-    let bytes = stdin.to_vec();
-    // On a thread: a command that prints before it has read all would block on its own pipe.
-    let writer = std::thread::spawn(move || match io::Write::write_all(&mut pipe, &bytes) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
-        _ => Ok(()),
-    });
-    let output = child.wait_with_output()?;
-    writer.join().expect("writing to a pipe does not panic")?;
-    Ok(output)
-}
-
-/// A broker that runs. Dropping it kills it.
+/// A broker. Dropping it kills it, and prints the end of its log if the test has failed. It dereferences to a [`Cli`] for it.
 pub struct Broker {
-    child: Child,
+    process: Process,
     data: PathBuf,
-    settings: Vec<OsString>,
+    launcher: Cli,
+    settings: Vec<String>,
     ready: BTreeMap<String, String>,
+    cli: Cli,
     /// Keeps its gRPC port for a restart.
-    _port: Port,
+    port: Port,
+    /// If a fixture started it: its directory and key, and its peer port.
+    fixture: Option<(Arc<Shared>, Port)>,
+}
+
+impl Deref for Broker {
+    type Target = Cli;
+
+    fn deref(&self) -> &Cli {
+        &self.cli
+    }
 }
 
 impl Broker {
-    /// Starts a broker over `data` on a port of its own and waits until it takes requests. `settings`
-    /// are `key=value` of its configuration. What it logs is appended to `broker.log` beside the folder.
+    /// Starts a broker on a directory that the test has prepared, and waits until it is ready. For a new directory, use
+    /// [`Fixture`](crate::Fixture). `settings` are `KEY=VALUE`. Its log is the file `data` with the extension `log`.
     pub fn start(data: &Path, settings: &[&str]) -> io::Result<Broker> {
-        let settings: Vec<OsString> = settings.iter().map(OsString::from).collect();
+        Broker::start_through(&Cli::offline(), data, settings)
+    }
+
+    /// The same, with the environment and the wrapper of `launcher`.
+    pub fn start_through(launcher: &Cli, data: &Path, settings: &[&str]) -> io::Result<Broker> {
+        let mut broker = Broker::spawn(launcher, data.to_owned(), owned(settings), None)?;
+        broker.wait_until_ready()?;
+        Ok(broker)
+    }
+
+    pub(crate) fn spawn(
+        launcher: &Cli,
+        data: PathBuf,
+        settings: Vec<String>,
+        fixture: Option<(Arc<Shared>, Port)>,
+    ) -> io::Result<Broker> {
         let port = Port::reserve()?;
-        let (child, ready) = launch(data, &settings, &port.address())?;
-        Ok(Broker { child, data: data.to_owned(), settings, ready, _port: port })
+        let process = launch(launcher, &data, &port.address(), &settings)?;
+        let (launcher, cli) = (launcher.clone(), Cli::offline());
+        Ok(Broker { process, data, launcher, settings, ready: BTreeMap::new(), cli, port, fixture })
+    }
+
+    /// Starts it again after it has exited, and does not wait. The settings may name another gRPC address.
+    pub fn respawn(&mut self) -> io::Result<()> {
+        assert!(!self.is_running(), "the broker is still running");
+        let address = self.ready.get("grpc").cloned().unwrap_or_else(|| self.port.address());
+        self.process = launch(&self.launcher, &self.data, &address, &self.settings)?;
+        Ok(())
+    }
+
+    /// Waits for its ready line. Fails if it exits instead.
+    pub fn wait_until_ready(&mut self) -> io::Result<()> {
+        let line = self.process.lines().next().unwrap_or_default();
+        let Some(fields) = ready_fields(&line) else {
+            let (status, log) = (self.kill()?, self.log());
+            return Err(io::Error::other(format!(
+                "the broker printed {line:?}, then {status}; its log:\n{log}"
+            )));
+        };
+        self.ready = fields;
+        let key_file = self.settings.iter().rev().find_map(|setting| setting.strip_prefix("security.key="));
+        let cli = Cli::offline().at(self.address());
+        self.cli = key_file.map_or_else(|| cli.clone(), |file| cli.with_key(Path::new(file)));
+        Ok(())
+    }
+
+    /// For a single broker: see [`Cluster::wait_until_usable`](crate::Cluster::wait_until_usable).
+    pub fn wait_until_usable(&self) {
+        usable::wait_for(&[self]);
     }
 
     /// HOST:PORT of its gRPC listener.
@@ -84,14 +105,51 @@ impl Broker {
         format!("http://{}", self.address())
     }
 
+    /// A gRPC connection, as the operator if a secured fixture started it. It is opened with the first request.
+    pub fn channel(&self) -> Channel {
+        match self.try_key() {
+            Some(key) => key.operator(self.address()),
+            None => Channel::from_shared(self.uri()).expect("an address is a URI").connect_lazy(),
+        }
+    }
+
     /// A field of the line it printed when it was ready: `grpc`, `node`, `cluster`, …
     pub fn ready(&self, field: &str) -> Option<&str> {
         self.ready.get(field).map(String::as_str)
     }
 
+    /// What it has printed on standard output since its last start.
+    pub fn stdout(&self) -> String {
+        self.process.stdout()
+    }
+
+    /// Its node id.
+    pub fn node(&self) -> i32 {
+        self.ready("node").and_then(|node| node.parse().ok()).expect("the ready line has the node id")
+    }
+
+    /// The cluster key, if a secured fixture started it.
+    pub fn key(&self) -> &KeyFile {
+        self.try_key().expect("the fixture is secured")
+    }
+
+    pub(crate) fn try_key(&self) -> Option<&KeyFile> {
+        self.fixture.as_ref()?.0.key.as_ref()
+    }
+
+    /// A path alongside its data directory, for the test's own files.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.data.with_file_name(name)
+    }
+
     /// Its process id.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
+    }
+
+    /// Whether it has not exited. A paused broker is running.
+    pub fn is_running(&self) -> bool {
+        self.process.is_running()
     }
 
     /// The bytes of memory that are its own: without mapped files. 0 when it is gone.
@@ -109,55 +167,60 @@ impl Broker {
 
     /// `kill -9`, and waits until it is gone. The page cache stays: this is a crash of the process, not of the power.
     pub fn kill(&mut self) -> io::Result<ExitStatus> {
-        self.child.kill()?;
-        self.child.wait()
+        self.signal(Signal::KILL)?;
+        self.wait()
     }
 
-    /// Asks it to stop in order (SIGTERM) and waits for the end.
-    pub fn stop(mut self) -> io::Result<ExitStatus> {
+    /// Shuts it down gracefully (SIGTERM), and waits until it has exited.
+    pub fn stop(&mut self) -> io::Result<ExitStatus> {
         self.terminate()?;
-        self.child.wait()
+        self.wait()
     }
 
     /// Sends SIGTERM and does not wait.
     pub fn terminate(&self) -> io::Result<()> {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        Ok(rustix::process::kill_process(pid, rustix::process::Signal::TERM)?)
+        self.signal(Signal::TERM)
     }
 
-    /// SIGSTOP: it hears and does nothing.
+    /// Sends SIGSTOP.
     pub fn pause(&self) -> io::Result<()> {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        Ok(rustix::process::kill_process(pid, rustix::process::Signal::STOP)?)
+        self.signal(Signal::STOP)
     }
 
-    /// SIGCONT: it goes on where it stood.
+    /// Sends SIGCONT.
     pub fn go_on(&self) -> io::Result<()> {
-        let pid = rustix::process::Pid::from_child(&self.child);
-        Ok(rustix::process::kill_process(pid, rustix::process::Signal::CONT)?)
+        self.signal(Signal::CONT)
     }
 
-    /// Waits until it has ended by itself.
-    pub fn wait(&mut self) -> io::Result<ExitStatus> {
-        self.child.wait()
-    }
-
-    /// Starts it again on the same folder and the same port, after it ended or was killed.
-    pub fn restart(&mut self) -> io::Result<()> {
-        let address = self.address().to_owned();
-        (self.child, self.ready) = launch(&self.data, &self.settings, &address)?;
+    /// Sends a signal, unless it has exited.
+    pub fn signal(&self, signal: Signal) -> io::Result<()> {
+        self.process.signal(signal);
         Ok(())
+    }
+
+    /// Waits until it has exited.
+    #[track_caller]
+    pub fn wait(&mut self) -> io::Result<ExitStatus> {
+        Ok(self.process.wait())
+    }
+
+    /// Starts it again on the same directory and the same port, after it has exited. Waits until it is ready.
+    pub fn restart(&mut self) -> io::Result<()> {
+        self.respawn()?;
+        self.wait_until_ready()
+    }
+
+    /// The same with more settings, which override the earlier ones.
+    pub fn restart_with(&mut self, settings: &[&str]) -> io::Result<()> {
+        self.settings.extend(owned(settings));
+        self.restart()
     }
 
     /// Starts it and kills it after a while, ready or not. Then [`restart`](Broker::restart).
-    #[expect(clippy::disallowed_methods, reason = "the moment of the kill is the test's to choose")]
     pub fn restart_and_kill(&mut self, after: Duration) -> io::Result<()> {
-        let log = File::options().create(true).append(true).open(log_path(&self.data))?;
-        self.child =
-            serve(&self.data, &self.settings, self.address()).stdout(Stdio::null()).stderr(log).spawn()?;
-        std::thread::sleep(after);
-        self.kill()?;
-        Ok(())
+        self.respawn()?;
+        wait::pause(after);
+        self.kill().map(drop)
     }
 
     /// What it has logged, over all its starts.
@@ -168,10 +231,14 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        // It may have ended already; then both fail and nothing is left to do.
-        let _gone = self.child.kill();
-        let _gone = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("--- log of the broker in {}\n{}", self.data.display(), process::tail(&self.log()));
+        }
     }
+}
+
+fn owned(settings: &[&str]) -> Vec<String> {
+    settings.iter().map(|setting| (*setting).to_owned()).collect()
 }
 
 fn log_path(data: &Path) -> PathBuf {
@@ -180,61 +247,26 @@ fn log_path(data: &Path) -> PathBuf {
 
 /// Disables the optional listeners, unless a later setting enables one. Older releases do not know their keys.
 static WITHOUT_OPTIONAL: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
-    let is_known = |setting: &[&str; 2]| {
-        let checked = Command::new(binary()).arg("serve").args(setting).arg("--check").output();
-        checked.is_ok_and(|checked| checked.status.success())
-    };
-    [["--set", "kafka.listen="], ["--set", "registry.listen="]]
-        .into_iter()
-        .filter(is_known)
-        .flatten()
-        .collect()
+    let is_current = std::env::var_os("CAUDAL_BIN").is_none();
+    let is_known =
+        |setting: &&str| is_current || Cli::offline().run(("serve --check --set", setting)).code == 0;
+    ["kafka.listen=", "registry.listen="].into_iter().filter(is_known).collect()
 });
 
-/// A `caudal serve` over `data` as a command that has not started.
-pub fn serve(data: &Path, settings: &[OsString], address: &str) -> Command {
-    let mut command = Command::new(binary());
-    command.arg("serve").arg("--data-dir").arg(data).arg("--set").arg(format!("grpc.listen={address}"));
-    for listener in ["peer.listen", "http.listen"] {
-        command.arg("--set").arg(format!("{listener}=127.0.0.1:0"));
-    }
-    command.args(WITHOUT_OPTIONAL.iter());
-    for setting in settings {
-        command.arg("--set").arg(setting);
-    }
-    command.env("NO_COLOR", "1").stdin(Stdio::null());
-    command
+/// The arguments of a `caudal serve` on free ports, for a start that must fail: `Cli::offline().fails(serve(…), 1)`.
+pub fn serve(data: &Path, settings: &[&str]) -> Vec<String> {
+    let listeners = ["grpc.listen=127.0.0.1:0", "peer.listen=127.0.0.1:0", "http.listen=127.0.0.1:0"];
+    let settings = listeners.iter().chain(WITHOUT_OPTIONAL.iter()).chain(settings);
+    let mut arguments = owned(&["serve", "--data-dir", data.to_str().expect("a temporary path is UTF-8")]);
+    arguments.extend(settings.flat_map(|setting| owned(&["--set", setting])));
+    arguments
 }
 
-fn launch(
-    data: &Path,
-    settings: &[OsString],
-    address: &str,
-) -> io::Result<(Child, BTreeMap<String, String>)> {
+fn launch(launcher: &Cli, data: &Path, address: &str, settings: &[String]) -> io::Result<Process> {
     let log = File::options().create(true).append(true).open(log_path(data))?;
-    let mut child = serve(data, settings, address).stdout(Stdio::piped()).stderr(log).spawn()?;
-    let stdout = child.stdout.take().expect("stdout is piped");
-    let (tell, told) = sync_channel(1);
-    std::thread::spawn(move || {
-        let mut line = String::new();
-        let read = BufReader::new(stdout).read_line(&mut line);
-        // The test may have given up on it.
-        let _nobody = tell.send(read.map(|_| line));
-    });
-    let line = match told.recv_timeout(PATIENCE) {
-        Ok(line) => line?,
-        Err(RecvTimeoutError::Timeout) => String::from("nothing in time"),
-        Err(RecvTimeoutError::Disconnected) => String::from("nothing"),
-    };
-    match ready_fields(&line) {
-        Some(fields) => Ok((child, fields)),
-        None => {
-            let _gone = child.kill();
-            let status = child.wait()?;
-            let log = std::fs::read_to_string(log_path(data)).unwrap_or_default();
-            Err(io::Error::other(format!("the broker said {line:?}, then {status}; its log:\n{log}")))
-        }
-    }
+    let listen = format!("grpc.listen={address}");
+    let settings: Vec<&str> = [&listen].into_iter().chain(settings).map(String::as_str).collect();
+    Ok(Process::spawn(launcher.command(serve(data, &settings)).stdin(Stdio::null()).stderr(log)))
 }
 
 /// The fields of a line `ready key=value …`.

@@ -1,11 +1,12 @@
 //! A cluster key in a file, for brokers with TLS, and connections to them.
 
 use std::io;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use caudal_proto::authority::{Authority, ClusterKey, KEY_FILE, KEY_VARIABLE, Role};
+use caudal_proto::authority::{Authority, ClusterKey, KEY_FILE, Role};
 use caudal_proto::tls::{self, ALPN_H2, PinnedVerifier};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
@@ -15,7 +16,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use crate::broker_bin;
+use crate::cli::Cli;
 
 /// A key file. Brokers get it by [`KeyFile::setting`].
 pub struct KeyFile {
@@ -45,7 +46,7 @@ impl KeyFile {
         Ok(())
     }
 
-    /// `security.key=…`, for `Broker::start` and `Cluster::start_with`.
+    /// `security.key=…`, a broker's setting.
     pub fn setting(&self) -> String {
         format!("security.key={}", self.path.display())
     }
@@ -66,15 +67,16 @@ impl KeyFile {
         channel(address, self.client(Role::Operator))
     }
 
-    /// Runs a command line of `caudal` as operator, against the broker at `address`.
+    /// Runs a command as the operator. Only for the frozen programs of releases: others use [`Cli`].
     pub fn caudal(
         &self,
         address: &str,
         arguments: &[&str],
         stdin: &[u8],
     ) -> io::Result<std::process::Output> {
-        let key = std::fs::read_to_string(&self.path)?;
-        broker_bin::caudal_with(&[("CAUDAL_BROKERS", address), (KEY_VARIABLE, &key)], arguments, stdin)
+        let output = Cli::offline().at(address).with_key(&self.path).input(stdin).run(arguments);
+        let status = ExitStatusExt::from_raw(output.code << 8);
+        Ok(std::process::Output { status, stdout: output.bytes, stderr: output.stderr.into_bytes() })
     }
 }
 

@@ -1,5 +1,12 @@
 //! Random numbers from a seed: the same on every machine and in every version.
 
+/// The seed of a test with real processes: the variable `CAUDAL_SEED`, or else 1. A failed test shows it.
+pub fn seed() -> u64 {
+    let seed = std::env::var("CAUDAL_SEED").map_or(1, |seed| seed.parse().expect("CAUDAL_SEED is a number"));
+    eprintln!("CAUDAL_SEED={seed}");
+    seed
+}
+
 /// A stream of numbers (SplitMix64). Streams with a name of their own do not shift each other.
 #[derive(Debug, Clone)]
 pub struct Seeded(u64);

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::ops::Deref;
 
-use caudal_harness::broker_bin::Broker;
+use caudal_harness::{Broker, Fixture, wait};
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::metadata_service_client::MetadataServiceClient;
 use caudal_proto::v1::produce_service_client::ProduceServiceClient;
@@ -22,42 +22,47 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The broker never closes stalled connections during a test. Whatever waits for that, waits until the test fails.
 pub const NO_STALL_TIMEOUT: &str = "stall_timeout_ms=3600000";
 
-/// A broker of its own for one test, and clients of it.
+/// A single broker and a connection to it. It dereferences to the broker, so `stage.ok("topic list")` works.
 pub struct Stage {
     pub broker: Broker,
     pub api: Api,
-    /// Kept until the test ends.
-    _folder: tempfile::TempDir,
+}
+
+impl Deref for Stage {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
 }
 
 impl Stage {
+    pub async fn of(fixture: Fixture) -> Stage {
+        let broker = fixture.broker();
+        Stage { api: Api::connect(&broker).await, broker }
+    }
+
     /// With these settings of its configuration.
     pub async fn with(settings: &[&str]) -> Stage {
-        let folder = tempfile::tempdir().expect("a scratch folder can be made");
-        let broker = start(&folder.path().join("data"), settings);
-        let api = Api::connect(&broker).await;
-        Stage { broker, api, _folder: folder }
+        Stage::of(Fixture::new().settings(settings)).await
     }
 
     pub async fn new() -> Stage {
         Stage::with(&[]).await
     }
 
-    /// `kill -9` and a start on the same folder and port.
+    /// `kill -9` and a start on the same directory and port. Waits until the broker is usable.
     pub async fn crash(&mut self) {
         self.broker.kill().expect("a broker can be killed");
         self.restart().await;
+        self.broker.wait_until_usable();
     }
 
+    /// Waits only until the broker is ready, because a partition may be damaged.
     pub async fn restart(&mut self) {
         self.broker.restart().expect("the broker starts again");
         self.api = Api::connect(&self.broker).await;
     }
-}
-
-/// A broker that must start.
-pub fn start(data: &Path, settings: &[&str]) -> Broker {
-    Broker::start(data, settings).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// One connection.
@@ -95,11 +100,36 @@ impl Api {
         }
     }
 
-    /// Creates a topic that must not exist; its id.
+    /// Creates a topic that must not exist, and returns its id once it accepts writes.
     pub async fn create(&self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Vec<u8> {
         let result = self.try_create(name, Some(partitions), configs).await;
         assert_eq!(result.error, None, "{name}");
+        self.wait_until_led(name).await;
         result.topic_id.to_vec()
+    }
+
+    /// Waits until every partition of a topic has a leader, and those that this broker leads accept writes.
+    pub async fn wait_until_led(&self, topic: &str) {
+        wait::until_async("the topic has its leaders", async || {
+            let request = v1::GetMetadataRequest { topics: vec![named(topic)] };
+            let mut metadata = self.metadata.clone().get_metadata(request).await?.into_inner();
+            let partitions = wait::that(metadata.topics.remove(0), |topic| {
+                topic.error.is_none()
+                    && topic.partitions.iter().all(|partition| partition.leader_node.is_some())
+            })?
+            .partitions;
+            let at = Some(list_offsets_item::At::Anchor(OffsetAnchor::End.into()));
+            let own = partitions.iter().filter(|partition| partition.leader_node() == metadata.node_id);
+            let items = own.map(|own| ListOffsetsItem {
+                topic: Some(named(topic)),
+                partition: Some(own.partition),
+                at,
+            });
+            let response =
+                self.fetch.clone().list_offsets(ListOffsetsRequest { items: items.collect() }).await?;
+            wait::equal(response.into_inner().results.into_iter().find_map(|result| result.error), None)
+        })
+        .await;
     }
 
     pub async fn try_create(

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use caudal_broker::runtime::clock::Clock;
 use caudal_harness::wait;
-use caudal_proto::batch::Codec;
 use caudal_proto::v1::FetchFormat;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::{Api, Stage};
-use crate::batches::batch;
 
 /// The most processor time that one thread of the broker may use while one record is written and read back. Unlike the time
 /// on the clock, it does not grow when the machine is busy.
@@ -44,13 +42,6 @@ impl Beside {
     pub async fn begin(stage: &Stage) -> Beside {
         let api = Api::connect_from(&stage.broker, CLIENT).await;
         api.create(TOPIC, 1, &[]).await;
-        // The shard may still be busy with the topics that the test has created.
-        wait::done("the first record", async {
-            while let Err(refused) = api.send_batch(TOPIC, 0, batch(&[b"x"], Codec::None)).await {
-                assert!(refused.retriable, "{refused:?}");
-            }
-        })
-        .await;
         let (stop, stopped) = watch::channel(false);
         let broker = stage.broker.pid();
         let work = tokio::spawn(async move {

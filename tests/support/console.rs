@@ -4,9 +4,15 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::wait::PATIENCE;
+use caudal_harness::wait::{self, PATIENCE};
+use caudal_harness::{Broker, Cli};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
+
+/// The password of the users of [`create_user`].
+pub const PASSWORD: &str = "pässword & more+1";
+
+/// A part of the login page.
+pub const LOGIN_FORM: &str = "type=\"password\"";
 
 #[derive(Clone)]
 pub struct Client {
@@ -32,6 +38,20 @@ impl Client {
         let mut address: SocketAddr = crate::http::window(broker).parse().unwrap();
         address.set_ip(Ipv4Addr::LOCALHOST.into());
         Client { address, tls: None, headers: vec![("host", address.to_string())] }
+    }
+
+    /// For a secured broker: over TLS, without credentials.
+    pub fn anonymous(broker: &Broker) -> Client {
+        Client::of(broker).over_tls(broker.key().anonymous())
+    }
+
+    /// Logs in with [`PASSWORD`]. It waits until the broker knows the user.
+    pub fn session(broker: &Broker, user: &str) -> Client {
+        let client = Client::anonymous(broker);
+        let login = wait::until("the login succeeds", || {
+            wait::that(client.log_in(user, PASSWORD), |login| login.status == 303)
+        });
+        client.with("cookie", login.cookie())
     }
 
     pub fn over_tls(self, config: ClientConfig) -> Client {
@@ -108,6 +128,11 @@ impl Response {
             "expected {status} and {text:?}: {self:?}"
         );
     }
+}
+
+/// `arguments` are the user's name, and flags of `user create`.
+pub fn create_user(operator: &Cli, arguments: &str) {
+    operator.input(PASSWORD).ok(("user create --password-stdin", arguments));
 }
 
 /// A form or a query.

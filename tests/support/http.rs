@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::wait::PATIENCE;
+use caudal_harness::Broker;
+use caudal_harness::wait::{self, PATIENCE};
 
 /// What came back for these bytes until the other end closed; nothing where it closed without a word.
 pub fn raw(address: &str, sent: &[u8]) -> String {
@@ -52,4 +52,12 @@ pub fn scrape(broker: &Broker) -> BTreeMap<String, f64> {
     let (status, page) = get(window(broker), "/metrics");
     assert_eq!(status, 200, "{page}");
     samples(&page)
+}
+
+/// Waits until a series has this value. `None` waits until it is gone.
+#[track_caller]
+pub fn wait_for_metric(broker: &Broker, series: &str, expected: Option<f64>) {
+    wait::until(&format!("{series} has its value"), || {
+        wait::equal(scrape(broker).get(series).copied(), expected)
+    });
 }

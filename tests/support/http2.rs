@@ -3,6 +3,8 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use caudal_harness::wait::PATIENCE;
+
 /// What a client says first.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -70,6 +72,8 @@ impl Said {
     /// Says it to a broker, as far as that listens, and reads no answer.
     pub fn to(&self, address: &str) -> TcpStream {
         let mut connection = TcpStream::connect(address).unwrap();
+        connection.set_read_timeout(Some(PATIENCE)).unwrap();
+        connection.set_write_timeout(Some(PATIENCE)).unwrap();
         connection.write_all(&[PREFACE, &[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]].concat()).unwrap();
         // The broker's settings: before them a stream takes little.
         connection.read_exact(&mut [0; 9]).unwrap();

@@ -1,10 +1,12 @@
 //! The journal of a running broker.
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::wait::polls;
+use caudal_harness::Broker;
+use caudal_harness::wait;
 
 use crate::http::scrape;
 
 pub fn wait_until_enabled(broker: &Broker) {
-    assert!(polls().any(|()| scrape(broker)["caudal_journal_enabled"] > 0.0), "{}", broker.log());
+    wait::until("the journal is enabled", || {
+        wait::that(scrape(broker)["caudal_journal_enabled"], |it| *it > 0.0)
+    });
 }

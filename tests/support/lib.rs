@@ -3,11 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 #![allow(missing_docs, reason = "only tests use this library")]
 
+pub mod access;
 pub mod api;
 pub mod batches;
 pub mod beside;
 pub mod compaction;
 pub mod console;
+pub mod deleted_files;
+pub mod disk;
 pub mod hostile;
 pub mod http;
 pub mod http2;
@@ -15,7 +18,18 @@ pub mod import;
 pub mod journal;
 pub mod kafka;
 pub mod load;
+pub mod login;
+pub mod outcome;
+pub mod pki;
+pub mod registry;
+pub mod remote;
 pub mod replicas;
+pub mod repository;
+pub mod sdk;
+pub mod secured;
 pub mod streams;
 pub mod tiered;
+pub mod tls;
+pub mod transactions;
+pub mod user_keys;
 pub mod validation;

@@ -1,9 +1,13 @@
 //! The replicas of a partition.
 
-/// The id of the replica on a broker, in a document of partitions.
+use serde_json::Value;
+
+/// The id of the first replica on a broker, in a document of `cluster partitions`.
 pub fn replica_on(document: &str, node: &str) -> String {
-    let at = document.find(&format!("\"node_id\":{node},\"replica_id\":")).expect("it has a replica");
-    let rest = &document[at..];
-    let from = rest.find("replica_id\":").expect("it is there") + "replica_id\":".len();
-    rest[from..].chars().take_while(char::is_ascii_digit).collect()
+    let document: Value = serde_json::from_str(document).unwrap();
+    let node: i64 = node.parse().unwrap();
+    let partitions = document["partitions"].as_array().unwrap();
+    let mut replicas = partitions.iter().flat_map(|partition| partition["replicas"].as_array().unwrap());
+    let replica = replicas.find(|replica| replica["node_id"] == node);
+    replica.unwrap_or_else(|| panic!("node {node} has no replica: {document}"))["replica_id"].to_string()
 }

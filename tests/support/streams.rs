@@ -1,5 +1,6 @@
 //! Fetch streams, without the SDK.
 
+use caudal_harness::wait;
 use caudal_proto::v1::fetch_stream_request::Message as Ask;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
 use caudal_proto::v1::{FetchOpen, FetchStreamRequest, FetchSubscribe};
@@ -18,9 +19,14 @@ pub async fn fetch_stream(
     let open = FetchOpen { max_bytes: 0, heartbeat_ms: 100, credit_bytes, isolation: 0 };
     to.send(ask(Ask::Open(open))).await.unwrap();
     let mut told = api.fetch.clone().fetch_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
-    let first = told.message().await.unwrap().and_then(|m| m.message);
+    let first = next(&mut told).await.unwrap().and_then(|m| m.message);
     assert!(matches!(first, Some(Told::Opened(_))), "{first:?}");
     (to, told)
+}
+
+/// The next response of any stream.
+pub async fn next<T>(stream: &mut Streaming<T>) -> Result<Option<T>, tonic::Status> {
+    wait::done("the next response of a stream", stream.message()).await
 }
 
 pub fn ask(message: Ask) -> FetchStreamRequest {

@@ -1,11 +1,9 @@
 //! A broker with a remote store, and topics whose records leave its disk at once.
 
-use std::ops::Range;
+use std::ops::{Deref, Range};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::wait::done;
+use caudal_harness::{Broker, wait};
 use caudal_kafka::messages::list_offsets;
 use caudal_proto::batch::{Builder, Codec};
 
@@ -22,6 +20,14 @@ pub struct Tiered {
     pub scratch: tempfile::TempDir,
 }
 
+impl Deref for Tiered {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.stage.broker
+    }
+}
+
 impl Tiered {
     pub async fn start(settings: &[&str]) -> Tiered {
         let scratch = tempfile::tempdir().unwrap();
@@ -33,14 +39,6 @@ impl Tiered {
         )
         .await;
         Tiered { stage, store, scratch }
-    }
-
-    /// The output of a command that must succeed.
-    pub fn run(&self, line: &str) -> String {
-        let arguments: Vec<&str> = line.split(' ').chain(["--timeout", "100s"]).collect();
-        let output = caudal(self.stage.broker.address(), &arguments, b"").unwrap();
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
     }
 
     /// Writes one batch to partition 0. Record `n` has the value `value-n` and the timestamp `WHEN + n`.
@@ -87,18 +85,10 @@ pub async fn offset_at(
 
 /// Waits until a partition's leader has no record on disk.
 pub async fn until_cold(leader: &Broker, topic: &str, partition: i32) {
-    eventually("local segments to be deleted", async || {
+    wait::until_async("the local segments are deleted", async || {
         let local_start = offset_at(leader, topic, partition, -4).await.offset;
-        local_start > 0 && local_start == offset_at(leader, topic, partition, -1).await.offset
-    })
-    .await;
-}
-
-pub async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    done(what, async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(30)).await;
-        }
+        let end = offset_at(leader, topic, partition, -1).await.offset;
+        wait::that((local_start, end), |_| local_start > 0 && local_start == end)
     })
     .await;
 }

@@ -75,7 +75,8 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
             is_protocol || other_layer.is_some_and(|other| other < own)
         }
     };
-    Some(may || (is_dev && other == "caudal-test-features"))
+    let is_for_tests = other == "caudal-test-features" || (directory == "cli" && other == "caudal-harness");
+    Some(may || (is_dev && is_for_tests))
 }
 
 /// The only files of `cli/` that may name the broker: `serve` runs it, `log dump|verify` read its files, the errors of

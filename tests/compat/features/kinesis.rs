@@ -93,7 +93,7 @@ impl Stream {
 pub(super) fn write(site: &Site, stage: &str) -> Value {
     let stream = Stream::new(site, stage);
     stream.call("CreateStream", json!({"ShardCount": 1}));
-    site.run(&format!("topic alter {} --set retention.ms=-1", stream.name));
+    site.ok(format!("topic alter {} --set retention.ms=-1", stream.name));
     stream.call("AddTagsToStream", json!({"Tags": {"team": "web"}}));
     stream.call("RegisterStreamConsumer", json!({"ConsumerName": "dashboard"}));
     let parent = stream.put("a", "a1");
@@ -105,7 +105,7 @@ pub(super) fn write(site: &Site, stage: &str) -> Value {
     json!({"state": stream.state(&receipts), "iterator": stream.iterator("AFTER", &receipts[2]), "receipts": receipts})
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consumers_of_a_grown_stream_resume_at_their_checkpoints() {
     super::upgrade("kinesis", async |site: &mut Site, stage: &str, saved: &Value| {
         let (stream, receipts) = (Stream::new(site, stage), saved["receipts"].as_array().unwrap());
@@ -126,7 +126,7 @@ async fn consumers_of_a_grown_stream_resume_at_their_checkpoints() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_streams_that_begin_at_level_4_have_epochs_in_their_sequence_numbers() {
     super::upgrade("kinesis", async |site: &mut Site, stage: &str, saved: &Value| {
         let digits = |receipt: &Value| receipt["SequenceNumber"].as_str().unwrap().len();
@@ -137,11 +137,11 @@ async fn only_streams_that_begin_at_level_4_have_epochs_in_their_sequence_number
         assert_eq!(digits(&new.put("a", "a1")), if level == 3 { 32 } else { 51 });
         assert_eq!(site.json("cluster info")["format_level"], level);
 
-        site.run("cluster upgrade --yes");
+        site.ok("cluster upgrade --yes");
         let backup = site.broker.data().with_file_name(format!("backup-{stage}"));
-        site.run(&format!("backup create {} --topic {}", backup.display(), old.name));
+        site.ok(format!("backup create {} --topic {}", backup.display(), old.name));
         old.call("DeleteStream", json!({"EnforceConsumerDeletion": true}));
-        site.run(&format!("backup restore {} --topic {}", backup.display(), old.name));
+        site.ok(format!("backup restore {} --topic {}", backup.display(), old.name));
         assert_eq!(old.texts(old.iterator("AFTER", &saved["receipts"][1])), ["a3"]);
         assert_eq!(digits(&old.put("a", "a4")), digits(&saved["receipts"][1]));
     })

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tonic::transport::Channel;
 
 use super::colocated_within;
-use crate::site::{Site, retried};
+use crate::site::{Site, when_available};
 
 struct Project {
     publisher: PublisherClient<Channel>,
@@ -42,7 +42,7 @@ impl Project {
             ..Default::default()
         };
         let request = pb::PublishRequest { topic: self.topic.clone(), messages: vec![message] };
-        retried(async || self.publisher.publish(request.clone()).await).await;
+        when_available(async || self.publisher.publish(request.clone()).await).await;
     }
 
     /// Pulls one message, which must have this text. Returns it with its ack ID.
@@ -54,7 +54,7 @@ impl Project {
         };
         let pulling = async {
             loop {
-                let mut response = retried(async || self.subscriber.pull(request.clone()).await).await;
+                let mut response = when_available(async || self.subscriber.pull(request.clone()).await).await;
                 if let Some(received) = response.received_messages.pop() {
                     return (received.message.unwrap(), received.ack_id);
                 }
@@ -71,7 +71,7 @@ impl Project {
             subscription: self.subscription.clone(),
             ack_ids: vec![ack_id.to_owned()],
         };
-        retried(async || self.subscriber.acknowledge(request.clone()).await).await;
+        when_available(async || self.subscriber.acknowledge(request.clone()).await).await;
     }
 
     async fn resources(&mut self) -> (pb::Topic, pb::Subscription, pb::Snapshot) {
@@ -79,9 +79,9 @@ impl Project {
         let subscription = pb::GetSubscriptionRequest { subscription: self.subscription.clone() };
         let snapshot = pb::GetSnapshotRequest { snapshot: self.snapshot.clone() };
         (
-            retried(async || self.publisher.get_topic(topic.clone()).await).await,
-            retried(async || self.subscriber.get_subscription(subscription.clone()).await).await,
-            retried(async || self.subscriber.get_snapshot(snapshot.clone()).await).await,
+            when_available(async || self.publisher.get_topic(topic.clone()).await).await,
+            when_available(async || self.subscriber.get_subscription(subscription.clone()).await).await,
+            when_available(async || self.subscriber.get_snapshot(snapshot.clone()).await).await,
         )
     }
 }
@@ -100,7 +100,7 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
     let labels = || [("team".to_owned(), "billing".to_owned())];
     let topic = pb::Topic { name: project.topic.clone(), labels: labels().into(), ..Default::default() };
     project.publisher.create_topic(topic).await.unwrap();
-    site.run(&format!("topic alter {stage}.orders --set retention.ms=-1"));
+    site.ok(format!("topic alter {stage}.orders --set retention.ms=-1"));
     site.create_topic(&format!("{stage}.failed"));
     let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
     let dead_letter_topic = format!("projects/{stage}/topics/failed");
@@ -139,7 +139,7 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
     })
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscription_keeps_its_backlog_ack_ids_and_snapshot() {
     super::upgrade("pubsub", async |site: &mut Site, stage: &str, saved: &Value| {
         let mut project = Project::new(site, stage);
@@ -157,7 +157,7 @@ async fn a_subscription_keeps_its_backlog_ack_ids_and_snapshot() {
         let mut project = Project::new(site, stage);
         let target = Some(pb::seek_request::Target::Snapshot(project.snapshot.clone()));
         let request = pb::SeekRequest { subscription: project.subscription.clone(), target };
-        retried(async || project.subscriber.seek(request.clone()).await).await;
+        when_available(async || project.subscriber.seek(request.clone()).await).await;
         assert_saved(&project.pull("outstanding").await.0, &saved["message"]);
         for text in ["acked after the snapshot", "undelivered", "new"] {
             project.pull(text).await;

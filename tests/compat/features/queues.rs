@@ -8,7 +8,7 @@ use caudal_proto::v1::{self, Outcome};
 use serde_json::{Value, json};
 
 use super::colocated;
-use crate::site::{Site, assert_includes, retried};
+use crate::site::{Site, assert_includes, when_available};
 
 const HOUR_MS: u32 = 3_600_000;
 
@@ -27,7 +27,7 @@ async fn receive(site: &Site, queue: &str, expected: &[(i64, u32)]) -> Bytes {
         ..Default::default()
     };
     let mut service = QueueServiceClient::new(site.channel());
-    let leased = retried(async || service.receive(request.clone()).await).await.leased.remove(0);
+    let leased = when_available(async || service.receive(request.clone()).await).await.leased.remove(0);
     let records = leased
         .spans
         .iter()
@@ -49,7 +49,7 @@ async fn settle(
         vec![v1::Settlement { token, first_offset: offset, last_offset: offset, outcome, duration_ms }];
     let request = v1::SettleRequest { queue: queue.to_owned(), settlements, ..Default::default() };
     let mut service = QueueServiceClient::new(site.channel());
-    let failures = retried(async || service.settle(request.clone()).await).await.failures;
+    let failures = when_available(async || service.settle(request.clone()).await).await.failures;
     assert!(failures.is_empty(), "{failures:?}");
 }
 
@@ -58,26 +58,28 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
     site.create_topic(&format!("{topic} {failed}"));
     let create =
         format!("queue create {queue} --topic {topic} --dead-letter-topic {failed} --order key --filter");
-    site.try_run(&create, &["NOT headers:skip"], "").unwrap();
+    site.ok((&create, ["NOT headers:skip"]));
     site.produce(topic, "a=leased b=accepted c=rejected d=delayed e=released");
     let token = receive(site, queue, &[(0, 1), (1, 1), (2, 1), (3, 1), (4, 1)]).await;
     settle(site, queue, &token, 1, Outcome::Accept, None).await;
     settle(site, queue, &token, 2, Outcome::Reject, None).await;
     settle(site, queue, &token, 3, Outcome::Release, Some(HOUR_MS)).await;
     settle(site, queue, &token, 4, Outcome::Release, Some(0)).await;
-    wait::until("the dead letter is written", || describe(site, queue)["totals"]["dead_lettered"] == 1).await;
+    wait::until("the dead letter is written", || {
+        wait::equal(&describe(site, queue)["totals"]["dead_lettered"], &1)
+    });
     site.client().await.admin().new_queue(shared).share_group(true).topic(topic).create().await.unwrap();
     json!({"token": BASE64_STANDARD.encode(token), "queue": describe(site, queue), "shared": describe(site, shared)})
 }
 
 /// A queue's description, without the parts that contain durations.
 fn describe(site: &Site, queue: &str) -> Value {
-    let mut described = site.json(&format!("queue describe {queue}"));
+    let mut described = site.json(format!("queue describe {queue}"));
     described.as_object_mut().unwrap().retain(|field, _| field != "receivers" && field != "findings");
     described
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_queue_keeps_its_leases_attempts_order_and_dead_letters() {
     super::upgrade("queues", async |site: &mut Site, stage: &str, saved: &Value| {
         let [topic, _, queue, shared] = &names(stage);
@@ -96,8 +98,8 @@ async fn a_queue_keeps_its_leases_attempts_order_and_dead_letters() {
 
         site.kill_and_restart();
         receive(site, queue, &[(6, 1)]).await;
-        site.run(&format!("queue redrive {queue}"));
-        assert_eq!(site.run(&format!("consume --queue {queue} -n 1")), "rejected\n");
+        site.ok(format!("queue redrive {queue}"));
+        assert_eq!(site.ok(format!("consume --queue {queue} -n 1")), "rejected\n");
     })
     .await;
 }

@@ -9,7 +9,7 @@ use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use serde_json::{Value, json};
 
 use super::colocated;
-use crate::site::{Site, assert_includes, retried};
+use crate::site::{Site, assert_includes, when_available};
 
 /// The topic, the group, and the transactional ids that will commit and that will be taken over.
 fn names(stage: &str) -> [String; 4] {
@@ -63,19 +63,19 @@ fn state(site: &Site, stage: &str) -> Value {
     json!({
         "committed": site.records(topic),
         "uncommitted": site.records(&format!("{topic} --isolation uncommitted")),
-        "committing": site.json(&format!("transaction describe {committing}")),
-        "abandoned": site.json(&format!("transaction describe {abandoned}")),
+        "committing": site.json(format!("transaction describe {committing}")),
+        "abandoned": site.json(format!("transaction describe {abandoned}")),
     })
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn aborted_records_stay_hidden_and_open_transactions_can_end_either_way() {
     super::upgrade("transactions", async |site: &mut Site, stage: &str, saved: &Value| {
         let [topic, group, committing, abandoned] = &names(stage);
         assert_includes(&state(site, stage), saved);
         let mut service = TransactionServiceClient::new(site.channel());
         let request = v1::FetchOffsetsRequest { group_id: group.clone(), ..Default::default() };
-        let stable = retried(async || service.fetch_stable_offsets(request.clone()).await).await;
+        let stable = when_available(async || service.fetch_stable_offsets(request.clone()).await).await;
         assert_eq!((stable.offsets.len(), stable.pending.len()), (0, 1));
 
         let request = v1::EndTransactionRequest {
@@ -83,14 +83,12 @@ async fn aborted_records_stay_hidden_and_open_transactions_can_end_either_way() 
             producer: Some(producer_epoch(&saved["committing"])),
             commit: true,
         };
-        retried(async || service.end_transaction(request.clone()).await).await;
+        when_available(async || service.end_transaction(request.clone()).await).await;
         let admin = site.client().await.admin();
-        let completion = async {
-            while admin.describe_transaction(committing).await.unwrap().state
-                != TransactionState::CompleteCommit
-            {}
-        };
-        wait::done("the markers", completion).await;
+        wait::until_async("the markers are written", async || {
+            wait::equal(admin.describe_transaction(committing).await?.state, TransactionState::CompleteCommit)
+        })
+        .await;
         let mut successor = producer(site, abandoned).await;
         begin(&mut successor, topic, "new").await;
         successor.commit().await.unwrap();

@@ -82,7 +82,7 @@ fn order(cents: i64) -> Value {
 
 fn produce(site: &Site, cents: i64) {
     for (topic, _, flags) in TOPICS {
-        site.try_run(&format!("produce {topic} {flags}"), &[], &order(cents).to_string()).unwrap();
+        site.input(order(cents).to_string()).ok(format!("produce {topic} {flags}"));
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) async fn write(site: &Site) -> Value {
     json!({"ids": ids, "highest_id": highest_id, "registry": registry(site).await})
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_registry_keeps_its_ids_versions_and_settings() {
     for fixture in super::fixtures().await {
         let (mut site, saved) = (Site::start(&fixture.path.join("1"), None), &fixture.saved["formats"]);
@@ -147,7 +147,7 @@ async fn the_registry_keeps_its_ids_versions_and_settings() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn validated_topics_are_decoded_and_accept_only_valid_records() {
     for fixture in super::fixtures().await {
         let mut site = Site::start(&fixture.path.join("1"), None);
@@ -163,6 +163,6 @@ async fn validated_topics_are_decoded_and_accept_only_valid_records() {
         for (topic, ..) in TOPICS {
             assert_eq!(decoded(&site, topic), [order(1999), order(250)], "{topic}");
         }
-        assert_eq!(site.run("consume avro -e --decode -f %k"), r#""shop""shop""#);
+        assert_eq!(site.ok("consume avro -e --decode -f %k"), r#""shop""shop""#);
     }
 }

@@ -12,7 +12,7 @@ use prost::Message;
 use serde_json::{Value, json};
 
 use super::decoded;
-use crate::site::{Site, retried};
+use crate::site::{Site, when_available};
 
 /// Where the map is declared, by the number of nested messages that precede it.
 const POSITIONS: [&str; 3] = ["before", "between", "after"];
@@ -58,9 +58,11 @@ impl Variant {
             normalize: self.form == "normalized",
             ..Default::default()
         };
-        retried(async || SchemaServiceClient::new(site.channel()).register_schema(request.clone()).await)
-            .await
-            .id
+        when_available(async || {
+            SchemaServiceClient::new(site.channel()).register_schema(request.clone()).await
+        })
+        .await
+        .id
     }
 
     /// The message indexes and the message of each record, and what it means. The first three are an `Order`, a `Created` and a
@@ -107,7 +109,7 @@ pub(super) async fn write(site: &Site) -> Value {
     ids
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_of_nested_messages_next_to_a_map_keep_their_types() {
     for fixture in super::fixtures().await {
         let mut site = Site::start(&fixture.path.join("1"), None);
@@ -115,12 +117,7 @@ async fn records_of_nested_messages_next_to_a_map_keep_their_types() {
             let (topic, id) = (&variant.topic, variant.register(&site).await);
             assert_eq!(id, fixture.saved["maps"][topic], "{topic} keeps its id");
             variant.produce(&site, id).await;
-            site.try_run(
-                &format!("produce {topic} --encode --message Order.Cancelled"),
-                &[],
-                r#"{"b": "x"}"#,
-            )
-            .unwrap();
+            site.input(r#"{"b": "x"}"#).ok(format!("produce {topic} --encode --message Order.Cancelled"));
         }
         site.kill_and_restart();
         for variant in variants() {
@@ -130,7 +127,7 @@ async fn records_of_nested_messages_next_to_a_map_keep_their_types() {
                 [&meanings[..], &meanings, &meanings[2..3]].concat(),
                 "{topic}"
             );
-            let values = site.run(&format!(r"consume {topic} -e -f %v{{hex}}\n"));
+            let values = site.ok(format!(r"consume {topic} -e -f %v{{hex}}\n"));
             assert_eq!(
                 values.lines().last(),
                 values.lines().nth(2),

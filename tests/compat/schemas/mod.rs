@@ -79,6 +79,6 @@ pub(crate) async fn registry(site: &Site) -> Value {
 
 /// The decoded values of a topic with one partition.
 pub(crate) fn decoded(site: &Site, topic: &str) -> Vec<Value> {
-    let lines = site.run(&format!("consume {topic} -e --decode"));
+    let lines = site.ok(format!("consume {topic} -e --decode"));
     lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }

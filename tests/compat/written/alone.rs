@@ -23,14 +23,14 @@ pub(crate) async fn write(folder: &Path) {
     // Kept for ever: the records are to be there in years. A value that comes from the broker's own configuration.
     let settings = ["topic.retention.ms=-1", "shards=2", "node.rack=rack-7"];
     let mut brokers = Brokers::start(folder, Kind::Alone, &settings);
-    let client = Client::connect(&brokers.addresses()).await.unwrap();
+    let client = brokers.client().await;
     codecs(&client).await;
     rolled_and_trimmed(&client).await;
     changed(&client).await;
     producers(&client, &brokers.addresses()).await;
     brokers.kill();
     brokers.restart();
-    let client = Client::connect(&brokers.addresses()).await.unwrap();
+    let client = brokers.client().await;
     let admin = client.admin();
     snapshots(&client).await;
     kafka_groups(&brokers).await;

@@ -82,11 +82,11 @@ pub(crate) async fn orders_and_prices(site: &Site) {
     for partition in ["orders -p 0 -H trace=7", "orders -p 1 -z lz4"] {
         site.produce(partition, "a=1 b=2 c=3 d=4 e=5 f=6 g=7 h=8");
     }
-    site.run("topic trim orders -p 1 --before-offset 3 --yes");
+    site.ok("topic trim orders -p 1 --before-offset 3 --yes");
     site.create_topic(&format!(
         "prices -c cleanup.policy=compact -c segment.ms=100 -c delete.retention.ms={FOREVER_MS}"
     ));
     site.produce("prices", "pear=1 apple=2 apple=3");
     site.wait_for("prices", "0:pear=1 2:apple=3");
-    site.run(&format!("topic alter prices --set min.compaction.lag.ms={FOREVER_MS}"));
+    site.ok(format!("topic alter prices --set min.compaction.lag.ms={FOREVER_MS}"));
 }

@@ -11,7 +11,7 @@ use crate::brokers::{Brokers, Kind};
 pub(crate) async fn write(folder: &Path) {
     let mut brokers = Brokers::start(folder, Kind::Three, &["shards=1"]);
     brokers.wait_until_well();
-    let client = Client::connect(&brokers.addresses()).await.unwrap();
+    let client = brokers.client().await;
     let admin = client.admin();
     // Automatic balancing would move replicas while the tests compare them.
     let mut change = BalancerChange::default();

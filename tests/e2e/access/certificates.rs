@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use caudal_harness::cluster_key::connect;
+use caudal_harness::cluster_key::{KeyFile, connect};
+use caudal_harness::wait;
 use caudal_proto::authority::Authority;
 use caudal_proto::tls::provider;
 use rcgen::{DnType, DnValue};
@@ -10,8 +11,9 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
-use super::pki::{Ca, Pair, Site, assert_explains, marked_as_ca, params, self_signed};
-use super::until;
+use caudal_tests::pki::{Ca, Pair, assert_explains, marked_as_ca, params, self_signed, start_error};
+
+use super::site::{Site, error};
 
 const HOST: &[&str] = &["127.0.0.1"];
 
@@ -22,14 +24,14 @@ fn encrypted(pair: Pair) -> Pair {
 /// The user that this certificate authenticates, or the error.
 fn caller(site: &Site, pair: &Pair) -> Result<String, String> {
     site.write("client.pem", &format!("{}{}", pair.certificate, pair.key));
-    let status = site.line("CAUDAL_CERTIFICATE_FILE=client.pem security status --json -v")?;
-    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let status = site.env("CAUDAL_CERTIFICATE_FILE", "client.pem").run("security status --json -v");
+    let status: serde_json::Value = status.success().map_err(|output| output.stderr)?.parse().unwrap();
     Ok(status["brokers"][0]["caller"].as_str().unwrap().to_owned())
 }
 
 #[test]
 fn a_broker_names_the_command_that_fixes_its_certificate() {
-    let (mut site, ca) = (Site::new(), Ca::new());
+    let ca = Ca::generate();
     let valid = ca.issue(&params("broker", HOST));
     let legacy =
         valid.key.replacen("KEY-----\n", "KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1);
@@ -41,39 +43,36 @@ fn a_broker_names_the_command_that_fixes_its_certificate() {
         (Pair { key: legacy, ..valid.clone() }, ["is encrypted", "openssl pkey -in"]),
         (Pair { key: unsupported, ..valid }, ["unsupported type", "openssl genpkey"]),
     ] {
-        let error =
-            site.start(&[("tls.certificate", &pair.certificate), ("tls.key", &pair.key)]).unwrap_err();
-        assert_explains(&error, &expected);
+        assert_explains(&start_error(&pair.certificate, &pair.key), &expected);
     }
 }
 
 #[test]
 fn self_signed_certificates_work_where_they_are_trusted() {
     let (server, client) = (self_signed(params("broker", HOST)), self_signed(params("ann", &[])));
-    let mut site = Site::new();
-    site.start(&[
+    let site = Site::start(&[
         ("tls.certificate", &server.certificate),
         ("tls.key", &server.key),
         ("tls.client_authority", &client.certificate),
-    ])
-    .unwrap();
-    site.line("CAUDAL_AUTHORITY_FILE=tls.certificate user create ann --admin --certificate-subject CN=ann")
-        .unwrap();
+    ]);
+    site.write("server.pem", &server.certificate);
+    let trusting = |file| site.env("CAUDAL_AUTHORITY_FILE", file);
+    trusting("server.pem").ok("user create ann --admin --certificate-subject CN=ann");
     assert_eq!(caller(&site, &client).unwrap(), "ann");
 
     assert_explains(&caller(&site, &self_signed(params("ann", &[]))).unwrap_err(), &["tls.client_authority"]);
     site.write("other.pem", &self_signed(params("broker", HOST)).certificate);
-    let untrusted = site.line("CAUDAL_AUTHORITY_FILE=other.pem user list -v").unwrap_err();
+    let untrusted = error(trusting("other.pem").run("user list -v"));
     assert_explains(&untrusted, &["not trusted", "CAUDAL_AUTHORITY_FILE"]);
-    let by_name = site.broker().address().replace("127.0.0.1", "localhost");
-    let misnamed = site.line(&format!("CAUDAL_AUTHORITY_FILE=tls.certificate user list -v -b {by_name}"));
-    assert_explains(&misnamed.unwrap_err(), &["subjectAltName=DNS:localhost"]);
+    let by_name = site.broker.address().replace("127.0.0.1", "localhost");
+    let misnamed = error(trusting("server.pem").at(&by_name).run("user list -v"));
+    assert_explains(&misnamed, &["subjectAltName=DNS:localhost"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn client_certificates_that_cannot_work_are_explained_on_both_sides() {
-    let (mut site, ca) = (Site::new(), Ca::new());
-    site.start(&[("tls.client_authority", &ca.pem())]).unwrap();
+    let ca = Ca::generate();
+    let site = Site::start(&[("tls.client_authority", &ca.pem())]);
     let (valid, as_ca) = (ca.issue(&params("ann", &[])), ca.issue(&marked_as_ca(params("ann", &[]))));
     for (pair, expected) in [
         (valid.clone().version_1(), ["version 1", "openssl req -x509 -in"]),
@@ -89,28 +88,28 @@ async fn client_certificates_that_cannot_work_are_explained_on_both_sides() {
     for pair in [valid.version_1(), ca.issue(&expired)] {
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
         let key = provider().key_provider.load_private_key(key).unwrap();
-        let mut client = site.key.anonymous();
+        let mut client = site.broker.key().anonymous();
         client.client_auth_cert_resolver =
             Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![pair.der()], key)));
-        drop(connect(site.broker().ready("kafka").unwrap(), client).await);
+        drop(connect(site.broker.ready("kafka").unwrap(), client).await);
     }
-    let log = until(async || {
-        Some(site.broker().log()).filter(|log| log.contains("expired") && log.contains("version 1"))
+    let log = wait::until("the broker has logged both reasons", || {
+        wait::contains(wait::contains(site.broker.log(), "expired")?, "version 1")
     });
-    assert_explains(&log.await, &["CA:TRUE", "basicConstraints=CA:FALSE"]);
+    assert_explains(&log, &["CA:TRUE", "basicConstraints=CA:FALSE"]);
 }
 
 #[test]
 fn a_subject_matches_in_the_spelling_of_any_tool() {
-    let (mut site, ca) = (Site::new(), Ca::new());
-    site.start(&[("tls.client_authority", &ca.pem())]).unwrap();
+    let ca = Ca::generate();
+    let site = Site::start(&[("tls.client_authority", &ca.pem())]);
     let mut named = params("Jürgen", &[]);
     let email = DnValue::Ia5String("j@example.com".try_into().unwrap());
     named.distinguished_name.push(DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]), email);
     let pair = ca.issue(&named);
-    let set = |user, subject| site.run(&["user", "alter", user, "--certificate-subject", subject]).unwrap();
+    let set = |user, subject| site.ok(["user", "alter", user, "--certificate-subject", subject]);
     for user in ["ann", "bob"] {
-        site.line(&format!("user create {user} --admin --no-password")).unwrap();
+        site.ok(format!("user create {user} --admin --no-password"));
     }
     for spelling in [
         r"emailAddress=j@example.com,CN=J\C3\BCrgen",
@@ -135,30 +134,26 @@ fn a_subject_matches_in_the_spelling_of_any_tool() {
 
 #[test]
 fn after_a_key_rotation_a_password_user_is_pointed_to_the_profile() {
-    let mut site = Site::new();
-    site.start(&[]).unwrap();
-    site.line("user create ann --admin --save").unwrap();
-    let old_key = std::fs::read_to_string(&site.key.path).unwrap();
-    let old = site.key.key.clone();
+    let mut site = Site::start(&[]);
+    site.ok("user create ann --admin --save");
+    let (path, old) = (site.broker.key().path.clone(), site.broker.key().key.clone());
+    site.write("old.key", &std::fs::read_to_string(&path).unwrap());
     site.write("old.pem", &old.authorities_pem());
-    site.key.replace(&[&Authority::generate().unwrap()]).unwrap();
-    site.start(&[]).unwrap();
-    let address = site.broker().address();
-    for (login, place) in [
-        (format!("--profile ann -b {address}"), "`authority` in [profile.ann] of"),
+    site.broker.kill().unwrap();
+    KeyFile { path, key: old.clone() }.replace(&[&Authority::generate().unwrap()]).unwrap();
+    site.broker.restart().unwrap();
+    let ann = site.env("CAUDAL_USER", "ann").env("CAUDAL_PASSWORD", "x");
+    for (output, place) in [
+        (site.run(("--profile ann topic list -b", site.addresses())), "`authority` in [profile.ann] of"),
         (
-            format!("CAUDAL_AUTHORITY={} CAUDAL_USER=ann CAUDAL_PASSWORD=x", old.signer().hash()),
+            ann.env("CAUDAL_AUTHORITY", old.signer().hash().to_string()).run("topic list"),
             "CAUDAL_AUTHORITY does",
         ),
-        (
-            "CAUDAL_AUTHORITY_FILE=old.pem CAUDAL_USER=ann CAUDAL_PASSWORD=x".to_owned(),
-            "CAUDAL_AUTHORITY_FILE does",
-        ),
+        (ann.env("CAUDAL_AUTHORITY_FILE", "old.pem").run("topic list"), "CAUDAL_AUTHORITY_FILE does"),
     ] {
-        let error = site.line(&format!("{login} topic list")).unwrap_err();
+        let error = error(output);
         assert_explains(&error, &[place, "rotated", "caudal security authority"]);
         assert!(!error.contains("same cluster key"), "{error}");
     }
-    site.write("old.key", &old_key);
-    assert_explains(&site.line("topic list --cluster-key old.key").unwrap_err(), &["same cluster key"]);
+    assert_explains(&error(site.run("topic list --cluster-key old.key")), &["same cluster key"]);
 }

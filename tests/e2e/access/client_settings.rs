@@ -7,11 +7,12 @@ use caudal_kafka::ErrorCode;
 use caudal_proto::scram::Mechanism;
 use caudal_proto::tls::client_builder;
 use caudal_tests::kafka::client::Client;
+use caudal_tests::pki::{Ca, assert_explains, params};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::pki::{Ca, Site, assert_explains, params};
+use super::site::{Site, error};
 
 fn properties(text: &str) -> BTreeMap<&str, &str> {
     text.lines().map(|line| line.split_once('=').expect("a property")).collect()
@@ -44,47 +45,47 @@ async fn use_settings(text: &str) {
     assert_eq!(client.topics(&["t"], true).await.topics[0].error_code, ErrorCode::NONE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_settings_trust_the_ca_of_the_brokers_own_certificate() {
-    let (mut site, ca) = (Site::new(), Ca::new());
+    let ca = Ca::generate();
     let own = ca.issue(&params("broker", &["127.0.0.1"]));
-    site.start(&[("tls.certificate", &own.certificate), ("tls.key", &own.key)]).unwrap();
+    let site = Site::start(&[("tls.certificate", &own.certificate), ("tls.key", &own.key)]);
     site.write("ca.pem", &ca.pem());
-    site.write("other.pem", &Ca::new().pem());
+    site.write("other.pem", &Ca::generate().pem());
     let create = "user create ann --admin --for librdkafka";
-    assert_explains(&site.line(create).unwrap_err(), &["tls.certificate", "--ca-file"]);
-    assert_explains(&site.line(&format!("{create} --ca-file other.pem")).unwrap_err(), &["other.pem"]);
+    assert_explains(&error(site.run(create)), &["tls.certificate", "--ca-file"]);
+    assert_explains(&error(site.run((create, "--ca-file other.pem"))), &["other.pem"]);
     // The failures have not created the user.
-    use_settings(&site.line(&format!("{create} --ca-file ca.pem")).unwrap()).await;
-    use_settings(&site.line("CAUDAL_AUTHORITY_FILE=ca.pem user password ann --for librdkafka").unwrap())
-        .await;
+    use_settings(&site.ok((create, "--ca-file ca.pem"))).await;
+    use_settings(&site.env("CAUDAL_AUTHORITY_FILE", "ca.pem").ok("user password ann --for librdkafka")).await;
 
-    let public = site.line("SSL_CERT_FILE=ca.pem user password ann --for kafka").unwrap();
+    let public = site.env("SSL_CERT_FILE", "ca.pem").ok("user password ann --for kafka");
     assert!(
         public.contains("SASL_SSL") && !public.contains("truststore"),
         "the system's CAs verify it: {public}"
     );
-    let variables = site.line("user password ann --for env --ca-file ca.pem").unwrap();
+    let variables = site.ok("user password ann --for env --ca-file ca.pem");
     assert!(variables.contains("CAUDAL_AUTHORITY_FILE="), "{variables}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_without_a_password_gets_settings_for_its_certificate_or_token() {
-    let mut site = Site::new();
-    site.start(&[]).unwrap();
-    let create = |rest: &str| site.line(&format!("user create --admin --no-password {rest}"));
-    use_settings(&create("ann --for librdkafka").unwrap()).await;
-    let variables = create("bob --for env").unwrap().replace("export ", "").replace('\n', " ");
-    assert!(site.line(&format!("{variables}security status --json")).unwrap().contains("\"bob\""));
+    let site = Site::start(&[]);
+    let create = "user create --admin --no-password";
+    use_settings(&site.ok((create, "ann --for librdkafka"))).await;
+    let variables = site.ok((create, "bob --for env")).replace("export ", "");
+    let bob =
+        properties(&variables).into_iter().fold(site.clone(), |cli, (name, value)| cli.env(name, value));
+    assert!(bob.ok("security status --json").contains("\"bob\""));
 
-    let own = create("cy --certificate-subject CN=cy --for kafka").unwrap();
-    let (own, file) = (properties(&own), site.path("cy.pem"));
+    let own = site.ok((create, "cy --certificate-subject CN=cy --for kafka"));
+    let (own, file) = (properties(&own), site.broker.path("cy.pem"));
     assert_eq!((own["security.protocol"], own["ssl.keystore.location"]), ("SSL", file.to_str().unwrap()));
     assert!(!file.exists(), "that certificate comes from the operator's CA");
-    let token = create("dee --oidc-subject s --for kafka").unwrap();
+    let token = site.ok((create, "dee --oidc-subject s --for kafka"));
     assert_eq!(properties(&token)["sasl.mechanism"], "OAUTHBEARER");
 
     site.write("eve.pem", "precious");
-    assert_explains(&create("eve --for kafka").unwrap_err(), &["eve.pem already exists"]);
-    assert!(!site.line("user list").unwrap().contains("eve"));
+    assert_explains(&error(site.run((create, "eve --for kafka"))), &["eve.pem already exists"]);
+    assert!(!site.ok("user list").contains("eve"));
 }

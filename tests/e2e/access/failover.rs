@@ -77,35 +77,38 @@ struct Scene {
 
 impl Scene {
     async fn start() -> Scene {
-        let secured = Secured::start(3, &[]).await;
-        let target = until(async || describe_cluster(&secured.operator()).await.control_leader).await;
+        let secured = Secured::start(3, &[]);
+        let target = wait::until_async("there is a controller", async || {
+            Ok(describe_cluster(&secured.operator()).await.control_leader.ok_or("none")?)
+        })
+        .await;
         let nodes = [target, target % 3 + 1, (target + 1) % 3 + 1];
-        let client = secured.grpc(secured.position(nodes[1]).await, secured.key.client(Role::Operator));
+        let client = secured.operator_at(secured.position(nodes[1]));
         for topic in cases::TOPICS {
             secured.place(topic, &[&nodes]).await;
         }
         let mut numbers = 0..;
-        let mut name_on = async |node| loop {
-            let group_id = format!("name{}", numbers.next().unwrap());
-            let request = v1::FindCoordinatorRequest { group_id: group_id.clone() };
-            let found = client.ask::<v1::FindCoordinatorResponse>("FindCoordinator", request).await;
-            if found.is_ok_and(|found| found.node_id == node) {
-                return group_id;
-            }
+        let mut name_on = async |node: i32| {
+            wait::until_async("a name has the wanted coordinator", async || {
+                let group_id = format!("name{}", numbers.next().unwrap());
+                let request = v1::FindCoordinatorRequest { group_id: group_id.clone() };
+                let found: v1::FindCoordinatorResponse = client.ask("FindCoordinator", request).await?;
+                wait::equal(found.node_id, node).map(|()| group_id)
+            })
+            .await
         };
-        let finding = async {
-            let (group, queue, new) = (name_on(target).await, name_on(target).await, name_on(target).await);
-            Names { group, queue, new, absent: name_on(target).await, elsewhere: name_on(nodes[1]).await }
-        };
-        let names = caudal_harness::wait::done("both brokers coordinate groups", finding).await;
-        let scene = Scene { target: secured.position(target).await, secured, names, client };
+        let (group, queue, new) = (name_on(target).await, name_on(target).await, name_on(target).await);
+        let names =
+            Names { group, queue, new, absent: name_on(target).await, elsewhere: name_on(nodes[1]).await };
+        let scene = Scene { target: secured.position(target), secured, names, client };
         for case in cases::setup(&scene.names) {
             // Some of these are served only by their coordinator.
-            let mut brokers =
-                (0..3).cycle().map(|at| scene.secured.grpc(at, scene.secured.key.client(Role::Operator)));
-            until(async || match case.clone().expect(brokers.next()?.channel, None).await {
-                Err(error) if !error.contains("Exists") => None,
-                _ => Some(()),
+            let mut brokers = (0..3).cycle().map(|at| scene.secured.operator_at(at));
+            wait::until_async("the setup succeeds", async || {
+                match case.clone().expect(brokers.next().unwrap().channel, None).await {
+                    Err(error) if !error.contains("Exists") => Err(error.into()),
+                    _ => Ok(()),
+                }
             })
             .await;
         }
@@ -113,18 +116,18 @@ impl Scene {
     }
 
     /// The numbers that the writes without idempotence increase: records, partitions, and a committed offset.
-    async fn counts(&self) -> Option<[i64; 3]> {
-        let records = self.client.clone().relaying().fetch(cases::WRITTEN).await;
-        let request = v1::GetMetadataRequest { topics: vec![named(cases::GROWN)] };
-        let metadata: v1::GetMetadataResponse = self.client.ask("GetMetadata", request).await.ok()?;
-        let request = v1::DescribeGroupRequest { group_id: self.names.group.clone() };
-        let group: v1::DescribeGroupResponse = self.client.ask("DescribeGroup", request).await.ok()?;
-        let added = metadata.topics[0].partitions.len() as i64 - 1;
-        records.error.is_none().then_some([
-            records.high_watermark,
-            added,
-            group.partitions[0].committed_offset?,
-        ])
+    async fn counts(&self) -> [i64; 3] {
+        wait::until_async("the counts are available", async || {
+            let records = self.client.clone().relaying().fetch(cases::WRITTEN).await;
+            wait::equal(records.error, None)?;
+            let request = v1::GetMetadataRequest { topics: vec![named(cases::GROWN)] };
+            let metadata: v1::GetMetadataResponse = self.client.ask("GetMetadata", request).await?;
+            let request = v1::DescribeGroupRequest { group_id: self.names.group.clone() };
+            let group: v1::DescribeGroupResponse = self.client.ask("DescribeGroup", request).await?;
+            let added = metadata.topics[0].partitions.len() as i64 - 1;
+            Ok([records.high_watermark, added, group.partitions[0].committed_offset.ok_or(&group)?])
+        })
+        .await
     }
 }
 
@@ -150,8 +153,8 @@ async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<Stri
         });
     }
     // This opens the connections to the target, without which no write could arrive there.
-    assert_eq!(until(async || scene.counts().await).await, [0; 3]);
-    let target = &mut scene.secured.cluster.brokers[scene.target];
+    assert_eq!(scene.counts().await, [0; 3]);
+    let target = &mut scene.secured.brokers[scene.target];
     match failure {
         Failure::Frozen => target.pause().unwrap(),
         Failure::Killed => drop(target.kill().unwrap()),
@@ -164,15 +167,17 @@ async fn call_during(failure: Failure, passed: &mut BTreeSet<usize>) -> Vec<Stri
         let response = case.expect(scene.client.channel.clone(), expected);
         calls.spawn(async move { response.await.map(|()| index) });
     }
-    for result in calls.join_all().await {
+    for result in wait::done("all responses", calls.join_all()).await {
         unexpected.extend(result.map(|index| passed.insert(index)).err());
     }
     if failure == Failure::Frozen {
         target.go_on().unwrap();
-        until(async || describe_cluster(&scene.client).await.nodes.iter().all(|node| node.up).then_some(()))
-            .await;
+        wait::until_async("all brokers are up", async || {
+            wait::that(describe_cluster(&scene.client).await.nodes, |nodes| nodes.iter().all(|node| node.up))
+        })
+        .await;
     }
-    let counts = until(async || scene.counts().await).await;
+    let counts = scene.counts().await;
     assert!(counts.iter().all(|count| *count <= 1), "a write was applied twice: {counts:?}");
     unexpected
 }
@@ -198,33 +203,39 @@ fn every_method_has_a_case_or_is_never_forwarded() {
     assert_eq!(covered.collect::<BTreeSet<_>>(), methods::ALL.iter().map(name).collect());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn reads_outlast_a_frozen_leader_and_writes_are_not_repeated() {
     check(Failure::Frozen).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_call_waits_for_the_successor_of_a_killed_leader() {
     check(Failure::Killed).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_is_briefly_down_fails_no_write() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     secured.place(cases::WRITTEN, &[&[2]]).await;
-    let client = secured.grpc(secured.position(1).await, secured.key.client(Role::Operator));
-    let leader = &secured.cluster.brokers[secured.position(2).await];
+    let client = secured.operator_at(secured.position(1));
+    let leader = &secured.brokers[secured.position(2)];
     let write =
         || tokio::spawn(case(methods::PRODUCE, produce(cases::WRITTEN)).expect(client.channel.clone(), None));
-    write().await.unwrap().unwrap();
+    wait::done("the first write", write()).await.unwrap().unwrap();
     leader.pause().unwrap();
     let before = write();
-    until(async || describe_cluster(&client).await.nodes.into_iter().find(|it| it.node_id == 2 && !it.up))
-        .await;
+    wait::until_async("the leader is down", async || {
+        wait::that(describe_cluster(&client).await.nodes, |nodes| {
+            nodes.iter().any(|it| it.node_id == 2 && !it.up)
+        })
+    })
+    .await;
     let during = write();
     // Long enough for both calls to check on their leader.
-    tokio::time::sleep(std::time::Duration::from_millis(600)).await;
+    wait::pause_async(std::time::Duration::from_millis(600)).await;
     leader.go_on().unwrap();
-    assert_eq!([before.await.unwrap(), during.await.unwrap()], [Ok(()), Ok(())]);
+    for write in [before, during] {
+        assert_eq!(wait::done("the write", write).await.unwrap(), Ok(()));
+    }
     assert_eq!(client.relaying().fetch(cases::WRITTEN).await.high_watermark, 3);
 }

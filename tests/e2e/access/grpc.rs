@@ -1,35 +1,11 @@
 //! Logins over gRPC, what ends them, requests that other brokers decide, the audit trail, and a cluster that moves over.
 
-use caudal_harness::broker_bin::Broker;
-use caudal_proto::scram::{Login, Mechanism};
-use caudal_proto::secret::Secret;
+use caudal_harness::Broker;
 use caudal_proto::v1::Reason;
 use caudal_proto::v1::fetch_stream_response::Message as Fetched;
 use serde_json::Value;
-use tokio_stream::wrappers::ReceiverStream;
 
 use super::*;
-
-/// The salt and the iterations that the broker shows, and the token or the refusal.
-async fn scram(client: &Grpc, name: &str, password: &str) -> (String, Result<String, Status>) {
-    let (to, requests) = tokio::sync::mpsc::channel(2);
-    let send = |message: Vec<u8>| {
-        to.try_send(v1::AuthenticateRequest { mechanism: "SCRAM-SHA-256".into(), message: message.into() })
-            .unwrap()
-    };
-    let (login, first) = Login::begin(Mechanism::Sha256, name, "nonce");
-    send(first);
-    let mut answers = client
-        .open::<v1::AuthenticateResponse, _>("Authenticate", ReceiverStream::new(requests))
-        .await
-        .unwrap();
-    let challenge = answers.next().await.unwrap().unwrap().message;
-    let (signature, last) = login.prove(&challenge, &Secret::new(password)).unwrap();
-    send(last);
-    let answer = answers.next().await.unwrap().inspect(|answer| signature.verify(&answer.message).unwrap());
-    let salt = str::from_utf8(&challenge).unwrap().split_once(',').unwrap().1.to_owned();
-    (salt, answer.map(|answer| format!("Bearer {}", answer.token)))
-}
 
 async fn following(client: &Grpc, topics: &[&str]) -> Streaming<v1::FetchStreamResponse> {
     let requests = tokio_stream::iter(subscribe(topics)).chain(tokio_stream::pending());
@@ -39,14 +15,18 @@ async fn following(client: &Grpc, topics: &[&str]) -> Streaming<v1::FetchStreamR
 }
 
 async fn next(answers: &mut Streaming<v1::FetchStreamResponse>) -> Result<Fetched, String> {
-    answers.next().await.unwrap().map(|answer| answer.message.unwrap()).map_err(|status| reason(&status))
+    wait::done("the next message", answers.next())
+        .await
+        .unwrap()
+        .map(|answer| answer.message.unwrap())
+        .map_err(|status| reason(&status))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn logins_tell_no_names_and_go_on_without_a_majority() {
-    let mut secured = Secured::start(3, &[]).await;
+    let mut secured = Secured::start(3, &[]);
     secured.user("ann", &[on_topic(Operation::Describe)]).await;
-    let [first, second] = [0, 1].map(|broker| secured.grpc(broker, secured.key.anonymous()));
+    let [first, second] = [0, 1].map(|broker| secured.anonymous(broker));
     let (wrong, unknown) = (scram(&first, "ann", "wrong").await, scram(&first, "eve", "wrong").await);
     assert_eq!(wrong.1.unwrap_err().message(), unknown.1.unwrap_err().message());
     assert_eq!((unknown.0.len(), &unknown.0), (wrong.0.len(), &scram(&second, "eve", "wrong").await.0));
@@ -60,14 +40,14 @@ async fn logins_tell_no_names_and_go_on_without_a_majority() {
     let large = v1::AuthenticateRequest { message: vec![0; 2000].into(), ..Default::default() };
     assert!(first.ask::<()>("Authenticate", large).await.unwrap_err().message().contains("bytes of a login"));
 
-    secured.cluster.brokers[1..].iter_mut().for_each(|broker| drop(broker.kill()));
+    secured.brokers[1..].iter_mut().for_each(|broker| drop(broker.kill()));
     let ann = secured.basic(0, "ann", PASSWORD);
     assert_eq!(ann.ask::<v1::ListTopicsResponse>("ListTopics", ()).await.unwrap().topics.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_broker_that_decides_checks_the_first_caller() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     let own = AccessRule { prefixed: true, ..rule(ResourceType::Topic, "ann-", Operation::Create) };
     let certificate = secured.user("ann", &[own]).await;
     for broker in 0..3 {
@@ -91,17 +71,9 @@ async fn the_broker_that_decides_checks_the_first_caller() {
         ("login", "ann", "password", 3),
         ("login-failed", "", "wrong user name or password", 3),
     ];
-    until(async || {
-        let mut events: Vec<Value> = Vec::new();
-        for broker in 0..3 {
-            let records =
-                secured.grpc(broker, secured.key.client(Role::Operator)).fetch("__audit").await.records;
-            events.extend(
-                records
-                    .into_iter()
-                    .map(|one| serde_json::from_slice::<Value>(&one.record.unwrap().value.unwrap()).unwrap()),
-            );
-        }
+    wait::until_async("the audit log has all events", async || {
+        let events: Vec<Value> =
+            secured.audit_events().await?.iter().map(|event| event.parse().unwrap()).collect();
         assert!(!format!("{events:?}").contains("planted"), "a password in place of a name is recorded");
         let is_there = |(event, user, what, brokers): (&str, &str, &str, usize)| {
             let found = events
@@ -110,17 +82,17 @@ async fn the_broker_that_decides_checks_the_first_caller() {
             found.filter_map(|one| one["node"].as_i64()).collect::<std::collections::BTreeSet<_>>().len()
                 >= brokers
         };
-        wanted.into_iter().all(is_there).then_some(())
+        wait::equal(wanted.into_iter().find(|event| !is_there(*event)), None)
     })
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_stream_loses_what_its_user_loses() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let operator = secured.operator();
     let write = async |topic| operator.ask::<()>("Produce", produce(topic)).await.unwrap();
-    operator.create(&["other"]).await.unwrap();
+    secured.create_topic("other");
     let certificate = secured.user("ann", &[rule(ResourceType::Topic, "*", Operation::Read)]).await;
     let ann = secured.grpc(0, certificate);
     let mut stream = following(&ann, &[TOPIC, "other"]).await;
@@ -135,14 +107,17 @@ async fn an_open_stream_loses_what_its_user_loses() {
     let health = ann.open::<(), _>("/grpc.health.v1.Health/Watch", tokio_stream::once(())).await.unwrap();
     secured.access().delete_user(v1::DeleteUserRequest { name: "ann".into() }).await.unwrap();
     assert_eq!(next(&mut stream).await.unwrap_err(), "NOT_AUTHENTICATED");
-    assert_eq!(reason(&health.filter_map(Result::err).next().await.unwrap()), "NOT_AUTHENTICATED");
+    assert_eq!(
+        reason(&wait::done("the end of the watch", health.filter_map(Result::err).next()).await.unwrap()),
+        "NOT_AUTHENTICATED"
+    );
     secured.user("ann", &[]).await;
     assert_eq!(ann.refusal().await, "NOT_AUTHENTICATED", "the certificate is that of another user");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_login_ends_with_the_password_that_made_it() {
-    let mut secured = Secured::start(1, &[]).await;
+    let mut secured = Secured::start(1, &[]);
     secured.user("ann", &[]).await;
     let [first, second, third] =
         [PASSWORD, "second", "third"].map(|password| secured.basic(0, "ann", password));
@@ -155,16 +130,16 @@ async fn a_login_ends_with_the_password_that_made_it() {
     assert_eq!(next(&mut stream).await.unwrap_err(), "NOT_AUTHENTICATED");
     assert_eq!(next(&mut later).await.unwrap_err(), "NOT_AUTHENTICATED");
     assert_eq!([second.refusal().await, third.refusal().await], ["NOT_AUTHENTICATED", ""]);
-    secured.cluster.brokers[0].kill().unwrap();
-    secured.cluster.brokers[0].restart().unwrap();
+    secured.brokers[0].kill().unwrap();
+    secured.brokers[0].restart().unwrap();
     assert_eq!(secured.basic(0, "ann", "third").refusal().await, "");
     assert_eq!(secured.basic(0, "ann", PASSWORD).refusal().await, "NOT_AUTHENTICATED");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_learns_nothing_of_other_topics() {
-    let secured = Secured::start(1, &[]).await;
-    secured.operator().create(&["hidden"]).await.unwrap();
+    let secured = Secured::start(1, &[]);
+    secured.create_topic("hidden");
     let ann =
         secured.grpc(0, secured.user("ann", &[on_topic(Operation::Read), on_group(Operation::Read)]).await);
     let (hidden, absent) = (ann.fetch("hidden").await, ann.fetch("absent").await);
@@ -186,14 +161,16 @@ async fn a_user_learns_nothing_of_other_topics() {
     let subscription = Some(v1::Subscription { pattern: ".*".into(), topics: Vec::new() });
     let join =
         v1::ConsumerGroupHeartbeatRequest { group_id: GROUP.into(), subscription, ..Default::default() };
-    let joined: v1::ConsumerGroupHeartbeatResponse =
-        until(async || ann.ask("ConsumerGroupHeartbeat", join.clone()).await.ok()).await;
+    let joined: v1::ConsumerGroupHeartbeatResponse = wait::until_async("the member has joined", async || {
+        Ok(ann.ask("ConsumerGroupHeartbeat", join.clone()).await?)
+    })
+    .await;
     assert_eq!(Vec::from_iter(joined.assignment.iter().map(|assigned| &*assigned.topic)), [TOPIC]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_above_its_quotas_waits_and_others_do_not() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let certificate = secured.user("ann", &[on_topic(Operation::All)]).await;
     let rates = |rate| UserChange {
         produce_bytes_per_second: rate,
@@ -218,9 +195,9 @@ async fn a_user_above_its_quotas_waits_and_others_do_not() {
     assert_eq!(ann.fetch(TOPIC).await.records.len(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn while_nothing_is_required_clients_are_served_and_listed() {
-    let secured = Secured::start(1, &["security.require=false"]).await;
+    let secured = Secured::start(1, &["security.require=false"]);
     let (old, ann) = (secured.plaintext(), secured.grpc(0, secured.user("ann", &[]).await));
     old.ask::<()>("Produce", produce(TOPIC)).await.unwrap();
     assert_eq!(ann.fetch(TOPIC).await.records.len(), 1);
@@ -246,12 +223,11 @@ async fn while_nothing_is_required_clients_are_served_and_listed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_has_users_and_no_key_says_so() {
-    let mut secured = Secured::start(1, &[]).await;
+    let mut secured = Secured::start(1, &[]);
     secured.user("app", &[]).await;
-    let (with_key, warning) =
-        (&mut secured.cluster.brokers[0], "has users, but this broker has no cluster key");
+    let (with_key, warning) = (&mut secured.brokers[0], "has users, but this broker has no cluster key");
     with_key.kill().unwrap();
     assert!(!with_key.log().contains(warning));
     let without = Broker::start(with_key.data(), &["security.disabled=true"]).unwrap();
-    until(async || without.log().contains(warning).then_some(())).await;
+    wait::until("the broker warns", || wait::contains(without.log(), warning));
 }

@@ -5,9 +5,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     alter_user_scram_credentials, consumer_group_heartbeat, consumer_protocol, create_acls, delete_acls,
-    describe_groups, join_group, offset_commit, sync_group,
+    describe_groups, join_group, offset_commit, sasl_handshake, sync_group,
 };
 use caudal_proto::scram::Mechanism;
+use caudal_proto::secret::Secret;
 use caudal_tests::kafka::client::fetch_request;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
@@ -18,11 +19,11 @@ async fn reads(client: &mut Client<TlsStream<TcpStream>>) -> ErrorCode {
     client.fetch(TOPIC, 0, 0, 0).await.error_code
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_mechanism_takes_the_password_and_no_other() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     secured.user("ann", &[on_topic(Operation::Read)]).await;
-    let connect = async || secured.kafka(0, secured.key.anonymous()).await;
+    let connect = async || secured.kafka(0, secured.key().anonymous()).await;
     for mechanism in Mechanism::ALL {
         let (mut wrong, mut right) = (connect().await, connect().await);
         assert_eq!(wrong.scram(mechanism, "ann", "wrong").await, ErrorCode::SASL_AUTHENTICATION_FAILED);
@@ -42,24 +43,25 @@ async fn each_mechanism_takes_the_password_and_no_other() {
     assert_eq!(old.frame().await, None, "the login has ended with its password");
 
     assert_eq!(connect().await.shake_hands(1, "OAUTHBEARER").await, ErrorCode::UNSUPPORTED_SASL_MECHANISM);
-    let mut plaintext = Client::connect(&secured.cluster.brokers[0]).await;
+    let mut plaintext = Client::connect(&secured.brokers[0]).await;
     assert!(
         plaintext.ask(1, &sasl_handshake::Request { mechanism: "PLAIN".into() }).await.mechanisms.is_empty()
     );
     let mut greedy = connect().await;
     greedy.io.write_all(&[0, 1, 0, 1, 0, 0]).await.unwrap();
     assert_eq!(greedy.frame().await, None);
-    until(async || secured.cluster.brokers[0].log().contains("applies before authentication").then_some(()))
-        .await;
+    wait::until("the limit is logged", || {
+        wait::contains(secured.brokers[0].log(), "applies before authentication")
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_token_of_the_provider_proves_the_user_that_claims_it() {
     let (pair, file) = (Ed25519KeyPair::generate().unwrap(), tempfile::NamedTempFile::new().unwrap());
     let keys = json!({ "keys": [{ "kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(pair.public_key()) }] });
     std::fs::write(&file, format!("\u{feff}{keys}\r\n")).unwrap();
     let keys = format!("oidc.keys={}", file.path().display());
-    let secured = Secured::start(1, &[&keys, "oidc.issuer=idp", "oidc.audience=caudal"]).await;
+    let secured = Secured::start(1, &[&keys, "oidc.issuer=idp", "oidc.audience=caudal"]);
     let token = |subject: &str| {
         let claims = json!({ "iss": "idp", "aud": "caudal", "sub": subject, "exp": 32_503_680_000_i64 });
         let signed = [json!({ "alg": "EdDSA" }), claims]
@@ -73,23 +75,23 @@ async fn a_token_of_the_provider_proves_the_user_that_claims_it() {
     };
     secured.user("ann", &[on_topic(Operation::Read)]).await;
     secured.alter("ann", claim("s-1")).await;
-    let mut client = secured.kafka(0, secured.key.anonymous()).await;
+    let mut client = secured.kafka(0, secured.key().anonymous()).await;
     for _ in 0..2 {
         client.shake_hands(1, "OAUTHBEARER").await;
         assert!(client.step(format!("n,,\x01auth={}\x01\x01", token("s-1"))).await.session_lifetime_ms > 0);
         assert_eq!(reads(&mut client).await, ErrorCode::NONE);
     }
-    let [claimed, unclaimed] = ["s-1", "ann"]
-        .map(|subject| secured.grpc(0, secured.key.anonymous()).with("authorization", &token(subject)));
+    let [claimed, unclaimed] =
+        ["s-1", "ann"].map(|subject| secured.anonymous(0).with("authorization", &token(subject)));
     assert_eq!([claimed.refusal().await, unclaimed.refusal().await], ["", "NOT_AUTHENTICATED"]);
     secured.alter("ann", claim("s-2")).await;
     assert_eq!(claimed.refusal().await, "NOT_AUTHENTICATED");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn kafkas_tools_make_the_same_users_and_rules() {
-    let secured = Secured::start(1, &[]).await;
-    let mut admin = secured.kafka(0, secured.key.client(Role::Operator)).await;
+    let secured = Secured::start(1, &[]);
+    let mut admin = secured.kafka(0, secured.key().client(Role::Operator)).await;
     let salted_password = Mechanism::Sha256.salted(&Secret::new(PASSWORD), b"salt", 8192).into();
     let new = alter_user_scram_credentials::Upsertion {
         name: "ann".into(),
@@ -102,7 +104,7 @@ async fn kafkas_tools_make_the_same_users_and_rules() {
         .ask(0, &alter_user_scram_credentials::Request { upsertions: vec![new], deletions: Vec::new() })
         .await;
     assert_eq!(secured.basic(0, "ann", PASSWORD).refusal().await, "");
-    let mut ann = secured.kafka(0, secured.key.anonymous()).await;
+    let mut ann = secured.kafka(0, secured.key().anonymous()).await;
     ann.scram(Mechanism::Sha256, "ann", PASSWORD).await;
 
     let prefix = |(principal, name): (&str, &str)| create_acls::Acl {
@@ -141,9 +143,9 @@ async fn kafkas_tools_make_the_same_users_and_rules() {
     assert_eq!(reads(&mut ann).await, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_group_permission_is_checked_before_topics() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let mut ann = secured.kafka(0, secured.user("ann", &[]).await).await;
     let partitions = vec![offset_commit::Partition::default()];
     let topics = vec![offset_commit::Topic { name: TOPIC.into(), partitions, ..Default::default() }];
@@ -158,12 +160,14 @@ async fn the_group_permission_is_checked_before_topics() {
     assert_eq!(codes, [ErrorCode::GROUP_AUTHORIZATION_FAILED; 2]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn classic_members_neither_show_nor_get_forbidden_topics() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let ann = secured.user("ann", &[rule(ResourceType::Group, "*", Operation::Read)]).await;
     let (mut ann, mut admin) =
-        (secured.kafka(0, ann).await, secured.kafka(0, secured.key.client(Role::Operator)).await);
+        (secured.kafka(0, ann).await, secured.kafka(0, secured.key().client(Role::Operator)).await);
+    // The broker closes a connection whose first request is late.
+    ann.versions().await;
     let metadata = consumer_protocol::write(&consumer_protocol::Subscription {
         topics: vec![TOPIC.into()],
         ..Default::default()
@@ -186,8 +190,8 @@ async fn classic_members_neither_show_nor_get_forbidden_topics() {
             members.filter(|member| String::from_utf8_lossy(&member.member_metadata).contains(TOPIC)).count(),
         )
     };
-    let joined = until(async || {
-        Some(admin.ask(3, &join("classic")).await).filter(|one| one.error_code == ErrorCode::NONE)
+    let joined = wait::until_async("the member has joined", async || {
+        wait::that(admin.ask(3, &join("classic")).await, |one| one.error_code == ErrorCode::NONE)
     })
     .await;
     let (generation_id, member_id) = (joined.generation_id, joined.member_id);
@@ -212,7 +216,10 @@ async fn classic_members_neither_show_nor_get_forbidden_topics() {
         subscribed_topic_names: Some(vec![TOPIC.into()]),
         ..Default::default()
     };
-    until(async || (admin.ask(0, &beat).await.error_code == ErrorCode::NONE).then_some(())).await;
+    wait::until_async("the member has joined", async || {
+        wait::equal(admin.ask(0, &beat).await.error_code, ErrorCode::NONE)
+    })
+    .await;
     assert_eq!(ann.ask(3, &join("mixed")).await.error_code, ErrorCode::NONE);
     assert_eq!(subscribers(&mut admin, "mixed").await, (2, 1));
 }

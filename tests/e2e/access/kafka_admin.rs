@@ -11,9 +11,9 @@ use super::*;
 const BROKER_CONFIG: i8 = 4;
 const GROUP_CONFIG: i8 = 32;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn admin_requests_check_permissions_as_kafka_does() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let rules = [on_cluster(Operation::Create), rule(ResourceType::Topic, "missing", Operation::Describe)];
     let mut client = secured.kafka(0, secured.user("ann", &rules).await).await;
 
@@ -69,10 +69,10 @@ async fn admin_requests_check_permissions_as_kafka_does() {
     assert_eq!(client.ask(0, &request).await.cluster_authorized_operations, 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn unusual_requests_about_users_get_kafkas_codes() {
-    let secured = Secured::start(1, &[]).await;
-    let mut admin = secured.kafka(0, secured.key.client(Role::Operator)).await;
+    let secured = Secured::start(1, &[]);
+    let mut admin = secured.kafka(0, secured.key().client(Role::Operator)).await;
     let password = |mechanism| alter_user_scram_credentials::Upsertion {
         name: "ann".into(),
         mechanism,

@@ -22,8 +22,8 @@ pub(super) const APIS: [Api; 7] = [
 
 /// A group with three records, and a member whose user `ann` may only read.
 async fn prepared() -> (Secured, Consumer<TlsStream<TcpStream>>) {
-    let secured = Secured::start(1, &[]).await;
-    let mut operator = secured.kafka(0, secured.key.client(Role::Operator)).await;
+    let secured = Secured::start(1, &[]);
+    let mut operator = secured.kafka(0, secured.key().client(Role::Operator)).await;
     assert_eq!(operator.ask(1, &configure(SETTINGS)).await.responses[0].error_code, ErrorCode::NONE);
     for _ in 0..3 {
         assert_eq!(operator.produce(TOPIC, 0, record()).await.error_code, ErrorCode::NONE);
@@ -54,7 +54,7 @@ async fn check<R: caudal_kafka::Request<Response: std::fmt::Debug>>(
     assert!(!response.replace("ErrorCode(0)", "").contains("ErrorCode"), "{:?}: {response}", R::API);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn share_requests_need_their_permissions_and_no_others() {
     let (secured, mut a) = prepared().await;
     let read = [on_group(Read), on_topic(Read)];
@@ -102,7 +102,7 @@ async fn share_requests_need_their_permissions_and_no_others() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_share_session_loses_a_permission_that_is_revoked() {
     let (secured, mut a) = prepared().await;
     a.take(1).await;
@@ -113,7 +113,7 @@ async fn an_open_share_session_loses_a_permission_that_is_revoked() {
     assert_eq!(a.acknowledge(&[(0, 0, &[ACCEPT])]).await, ErrorCode::GROUP_AUTHORIZATION_FAILED);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_share_consumer_cannot_escape_its_fetch_quota_by_reconnecting() {
     let (secured, _a) = prepared().await;
     let bob = secured.user("bob", &[on_group(Read), on_topic(Read)]).await;

@@ -66,7 +66,7 @@ impl Checker {
                 R::API
             );
         }
-        let mut anonymous = self.secured.kafka(0, self.secured.key.anonymous()).await;
+        let mut anonymous = self.secured.kafka(0, self.secured.key().anonymous()).await;
         anonymous.send(version, &request).await;
         assert_eq!(anonymous.frame().await, None, "{:?}", R::API);
         self.checked.push(R::API);
@@ -131,9 +131,9 @@ impl Checker {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_transactional_request_needs_its_permissions_and_no_others() {
-    let mut checker = Checker { secured: Secured::start(1, &[]).await, users: 0, checked: Vec::new() };
+    let mut checker = Checker { secured: Secured::start(1, &[]), users: 0, checked: Vec::new() };
     let init = init_producer_id::Request {
         transactional_id: Some(ID.into()),
         transaction_timeout_ms: 60_000,
@@ -141,9 +141,9 @@ async fn every_transactional_request_needs_its_permissions_and_no_others() {
     };
     checker.check(5, &[on_id(Write)], init.clone()).await;
     let owner = checker.secured.user("owner", &[on_id(Write)]).await;
-    until(async || {
+    wait::until_async("the transactional id exists", async || {
         let response = checker.secured.kafka(0, owner.clone()).await.ask(5, &init).await;
-        (response.error_code == ErrorCode::NONE).then_some(())
+        wait::equal(response.error_code, ErrorCode::NONE)
     })
     .await;
     checker.check_producers().await;
@@ -152,11 +152,11 @@ async fn every_transactional_request_needs_its_permissions_and_no_others() {
 
     for (rules, visible) in [(vec![on_id(Describe)], 1), (vec![on_topic(All), on_group(All)], 0)] {
         let mut client = checker.client(&rules).await;
-        let mut listed = client.ask(0, &list_transactions::Request::default()).await;
-        while listed.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
-            caudal_tests::load::pause(10);
-            listed = client.ask(0, &list_transactions::Request::default()).await;
-        }
+        let listed = wait::until_async("the coordinators are available", async || {
+            let listed = client.ask(0, &list_transactions::Request::default()).await;
+            wait::that(listed, |listed| listed.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        })
+        .await;
         assert_eq!((listed.error_code, listed.transaction_states.len()), (ErrorCode::NONE, visible));
     }
 }

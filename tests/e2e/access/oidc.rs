@@ -8,6 +8,7 @@ use aws_lc_rs::rsa;
 use aws_lc_rs::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair};
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use caudal_proto::tls::{provider, server_builder};
+use caudal_tests::pki::{Ca, assert_explains, params, self_signed};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -16,7 +17,6 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use super::pki::{Ca, assert_explains, params, self_signed};
 use super::*;
 
 /// An HTTPS server with one response. With an empty response it stays silent.
@@ -29,7 +29,7 @@ struct Mock {
 
 impl Mock {
     async fn start(keys: &[&Value]) -> Mock {
-        let (ca, listener) = (Ca::new(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let (ca, listener) = (Ca::generate(), TcpListener::bind("127.0.0.1:0").await.unwrap());
         let pair = ca.issue(&params("provider", &["127.0.0.1"]));
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
         let own = SingleCertAndKey::from(CertifiedKey::from_der(vec![pair.der()], key, &provider()).unwrap());
@@ -75,8 +75,7 @@ impl Mock {
     /// A broker that uses this provider, and a user for its tokens.
     async fn broker(&self, more: &[&str]) -> Secured {
         let url = format!("oidc.keys_url={}", self.url);
-        let secured =
-            Secured::start(1, &[&[&url, "oidc.issuer=idp", "oidc.audience=caudal"], more].concat()).await;
+        let secured = Secured::start(1, &[&[&url, "oidc.issuer=idp", "oidc.audience=caudal"], more].concat());
         secured.user("ann", &[]).await;
         let oidc_subjects = Some(v1::Subjects { subjects: vec!["s".into()] });
         secured.alter("ann", UserChange { oidc_subjects, ..Default::default() }).await;
@@ -133,29 +132,25 @@ fn rsa_key(pair: &rsa::KeyPair, mut fields: Value, alg: &str) -> Signed {
     (fields, token)
 }
 
-impl Secured {
-    fn bearer(&self, token: &str) -> Grpc {
-        self.grpc(0, self.key.anonymous()).with("authorization", token)
-    }
-
-    async fn accepts(&self, token: &str) -> bool {
-        self.bearer(token).refusal().await.is_empty()
-    }
-
-    /// Waits until the health report contains `part`, or for `None`, until it has no problem with the keys.
-    async fn health(&self, part: Option<&str>) -> String {
-        until(async || {
-            let output =
-                self.key.caudal(self.cluster.brokers[0].address(), &["cluster", "health", "--json"], b"");
-            let report = String::from_utf8(output.unwrap().stdout).unwrap();
-            let has_problem = report.contains("oidc-keys");
-            part.map_or(!has_problem, |part| has_problem && report.contains(part)).then_some(report)
-        })
-        .await
-    }
+fn bearer(secured: &Secured, token: &str) -> Grpc {
+    secured.anonymous(0).with("authorization", token)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn accepts(secured: &Secured, token: &str) -> bool {
+    bearer(secured, token).refusal().await.is_empty()
+}
+
+/// Waits until the health report contains `part`, or for `None`, until it has no problem with the keys.
+fn health(secured: &Secured, part: Option<&str>) -> String {
+    wait::until(&format!("the problem with the keys is {part:?}"), || {
+        wait::that(secured.run("cluster health --json").stdout, |report| {
+            let has_problem = report.contains("oidc-keys");
+            part.map_or(!has_problem, |part| has_problem && report.contains(part))
+        })
+    })
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_signing_keys_that_providers_publish_are_used_and_others_are_skipped() {
     let pair = rsa::KeyPair::generate(rsa::KeySize::Rsa2048).unwrap();
     let x5c = [STANDARD.encode(self_signed(params("signer", &[])).der())];
@@ -192,19 +187,19 @@ async fn the_signing_keys_that_providers_publish_are_used_and_others_are_skipped
     let secured = mock.broker(&[&mock.trusted(), "oidc.refresh=1s"]).await;
     for (signed, expected) in [(&accepted[..], true), (&rejected[..], false)] {
         for (key, token) in signed {
-            assert_eq!(secured.accepts(token).await, expected, "{}", key["kid"]);
+            assert_eq!(accepts(&secured, token).await, expected, "{}", key["kid"]);
         }
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_key_is_fetched_at_once_but_not_for_every_token() {
     let (old, new) = (okp("old"), okp("new"));
     let mock = Mock::start(&[&old.0]).await;
     let secured = mock.broker(&[&mock.trusted()]).await;
-    assert!(secured.accepts(&old.1).await);
+    assert!(accepts(&secured, &old.1).await);
     mock.publish(&[&new.0]);
-    let mut kafka = secured.kafka(0, secured.key.anonymous()).await;
+    let mut kafka = secured.kafka(0, secured.key().anonymous()).await;
     kafka.shake_hands(1, "OAUTHBEARER").await;
     let response = kafka.step(format!("n,,\x01auth={}\x01\x01", new.1)).await;
     assert_eq!(
@@ -215,54 +210,55 @@ async fn an_unknown_key_is_fetched_at_once_but_not_for_every_token() {
 
     let (before, mut logins) = (mock.requests.load(Ordering::SeqCst), JoinSet::new());
     for token in (0..20).map(|number| okp(&number.to_string()).1).chain([old.1]) {
-        let client = secured.bearer(&token);
+        let client = bearer(&secured, &token);
         logins.spawn(async move { client.refusal().await });
     }
-    assert!(secured.accepts(&new.1).await);
+    assert!(accepts(&secured, &new.1).await);
     assert_eq!(logins.join_all().await, ["NOT_AUTHENTICATED"; 21]);
     assert!(mock.requests.load(Ordering::SeqCst) - before <= 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failed_fetch_keeps_the_keys_and_shows_in_health() {
     let (old, new) = (okp("same"), okp("same"));
     let mock = Mock::start(&[&old.0]).await;
     let secured = mock.broker(&[&mock.trusted(), "oidc.refresh=1s"]).await;
-    assert!(secured.accepts(&old.1).await);
+    assert!(accepts(&secured, &old.1).await);
+    let redirect = format!("302 Found\r\nlocation: {}", mock.url.replace("/keys", "/moved"));
     for (head, body, expected) in [
         ("503 Service Unavailable", "down".to_owned(), "503"),
-        ("302 Found\r\nlocation: https://127.0.0.1/moved", "moved".to_owned(), "redirects to"),
+        (&redirect, "moved".to_owned(), "redirects to"),
         ("200 OK", "<html>".to_owned(), "not valid JSON"),
         ("200 OK", r#"{"keys": []}"#.to_owned(), "jwks_uri"),
         ("200 OK", " ".repeat(2 << 20), "larger than"),
     ] {
         mock.respond(head, &body);
-        secured.health(Some(expected)).await;
-        assert!(secured.accepts(&old.1).await, "{expected}");
+        health(&secured, Some(expected));
+        assert!(accepts(&secured, &old.1).await, "{expected}");
     }
     // The same `kid` causes no fetch: only the periodic one replaces this key.
     mock.publish(&[&new.0]);
-    secured.health(None).await;
-    assert_eq!([secured.accepts(&new.1).await, secured.accepts(&old.1).await], [true, false]);
+    health(&secured, None);
+    assert_eq!([accepts(&secured, &new.1).await, accepts(&secured, &old.1).await], [true, false]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_broker_starts_with_its_key_file_while_the_provider_is_silent() {
     let (saved, file) = (okp("saved"), tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&file, json!({ "keys": [saved.0] }).to_string()).unwrap();
     let mock = Mock::start(&[]).await;
     mock.response.lock().unwrap().clear();
     let secured = mock.broker(&[&mock.trusted(), &format!("oidc.keys={}", file.path().display())]).await;
-    assert!(secured.accepts(&saved.1).await);
-    secured.health(Some("no complete response within")).await;
+    assert!(accepts(&secured, &saved.1).await);
+    health(&secured, Some("no complete response within"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_from_an_unverified_server_are_not_used() {
     let (key, token) = okp("k");
     let mock = Mock::start(&[&key]).await;
     let secured = mock.broker(&[]).await;
-    assert!(!secured.accepts(&token).await);
-    assert_explains(&secured.health(Some("oidc.ca_file")).await, &["not from a trusted CA"]);
+    assert!(!accepts(&secured, &token).await);
+    assert_explains(&health(&secured, Some("oidc.ca_file")), &["not from a trusted CA"]);
     assert_eq!(mock.requests.load(Ordering::SeqCst), 0);
 }

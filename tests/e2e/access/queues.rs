@@ -1,77 +1,15 @@
 //! A queue gives no user records, topic names or writes that the user's own permissions do not allow.
 
 use Operation::{All, Read, Write};
+use caudal_tests::access::queues::*;
 
 use super::*;
 
-pub(super) const QUEUE: &str = "jobs";
-
-pub(super) fn on_queue(operation: Operation) -> AccessRule {
-    rule(ResourceType::Group, QUEUE, operation)
-}
-
-pub(super) fn creation(topics: &[&str], dead_letters: &str) -> v1::CreateQueueRequest {
-    let setting = ("errors.deadletterqueue.topic.name".to_owned(), dead_letters.to_owned());
-    v1::CreateQueueRequest {
-        queue: QUEUE.into(),
-        topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
-        settings: [setting].into_iter().filter(|(_, topic)| !topic.is_empty()).collect(),
-        ..Default::default()
-    }
-}
-
-/// Its lease outlasts every test.
-pub(super) fn receive(max_wait_ms: u32) -> v1::ReceiveRequest {
-    v1::ReceiveRequest {
-        queue: QUEUE.into(),
-        receiver: "worker".into(),
-        max_wait_ms,
-        lease_ms: 3_600_000,
-        format: v1::FetchFormat::Records.into(),
-        ..Default::default()
-    }
-}
-
-fn settlement(leased: &v1::LeasedRecords, outcome: v1::Outcome) -> v1::SettleRequest {
-    let (token, v1::LeasedSpan { first_offset, last_offset, .. }) = (leased.token.clone(), leased.spans[0]);
-    let settlement =
-        v1::Settlement { token, first_offset, last_offset, outcome: outcome.into(), duration_ms: None };
-    v1::SettleRequest { queue: QUEUE.into(), settlements: vec![settlement], ..Default::default() }
-}
-
-impl Grpc {
-    async fn append(&self, topic: &str) {
-        self.clone().relaying().write(&named(topic), &[0], "secret").await.remove(0).unwrap();
-    }
-
-    async fn lease(&self) -> v1::LeasedRecords {
-        until(async || self.ask::<v1::ReceiveResponse>("Receive", receive(0)).await.unwrap().leased.pop())
-            .await
-    }
-
-    async fn queue(&self) -> Result<v1::QueueDescription, Status> {
-        self.ask("DescribeQueue", v1::DescribeQueueRequest { queue: QUEUE.into(), with_finished: true }).await
-    }
-
-    async fn assert_denied(&self, method: &str, request: impl Message + 'static) -> Status {
-        let status = self.ask::<()>(method, request).await.expect_err(method);
-        assert_eq!(reason(&status), "NOT_ALLOWED", "{method}: {status:?}");
-        status
-    }
-}
-
-impl Secured {
-    async fn withdraw(&self, user: &str, rule: AccessRule) {
-        let remove = vec![AccessRule { user: user.into(), ..rule }];
-        self.access().alter_rules(v1::AlterRulesRequest { add: Vec::new(), remove }).await.unwrap();
-    }
-}
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_broker_shows_the_records_or_the_name_of_a_hidden_topic() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     let operator = secured.operator();
-    operator.create(&["hidden"]).await.unwrap();
+    secured.create_topic("hidden");
     operator.append("hidden").await;
     operator.ask::<()>("CreateQueue", creation(&[TOPIC, "hidden"], "")).await.unwrap();
     let leased = operator.lease().await;
@@ -79,7 +17,8 @@ async fn no_broker_shows_the_records_or_the_name_of_a_hidden_topic() {
     let ann = secured.user("ann", &[on_queue(All), on_topic(All)]).await;
     for broker in 0..3 {
         let ann = secured.grpc(broker, ann.clone());
-        let description = until(async || ann.queue().await.ok()).await;
+        let description =
+            wait::until_async("the broker describes the queue", async || Ok(ann.queue().await?)).await;
         let list: v1::ListQueuesResponse =
             ann.ask("ListQueues", v1::ListQueuesRequest { with_lag: true }).await.unwrap();
         let deletion = v1::DeleteQueueRequest { queue: QUEUE.into(), validate_only: true };
@@ -102,11 +41,11 @@ async fn no_broker_shows_the_records_or_the_name_of_a_hidden_topic() {
     assert_eq!((description.totals.unwrap().delivered, description.counts.unwrap().leased), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_receiver_that_loses_its_permission_while_it_waits_gets_no_record() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let operator = secured.operator();
-    operator.create(&["hidden"]).await.unwrap();
+    secured.create_topic("hidden");
     operator.ask::<()>("CreateQueue", creation(&[TOPIC], "")).await.unwrap();
     for (name, lost) in [("ann", Some(on_topic(Read))), ("bob", Some(on_queue(Read))), ("eve", None)] {
         let user = secured.grpc(0, secured.user(name, &[on_queue(Read), on_topic(Read)]).await);
@@ -135,11 +74,12 @@ async fn a_receiver_that_loses_its_permission_while_it_waits_gets_no_record() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_are_written_only_while_the_owner_may_read_and_write_them() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let (operator, write) = (secured.operator(), rule(ResourceType::Topic, "failed", Write));
     operator.create(&["failed", "other"]).await.unwrap();
+    secured.wait_until_usable();
     let rules = [on_queue(All), on_topic(Read), on_topic(Operation::Describe)];
     let ann = secured.grpc(0, secured.user("ann", &rules).await);
     ann.assert_denied("CreateQueue", creation(&[TOPIC], "failed")).await;
@@ -163,20 +103,25 @@ async fn dead_letters_are_written_only_while_the_owner_may_read_and_write_them()
                 && finding.message.contains("may not")
                 && finding.message.contains(&lost.name)
         };
-        let blocked =
-            until(async || operator.queue().await.ok().filter(|it| it.findings.iter().any(explains))).await;
+        let blocked = wait::until_async("the dead letter is blocked", async || {
+            wait::that(operator.queue().await?, |it| it.findings.iter().any(explains))
+        })
+        .await;
         assert_eq!((blocked.counts.unwrap().dead, blocked.lag), (1, Some(1)));
         assert_eq!(operator.fetch("failed").await.records.len(), written);
 
         secured.add("ann", &[lost]).await;
-        until(async || operator.queue().await.ok().filter(|it| it.lag == Some(0))).await;
+        wait::until_async("the dead letter is written", async || {
+            wait::equal(operator.queue().await?.lag, Some(0))
+        })
+        .await;
         assert_eq!(operator.fetch("failed").await.records.len(), written + 1);
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_user_may_call_the_coordinator_directly() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let ann = secured.grpc(0, secured.user("ann", &[on_cluster(All), on_queue(All), on_topic(All)]).await);
     let admin = secured.grpc(0, secured.user("admin", &[]).await);
     secured.alter("admin", UserChange { admin: Some(true), ..Default::default() }).await;
@@ -185,15 +130,15 @@ async fn no_user_may_call_the_coordinator_directly() {
         user.assert_denied("CoordinateQueue", ()).await;
         user.assert_denied("CoordinateSchemas", ()).await;
     }
-    let anonymous = secured.grpc(0, secured.key.anonymous());
+    let anonymous = secured.anonymous(0);
     for (client, expected) in [(anonymous, "NOT_AUTHENTICATED"), (secured.plaintext(), "TLS_REQUIRED")] {
         assert_eq!(reason(&client.ask::<()>("CoordinateQueue", ()).await.unwrap_err()), expected);
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn changes_of_a_queue_and_denials_are_audited() {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let ann = secured.grpc(0, secured.user("ann", &[on_queue(All), on_topic(Read)]).await);
     ann.ask::<()>("CreateQueue", creation(&[TOPIC], "")).await.unwrap();
     let set = [("late.acks".to_owned(), "accept".to_owned())].into();
@@ -211,11 +156,7 @@ async fn changes_of_a_queue_and_denials_are_audited() {
         .await
         .unwrap();
     for text in ["created queue", "altered queue", "moved the offsets of queue", "foreign", "deleted queue"] {
-        let event = until(async || {
-            let events = secured.operator().fetch("__audit").await.records;
-            events.iter().map(|event| format!("{event:?}")).find(|event| event.contains(text))
-        })
-        .await;
+        let event = secured.wait_for_audit_event(&[text]).await;
         assert!(event.contains("ann"), "{event}");
     }
 }

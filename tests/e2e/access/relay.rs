@@ -4,75 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use caudal_harness::wait;
-use caudal_proto::v1::produce_result::Result::{Error, Receipt};
 use caudal_proto::v1::{PartitionError, Reason, TopicRef};
 use tokio::task::JoinSet;
 
 use super::*;
 
-const RELAY: &str = "caudal-relay";
-
-impl Secured {
-    /// Creates a topic whose partitions have these replicas. Returns its id.
-    pub(super) async fn place(&self, name: &str, replicas: &[&[i32]]) -> bytes::Bytes {
-        let placements = replicas.iter().map(|nodes| v1::Placement { to: nodes.to_vec() }).collect();
-        let topics = vec![v1::NewTopic { name: name.into(), placements, ..Default::default() }];
-        let request = v1::CreateTopicsRequest { topics, if_not_exists: true, validate_only: false };
-        until(async || {
-            let response: v1::CreateTopicsResponse =
-                self.operator().ask("CreateTopics", request.clone()).await.ok()?;
-            response.results.into_iter().find(|result| result.error.is_none()).map(|result| result.topic_id)
-        })
-        .await
-    }
-
-    /// The position of a node among the brokers.
-    pub(super) async fn position(&self, node: i32) -> usize {
-        for broker in 0..self.cluster.brokers.len() {
-            let operator = self.grpc(broker, self.key.client(Role::Operator));
-            let described: v1::DescribeClusterResponse = operator.ask("DescribeCluster", ()).await.unwrap();
-            if described.node_id == node {
-                return broker;
-            }
-        }
-        panic!("there is no node {node}");
-    }
-}
-
-fn write_request(topic: &TopicRef, partitions: &[i32], value: &str) -> v1::ProduceRequest {
-    let records = vec![v1::Record { value: Some(value.to_owned().into()), ..Default::default() }];
-    let data = Some(v1::produce_item::Data::Records(v1::PlainRecords { records }));
-    let item = |partition: &i32| v1::ProduceItem {
-        topic: Some(topic.clone()),
-        partition: Some(*partition),
-        data: data.clone(),
-    };
-    v1::ProduceRequest { items: partitions.iter().map(item).collect(), acks: 0 }
-}
-
-fn read_request(topic: &TopicRef, partitions: &[i32], offset: i64) -> v1::FetchRequest {
-    let item = |partition: &i32| v1::FetchItem {
-        topic: Some(topic.clone()),
-        partition: Some(*partition),
-        offset,
-        ..Default::default()
-    };
-    v1::FetchRequest {
-        items: partitions.iter().map(item).collect(),
-        format: v1::FetchFormat::Records.into(),
-        ..Default::default()
-    }
-}
-
 fn waiting(request: v1::FetchRequest, max_wait_ms: u32) -> v1::FetchRequest {
     v1::FetchRequest { min_bytes: 1, max_wait_ms, ..request }
-}
-
-fn values(result: v1::FetchResult) -> Result<Vec<String>, PartitionError> {
-    let value =
-        |one: v1::FetchedRecord| String::from_utf8(one.record.unwrap().value.unwrap().to_vec()).unwrap();
-    result.error.map_or(Ok(result.records.into_iter().map(value).collect()), Err)
 }
 
 fn reasons<T>(results: &[Result<T, PartitionError>]) -> Vec<Reason> {
@@ -82,68 +20,19 @@ fn reasons<T>(results: &[Result<T, PartitionError>]) -> Vec<Reason> {
         .collect()
 }
 
-impl Grpc {
-    pub(super) fn relaying(self) -> Grpc {
-        self.with(RELAY, "true")
-    }
-
-    /// Writes one record to each partition, and returns the offsets.
-    pub(super) async fn write(
-        &self,
-        topic: &TopicRef,
-        partitions: &[i32],
-        value: &str,
-    ) -> Vec<Result<i64, PartitionError>> {
-        let response: v1::ProduceResponse =
-            self.ask("Produce", write_request(topic, partitions, value)).await.unwrap();
-        let outcome = |one: v1::ProduceResult| match one.result.unwrap() {
-            Receipt(receipt) => Ok(receipt.base_offset),
-            Error(error) => Err(error),
-        };
-        response.results.into_iter().map(outcome).collect()
-    }
-
-    async fn read(&self, request: v1::FetchRequest) -> Vec<Result<Vec<String>, PartitionError>> {
-        self.ask::<v1::FetchResponse>("Fetch", request)
-            .await
-            .unwrap()
-            .results
-            .into_iter()
-            .map(values)
-            .collect()
-    }
-
-    async fn ends(&self, topic: &TopicRef, partitions: &[i32]) -> Vec<Result<i64, PartitionError>> {
-        let at = Some(v1::list_offsets_item::At::Anchor(v1::OffsetAnchor::End.into()));
-        let item = |partition: &i32| v1::ListOffsetsItem {
-            topic: Some(topic.clone()),
-            partition: Some(*partition),
-            at,
-        };
-        let request = v1::ListOffsetsRequest { items: partitions.iter().map(item).collect() };
-        let response: v1::ListOffsetsResponse = self.ask("ListOffsets", request).await.unwrap();
-        response.results.into_iter().map(|result| result.error.map_or(Ok(result.offset), Err)).collect()
-    }
-}
-
 /// One partition on each broker.
 pub(super) const SPREAD: [&[i32]; 3] = [&[1], &[2], &[3]];
 pub(super) const ALL: [i32; 3] = [0, 1, 2];
 
-/// A user that may do everything with a topic, on a broker that has applied that.
+/// A user that may do everything with a topic, as a relaying client of this broker.
 async fn owner(secured: &Secured, topic: &str, broker: usize) -> Grpc {
     secured.user("ann", &[rule(ResourceType::Topic, topic, Operation::All)]).await;
-    for broker in 0..3 {
-        let ann = secured.basic(broker, "ann", PASSWORD);
-        let listed = async || ann.ask::<v1::ListTopicsResponse>("ListTopics", ()).await.ok()?.topics.pop();
-        until(listed).await;
-    }
     secured.basic(broker, "ann", PASSWORD).relaying()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn any_broker_relays_what_its_caller_may_do_and_nothing_else() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     secured.place("spread", &SPREAD).await;
     let by_id = TopicRef { topic: Some(v1::topic_ref::Topic::Id(secured.place("hidden", &SPREAD).await)) };
     let (spread, operator) = (named("spread"), secured.operator().relaying());
@@ -176,44 +65,45 @@ async fn any_broker_relays_what_its_caller_may_do_and_nothing_else() {
     assert_eq!(operator.ends(&by_id, &ALL).await, [Ok(1), Ok(1), Ok(1)]);
 
     // The peer listener believes a forwarded caller, but only from a broker.
-    let peer = secured.cluster.brokers[0].ready("peer").unwrap();
-    for client in [secured.user("eve", &[]).await, secured.key.anonymous()] {
-        let liar = Grpc { channel: cluster_key::channel(peer, client), headers: Vec::new() };
+    let peer = secured.brokers[0].ready("peer").unwrap();
+    for client in [secured.user("eve", &[]).await, secured.key().anonymous()] {
+        let liar = Grpc::over(cluster_key::channel(peer, client));
         let liar = liar.relaying().with("caudal-caller", "operator 127.0.0.1 grpc");
         assert!(liar.ask::<v1::FetchResponse>("Fetch", read_request(&by_id, &ALL, 0)).await.is_err());
     }
-    let is_audited = |event: &String| {
-        event.contains(r#""refused","user":"ann""#) && event.contains(r#"read topic \"hidden\""#)
-    };
-    until(async || {
-        let events = operator.read(read_request(&named("__audit"), &[0], 0)).await.remove(0).ok()?;
-        events.into_iter().find(is_audited)
-    })
-    .await;
+    secured.wait_for_audit_event(&[r#""refused","user":"ann""#, r#"read topic \"hidden\""#]).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_relayed_fetch_waits_for_any_leader_within_the_login_and_the_quota_of_its_user() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     secured.place("spread", &SPREAD).await;
     let (spread, operator) = (named("spread"), secured.operator().relaying());
-    let ann = owner(&secured, "spread", secured.position(1).await).await;
+    let ann = owner(&secured, "spread", secured.position(1)).await;
     let poll = |partitions: &[i32], offset| waiting(read_request(&spread, partitions, offset), 60_000);
-    let reading = until(async || ann.read(poll(&ALL, 0)).await.remove(2).unwrap().pop());
+    let reading = wait::until_async("the record arrives", async || {
+        Ok(ann.read(poll(&ALL, 0)).await.remove(2).unwrap().pop().ok_or("no record")?)
+    });
     assert_eq!(tokio::join!(reading, operator.write(&spread, &[2], "first")).0, "first");
 
     let (revoked, _) = tokio::join!(ann.ask::<v1::FetchResponse>("Fetch", poll(&[2], 1)), async {
         secured.alter("ann", password("changed", 0)).await;
-        until(async || (ann.refusal().await == "NOT_AUTHENTICATED").then_some(())).await;
+        wait::until_async("the old password is rejected", async || {
+            wait::equal(ann.refusal().await, "NOT_AUTHENTICATED")
+        })
+        .await;
         operator.write(&spread, &[2], &"x".repeat(1000)).await
     });
     assert!(revoked.iter().flat_map(|response| &response.results).all(|result| result.records.is_empty()));
 
     // Only the leader can know that one record is what this quota allows in a quarter of an hour.
     secured.alter("ann", UserChange { fetch_bytes_per_second: Some(1), ..Default::default() }).await;
-    let ann = secured.basic(secured.position(1).await, "ann", "changed").relaying();
-    until(async || ann.read(read_request(&spread, &[2], 1)).await.remove(0).ok().filter(Vec::is_empty)).await;
-    let on_the_leader = secured.basic(secured.position(3).await, "ann", "changed");
+    let ann = secured.basic(secured.position(1), "ann", "changed").relaying();
+    wait::until_async("the quota withholds the record", async || {
+        wait::that(ann.read(read_request(&spread, &[2], 1)).await.remove(0)?, Vec::is_empty)
+    })
+    .await;
+    let on_the_leader = secured.basic(secured.position(3), "ann", "changed");
     assert_eq!(on_the_leader.read(read_request(&spread, &[2], 1)).await, [Ok(Vec::new())]);
 }
 
@@ -238,20 +128,14 @@ async fn write_until(
     written
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_relay_follows_a_killed_leader_and_neither_loses_nor_duplicates_a_record() {
-    let mut secured = Secured::start(3, &[]).await;
+    let mut secured = Secured::start(3, &[]);
     secured.place("ledger", &[&[1, 2, 3]]).await;
     secured.place("single", &SPREAD).await;
     let (ledger, single) = (named("ledger"), named("single"));
-    let leader = until(async || {
-        let request = v1::ListPartitionsRequest { topic: "ledger".into(), internal: false };
-        secured.operator().ask::<v1::ListPartitionsResponse>("ListPartitions", request).await.ok()?.partitions
-            [0]
-        .leader_node
-    })
-    .await;
-    let victim = secured.position(leader).await;
+    let victim = secured.leader("ledger", 0);
+    let leader = secured.brokers[victim].node();
     let ann = owner(&secured, "*", (victim + 1) % 3).await;
     assert_eq!(ann.write(&single, &ALL, "before").await, [Ok(0), Ok(0), Ok(0)]);
     let twice = ann.ask::<()>("Produce", write_request(&single, &[0, 1, 0], "twice")).await;
@@ -270,10 +154,11 @@ async fn the_relay_follows_a_killed_leader_and_neither_loses_nor_duplicates_a_re
         log.len()
     };
     let read = wait::done("records before the kill", follow(200)).await;
-    secured.cluster.brokers[victim].kill().unwrap();
+    secured.brokers[victim].kill().unwrap();
     total.store(acknowledged.load(Relaxed).max(read) + 200, Relaxed);
     wait::done("records after the kill", follow(total.load(Relaxed))).await;
-    let written: BTreeMap<String, Option<i64>> = writers.join_all().await.into_iter().flatten().collect();
+    let written: BTreeMap<String, Option<i64>> =
+        wait::done("the writers", writers.join_all()).await.into_iter().flatten().collect();
     wait::done("all records", follow(ann.ends(&ledger, &[0]).await.remove(0).unwrap() as usize)).await;
 
     assert_eq!(log.iter().collect::<BTreeSet<_>>().len(), log.len(), "a record is duplicated");
@@ -289,15 +174,15 @@ async fn the_relay_follows_a_killed_leader_and_neither_loses_nor_duplicates_a_re
     assert_eq!(ends, [Ok(1), Ok(1)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_with_a_topic_id_spares_a_new_topic_of_the_same_name() {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     let deletion = v1::DeleteTopicsRequest { names: vec!["reborn".into()], validate_only: false };
     let old = secured.place("reborn", &SPREAD).await;
     secured.operator().ask::<()>("DeleteTopics", deletion.clone()).await.unwrap();
     let new = secured.place("reborn", &SPREAD).await;
     let expecting = |broker, id: &[u8]| {
-        let operator = secured.grpc(broker, secured.key.client(Role::Operator));
+        let operator = secured.operator_at(broker);
         operator.with("caudal-topic-id", &uuid::Uuid::from_slice(id).unwrap().to_string())
     };
     let topics = vec![v1::TopicAlteration { name: "reborn".into(), ..Default::default() }];
@@ -307,9 +192,14 @@ async fn a_change_with_a_topic_id_spares_a_new_topic_of_the_same_name() {
     let trim = v1::TrimTopicRequest { name: "reborn".into(), before, ..Default::default() };
     for broker in 0..3 {
         let (stale, current) = (expecting(broker, &old), expecting(broker, &new));
-        until(async || current.ask::<()>("TrimTopic", trim.clone()).await.ok()).await;
-        let deleted: v1::DeleteTopicsResponse =
-            until(async || stale.ask("DeleteTopics", deletion.clone()).await.ok()).await;
+        wait::until_async("the new topic can be trimmed", async || {
+            Ok(current.ask::<()>("TrimTopic", trim.clone()).await?)
+        })
+        .await;
+        let deleted: v1::DeleteTopicsResponse = wait::until_async("the controller responds", async || {
+            Ok(stale.ask("DeleteTopics", deletion.clone()).await?)
+        })
+        .await;
         let altered: v1::AlterTopicsResponse = stale.ask("AlterTopics", alteration.clone()).await.unwrap();
         for error in [&deleted.results[0].error, &altered.results[0].error] {
             assert_eq!(error.as_ref().map(PartitionError::reason), Some(Reason::UnknownTopicId));

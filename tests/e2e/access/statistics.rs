@@ -5,33 +5,25 @@ use caudal_proto::v1::{GetStatisticsRequest, GetStatisticsResponse, Measure};
 use super::relay::{ALL, SPREAD};
 use super::*;
 
-impl Grpc {
-    /// Every part of the statistics.
-    async fn statistics(&self, topic: &str, group: &str) -> GetStatisticsResponse {
-        let (topic, group) = (topic.into(), group.into());
-        let request = GetStatisticsRequest {
-            brokers: true,
-            topics: true,
-            lags: true,
-            topic,
-            group,
-            ..Default::default()
-        };
-        self.ask("GetStatistics", request).await.unwrap()
-    }
+/// Every part of the statistics.
+async fn statistics(client: &Grpc, topic: &str, group: &str) -> GetStatisticsResponse {
+    let (topic, group) = (topic.into(), group.into());
+    let request =
+        GetStatisticsRequest { brokers: true, topics: true, lags: true, topic, group, ..Default::default() };
+    client.ask("GetStatistics", request).await.unwrap()
+}
 
-    /// The same when no broker is missing, and `is_ready` holds.
-    async fn complete(
-        &self,
-        topic: &str,
-        group: &str,
-        is_ready: impl Fn(&GetStatisticsResponse) -> bool,
-    ) -> GetStatisticsResponse {
-        until(async || {
-            Some(self.statistics(topic, group).await).filter(|all| all.missing.is_empty() && is_ready(all))
-        })
-        .await
-    }
+/// The same when no broker is missing, and `is_ready` holds.
+async fn complete(
+    client: &Grpc,
+    topic: &str,
+    group: &str,
+    is_ready: impl Fn(&GetStatisticsResponse) -> bool,
+) -> GetStatisticsResponse {
+    wait::until_async("the statistics are complete", async || {
+        wait::that(statistics(client, topic, group).await, |all| all.missing.is_empty() && is_ready(all))
+    })
+    .await
 }
 
 /// The highest value of a measure; 0 if there is none.
@@ -47,7 +39,7 @@ fn lags(statistics: &GetStatisticsResponse) -> Vec<(&str, &str, i64)> {
 
 /// Two topics with two records in each partition, and three groups that have read one record of partition 1.
 async fn with_traffic() -> Secured {
-    let secured = Secured::start(3, &[]).await;
+    let secured = Secured::start(3, &[]);
     for topic in ["shown", "hidden"] {
         secured.place(topic, &SPREAD).await;
         for offset in [0, 1] {
@@ -61,19 +53,18 @@ async fn with_traffic() -> Secured {
         let offsets =
             vec![v1::OffsetToCommit { topic: topic.into(), partition: 1, offset: 1, ..Default::default() }];
         let request = v1::CommitOffsetsRequest { group_id: group.into(), offsets, ..Default::default() };
-        let mut brokers =
-            (0..3).cycle().map(|broker| secured.grpc(broker, secured.key.client(Role::Operator)));
-        until(async || {
-            let response =
-                brokers.next()?.ask::<v1::CommitOffsetsResponse>("CommitOffsets", request.clone()).await;
-            response.ok().filter(|response| response.errors.is_empty())
+        let mut brokers = (0..3).cycle().map(|broker| secured.operator_at(broker));
+        wait::until_async("the offset is committed", async || {
+            let response: v1::CommitOffsetsResponse =
+                brokers.next().unwrap().ask("CommitOffsets", request.clone()).await?;
+            wait::equal(response.errors, [])
         })
         .await;
     }
     secured
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn statistics_cover_the_cluster_and_show_only_what_their_caller_may_describe() {
     let secured = with_traffic().await;
     let operator = secured.operator();
@@ -87,9 +78,10 @@ async fn statistics_cover_the_cluster_and_show_only_what_their_caller_may_descri
     let has_lag =
         |all: &GetStatisticsResponse, records| peak(&all.group_history, Measure::LagRecords) == records;
     let has_traffic = |history: &[v1::Series]| peak(history, Measure::ProducedRecords) > 0.0;
-    operator.complete("hidden", "foreign", |all| has_lag(all, 1.0) && has_traffic(&all.topic_history)).await;
-    operator.complete("", "mixed", |all| has_lag(all, 2.0) && all.lags.len() == 4).await;
-    let all = operator.complete("shown", "", |_| true).await;
+    complete(&operator, "hidden", "foreign", |all| has_lag(all, 1.0) && has_traffic(&all.topic_history))
+        .await;
+    complete(&operator, "", "mixed", |all| has_lag(all, 2.0) && all.lags.len() == 4).await;
+    let all = complete(&operator, "shown", "", |_| true).await;
     assert_eq!(Vec::from_iter(all.brokers.iter().map(|broker| broker.node_id)), [1, 2, 3]);
     assert!(all.brokers.iter().all(|broker| broker.log_bytes > 0 && broker.history.len() == 6));
     assert!(has_traffic(&all.cluster_history) && peak(&all.cluster_history, Measure::CommitP99Ms) > 0.0);
@@ -106,39 +98,39 @@ async fn statistics_cover_the_cluster_and_show_only_what_their_caller_may_descri
         let is_ready = |own: &GetStatisticsResponse| {
             has_lag(own, 1.0) && has_traffic(&own.topic_history) && own.lags.len() >= 2
         };
-        let own = ann.complete("shown", "own", is_ready).await;
+        let own = complete(&ann, "shown", "own", is_ready).await;
         assert_eq!(Vec::from_iter(own.topics.iter().map(|topic| &*topic.name)), ["shown"]);
         assert_eq!(lags(&own), [("mixed", "shown", 1), ("own", "shown", 1)]);
         assert_eq!((own.brokers.len(), own.cluster_history.len()), (0, 0));
-        let other = ann.complete("hidden", "foreign", |_| true).await;
+        let other = complete(&ann, "hidden", "foreign", |_| true).await;
         assert_eq!(GetStatisticsResponse { topics: Vec::new(), ..other }, GetStatisticsResponse::default());
-        let mixed = ann.complete("", "mixed", |_| true).await;
+        let mixed = complete(&ann, "", "mixed", |_| true).await;
         assert!(
             peak(&mixed.group_history, Measure::LagRecords) < 2.0,
             "the lag in a hidden topic is in the sum"
         );
         assert!(!format!("{mixed:?}").contains("hidden"));
-        let nothing = secured.grpc(broker, eve.clone()).complete("shown", "own", |_| true).await;
+        let nothing = complete(&secured.grpc(broker, eve.clone()), "shown", "own", |_| true).await;
         assert_eq!(nothing, GetStatisticsResponse::default());
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn statistics_name_a_broker_that_is_frozen_or_dead_and_have_the_rest() {
-    let mut secured = Secured::start(3, &[]).await;
+    let mut secured = Secured::start(3, &[]);
     secured.place("spread", &SPREAD).await;
-    let (victim, survivor) = (secured.position(2).await, secured.position(1).await);
-    let operator = secured.grpc(survivor, secured.key.client(Role::Operator));
+    let (victim, survivor) = (secured.position(2), secured.position(1));
+    let operator = secured.operator_at(survivor);
     let is_named = async || {
-        let all = operator.statistics("spread", "").await;
+        let all = statistics(&operator, "spread", "").await;
         let down = [v1::MissingBroker { node_id: 2, reason: "it is down".into() }];
         let partitions = Vec::from_iter(all.partitions.iter().map(|one| one.partition));
-        (all.missing == down && all.brokers.len() == 2 && partitions == [0, 2]).then_some(())
+        wait::equal((all.missing, all.brokers.len(), partitions), (down.to_vec(), 2, vec![0, 2]))
     };
-    secured.cluster.brokers[victim].pause().unwrap();
-    until(&is_named).await;
-    secured.cluster.brokers[victim].go_on().unwrap();
-    operator.complete("spread", "", |all| all.partitions.len() == 3).await;
-    secured.cluster.brokers[victim].kill().unwrap();
-    until(&is_named).await;
+    secured.brokers[victim].pause().unwrap();
+    wait::until_async("the frozen broker is named", &is_named).await;
+    secured.brokers[victim].go_on().unwrap();
+    complete(&operator, "spread", "", |all| all.partitions.len() == 3).await;
+    secured.brokers[victim].kill().unwrap();
+    wait::until_async("the dead broker is named", &is_named).await;
 }

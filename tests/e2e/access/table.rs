@@ -6,6 +6,7 @@ use Operation::{All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConf
 use bytes::Bytes;
 use caudal_kafka::messages::*;
 use caudal_kafka::{Api, ErrorCode, Output, read_response};
+use caudal_tests::access::queues::{QUEUE, creation, on_queue, receive};
 use caudal_tests::kafka::client::{fetch_request, produce_request};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -23,8 +24,7 @@ impl Users<'_> {
     async fn around(&mut self, rights: &[AccessRule]) -> Vec<(ClientConfig, Option<ResourceType>)> {
         let mut users = vec![(self.with(rights).await, None)];
         for lacked in rights {
-            let mut rules =
-                vec![on_topic(All), on_group(All), queues::on_queue(All), denying(lacked.clone())];
+            let mut rules = vec![on_topic(All), on_group(All), on_queue(All), denying(lacked.clone())];
             // Some rights on the cluster stand for those on all topics or groups.
             let needs_cluster = rights.iter().any(|right| right.resource_type() == ResourceType::Cluster);
             rules.extend(needs_cluster.then(|| on_cluster(All)));
@@ -218,7 +218,7 @@ async fn heard(client: &Grpc, (method, _, requests): &GrpcCall) -> String {
         let answers = client.open::<Raw, _>(method, tokio_stream::iter(requests.clone())).await?;
         answers.take(requests.len()).collect::<Result<Vec<Raw>, Status>>().await
     };
-    match answers.await {
+    match wait::done(method, answers).await {
         Ok(answers) => answers.iter().map(|answer| String::from_utf8_lossy(&answer.0)).collect(),
         Err(status) => format!("{} {}", reason(&status), status.message()),
     }
@@ -226,12 +226,15 @@ async fn heard(client: &Grpc, (method, _, requests): &GrpcCall) -> String {
 
 /// A broker whose group has committed an offset.
 async fn with_a_group() -> Secured {
-    let secured = Secured::start(1, &[]).await;
-    until(async || secured.operator().ask::<()>("CommitOffsets", commit()).await.ok()).await;
+    let secured = Secured::start(1, &[]);
+    wait::until_async("the offset is committed", async || {
+        Ok(secured.operator().ask::<()>("CommitOffsets", commit()).await?)
+    })
+    .await;
     secured
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_grpc_call_needs_its_rights_and_no_others() {
     let secured = with_a_group().await;
     let mut users = Users(&secured, BTreeMap::new());
@@ -265,7 +268,7 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
             "ListTransactions" => grpc_transactions::ID,
             "ListSubjects" | "ExportSchemas" => TOPIC,
             "ListGroups" => GROUP,
-            "ListQueues" => queues::QUEUE,
+            "ListQueues" => QUEUE,
             _ => "",
         };
         for (user, lacks) in users.around(rights).await {
@@ -275,10 +278,7 @@ async fn every_grpc_call_needs_its_rights_and_no_others() {
                 && !heard.contains("authentication failed");
             assert_eq!(is_served, lacks.is_none(), "{method} without a right on {lacks:?}: {heard:?}");
         }
-        assert!(
-            heard(&secured.grpc(0, secured.key.anonymous()), call).await.starts_with("NOT_AUTHENTICATED"),
-            "{method}"
-        );
+        assert!(heard(&secured.anonymous(0), call).await.starts_with("NOT_AUTHENTICATED"), "{method}");
         assert!(heard(&secured.plaintext(), call).await.starts_with("TLS_REQUIRED"), "{method}");
     }
 }
@@ -401,7 +401,7 @@ impl KafkaCall {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_kafka_request_needs_its_rights_and_no_others() {
     let secured = with_a_group().await;
     let mut users = Users(&secured, BTreeMap::new());
@@ -413,7 +413,7 @@ async fn every_kafka_request_needs_its_rights_and_no_others() {
         .chain(kafka_transactions::APIS)
         .chain(kafka_share::APIS)
         .chain([Api::ApiVersions, Api::SaslHandshake, Api::SaslAuthenticate]);
-    let offered = secured.kafka(0, secured.key.anonymous()).await.versions().await.api_keys;
+    let offered = secured.kafka(0, secured.key().anonymous()).await.versions().await.api_keys;
     assert_eq!(
         BTreeSet::from_iter(tried.map(|api| api as i16)),
         offered.iter().map(|api| api.api_key).collect()
@@ -440,8 +440,8 @@ async fn every_kafka_request_needs_its_rights_and_no_others() {
             };
             assert!(is_right, "{api:?} without a right on {lacks:?}: {heard}");
         }
-        assert_eq!(call.heard(secured.kafka(0, secured.key.anonymous()).await).await, None, "{api:?}");
-        assert_eq!(call.heard(Client::connect(&secured.cluster.brokers[0]).await).await, None, "{api:?}");
+        assert_eq!(call.heard(secured.kafka(0, secured.key().anonymous()).await).await, None, "{api:?}");
+        assert_eq!(call.heard(Client::connect(&secured.brokers[0]).await).await, None, "{api:?}");
     }
 }
 
@@ -453,14 +453,14 @@ async fn get(
     let header = authorization.map_or(String::new(), |value| format!("Authorization: {value}\r\n"));
     io.write_all(format!("GET {path} HTTP/1.1\r\nHost: broker\r\n{header}\r\n").as_bytes()).await.unwrap();
     let mut answer = Vec::new();
-    io.read_to_end(&mut answer).await.unwrap();
+    wait::done("the response", io.read_to_end(&mut answer)).await.unwrap();
     String::from_utf8(answer).unwrap().split_off("HTTP/1.1 ".len())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn metrics_need_their_right_and_probes_need_nothing() {
-    let secured = Secured::start(1, &[]).await;
-    let address = secured.cluster.brokers[0].ready("http").unwrap();
+    let secured = Secured::start(1, &[]);
+    let address = secured.brokers[0].ready("http").unwrap();
     let plain = async |path, login| get(TcpStream::connect(address).await.unwrap(), path, login).await;
     let over_tls = async |client, path, login| {
         get(cluster_key::connect(address, client).await.unwrap(), path, login).await
@@ -471,7 +471,7 @@ async fn metrics_need_their_right_and_probes_need_nothing() {
     assert_eq!(&over_tls(prometheus, "/metrics", None).await[..3], "200");
     assert_eq!(&over_tls(ann.clone(), "/metrics", None).await[..3], "403");
     for (login, code) in [(login(PASSWORD), "200"), (login("wrong"), "401"), (None, "401")] {
-        assert_eq!(&over_tls(secured.key.anonymous(), "/metrics", login.clone()).await[..3], code);
+        assert_eq!(&over_tls(secured.key().anonymous(), "/metrics", login.clone()).await[..3], code);
         assert!(plain("/metrics", login).await.contains("requires TLS"));
     }
     assert_eq!((&plain("/healthz", None).await[..3], &plain("/readyz", None).await[..3]), ("200", "200"));
@@ -480,7 +480,10 @@ async fn metrics_need_their_right_and_probes_need_nothing() {
         .ask::<()>("DrainNode", v1::DrainNodeRequest { node_id: 1, drain: true })
         .await
         .unwrap();
-    until(async || over_tls(ann.clone(), "/readyz", None).await.contains("drained").then_some(())).await;
+    wait::until_async("the broker is drained", async || {
+        wait::contains(over_tls(ann.clone(), "/readyz", None).await, "drained")
+    })
+    .await;
     let probe = plain("/readyz", None).await;
     assert!(probe.starts_with("503") && !probe.contains("drained"), "{probe}");
 }

@@ -8,7 +8,7 @@ use super::*;
 
 /// A broker with a user that has these quotas, and that user's certificate.
 async fn limited(quotas: UserChange) -> (Secured, ClientConfig) {
-    let secured = Secured::start(1, &[]).await;
+    let secured = Secured::start(1, &[]);
     let certificate = secured.user("ann", &[on_topic(Operation::All)]).await;
     secured.alter("ann", quotas).await;
     (secured, certificate)
@@ -22,7 +22,7 @@ fn outcome(response: &kafka_produce::Response) -> (ErrorCode, bool) {
     (response.responses[0].partition_responses[0].error_code, response.throttle_time_ms > 0)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_gets_its_throttle_time_and_cannot_escape_it() {
     let (secured, certificate) = limited(produce_rate(1)).await;
     let (mut client, mut other) =
@@ -48,7 +48,7 @@ async fn a_producer_gets_its_throttle_time_and_cannot_escape_it() {
     assert_eq!(outcome(&client.answer::<kafka_produce::Request>(9, ignored).await), (ErrorCode::NONE, false));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_continues_when_its_throttle_time_is_over() {
     let (secured, certificate) = limited(produce_rate(10_000)).await;
     let mut client = secured.kafka(0, certificate).await;
@@ -57,7 +57,7 @@ async fn a_producer_continues_when_its_throttle_time_is_over() {
     assert_eq!(client.produce(TOPIC, 0, record()).await.base_offset, 13);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_gets_a_throttle_time_and_no_records_above_its_quota() {
     let (secured, certificate) =
         limited(UserChange { fetch_bytes_per_second: Some(1), ..Default::default() }).await;
@@ -70,7 +70,7 @@ async fn a_consumer_gets_a_throttle_time_and_no_records_above_its_quota() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn any_request_gets_a_throttle_time_above_the_quota_of_requests() {
     let (secured, certificate) =
         limited(UserChange { requests_per_second: Some(1), ..Default::default() }).await;

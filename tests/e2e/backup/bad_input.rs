@@ -1,26 +1,25 @@
 //! Damaged backups, wrong directories, existing topics, a full disk and kills: each ends in a clear error, or resumes.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
-use caudal_harness::broker_bin::binary;
+use caudal_harness::Signal;
 use caudal_tests::compaction::files;
 
 use super::*;
 
 fn with_records(lines: &str) -> (Site, Directory) {
-    let site = Site::start(1, &[]);
+    let site = Site::start();
     site.ok("topic create t");
-    site.feed("produce t -k k", lines);
+    site.input(lines).ok("produce t -k k");
     (site, Directory::new())
 }
 
 #[test]
 fn a_damaged_backup_is_reported_and_none_of_its_damaged_records_is_restored() {
     let (site, backup) = with_records("a\n");
-    site.ok(&format!("backup create {backup}"));
-    site.feed("produce t -k k", "b\n");
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
+    site.input("b\n").ok("produce t -k k");
+    site.ok(format!("backup create {backup}"));
     let (verify, restore) =
         (format!("backup verify {backup}"), format!("backup restore {backup} -t t --as copy"));
     let (data, manifest) =
@@ -28,26 +27,26 @@ fn a_damaged_backup_is_reported_and_none_of_its_damaged_records_is_restored() {
     for (path, message) in [(&data, "bytes instead of"), (&manifest, "checksum does not match")] {
         let intact = fs::read(path).unwrap();
         fs::write(path, &intact[..intact.len() - 1]).unwrap();
-        site.fails(&verify, message);
-        site.fails(&restore, &path.display().to_string());
-        site.ok(&format!("{verify} --run 1"));
+        site.run(&verify).assert_fails(1, message);
+        site.run(&restore).assert_fails(1, &path.display().to_string());
+        site.ok(format!("{verify} --run 1"));
         fs::write(path, intact).unwrap();
     }
     let intact = fs::read(&data).unwrap();
     fs::remove_file(&data).unwrap();
-    site.fails(&verify, "the file for offset 1 is missing");
-    site.fails(&restore, "the file for offset 1 is missing");
+    site.run(&verify).assert_fails(1, "the file for offset 1 is missing");
+    site.run(&restore).assert_fails(1, "the file for offset 1 is missing");
     assert!(!site.ok("topic list").contains("copy"));
 
     // The leader epoch, which the checksum of the batch does not cover.
     let mut flipped = intact.clone();
     flipped[15] ^= 1;
     fs::write(&data, flipped).unwrap();
-    site.fails(&verify, "checksum does not match");
-    site.fails(&restore, "checksum does not match");
+    site.run(&verify).assert_fails(1, "checksum does not match");
+    site.run(&restore).assert_fails(1, "checksum does not match");
     assert!(!site.values("copy").contains("=b"));
-    assert_ne!(site.run("produce copy", "x\n").0, 0, "an unfinished topic rejects producers");
-    site.fails(&format!("{restore} --run 1"), "unfinished import");
+    assert_ne!(site.input("x\n").run("produce copy").code, 0, "an unfinished topic rejects producers");
+    site.run(format!("{restore} --run 1")).assert_fails(1, "unfinished import");
     let unfinished = || {
         let health = site.json("cluster health");
         let warnings = health["warnings"].as_array().unwrap().iter();
@@ -63,62 +62,57 @@ fn a_damaged_backup_is_reported_and_none_of_its_damaged_records_is_restored() {
     assert_eq!(site.values("copy"), "0:k=a;1:k=b;");
 
     fs::write(&data, b"").unwrap();
-    assert_eq!(site.json(&format!("backup create {backup} -t t"))["copied_records"], 2);
-    site.ok(&format!("{verify} --run 3"));
-    site.fails(&verify, "it has 0 bytes");
+    assert_eq!(site.json(format!("backup create {backup} -t t"))["copied_records"], 2);
+    site.ok(format!("{verify} --run 3"));
+    site.run(&verify).assert_fails(1, "it has 0 bytes");
 }
 
 #[test]
 fn nothing_is_restored_if_one_topic_already_exists() {
     let (site, backup) = with_records("old\n");
     site.ok("topic create another");
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
     site.ok("topic delete another t --yes");
     site.ok("topic create t");
-    site.feed("produce t -k k", "new\n");
-    site.fails(&format!("backup restore {backup}"), "topic \"t\" already exists");
-    site.fails(&format!("backup restore {backup} -t another --replicas 3 --dry-run"), "replication factor 3");
+    site.input("new\n").ok("produce t -k k");
+    site.run(format!("backup restore {backup}")).assert_fails(1, "topic \"t\" already exists");
+    site.run(format!("backup restore {backup} -t another --replicas 3 --dry-run"))
+        .assert_fails(1, "replication factor 3");
     assert!(!site.ok("topic list").contains("another"));
-    site.ok(&format!("backup restore {backup} --skip-existing"));
-    site.feed("produce another", "writable\n");
+    site.ok(format!("backup restore {backup} --skip-existing"));
+    site.input("writable\n").ok("produce another");
     assert_eq!(site.values("t"), "0:k=new;");
 }
 
 #[test]
 fn a_directory_that_is_something_else_or_is_in_use_is_left_alone() {
     let (site, backup) = with_records("a\n");
-    site.fails(&format!("backup restore {backup}"), "No such file");
-    site.fails(&format!("backup create {backup} --topic typo"), "no topic matches");
+    site.run(format!("backup restore {backup}")).assert_fails(1, "No such file");
+    site.run(format!("backup create {backup} --topic typo")).assert_fails(1, "no topic matches");
     assert!(!backup.path().exists());
-    site.ok(&format!("backup create {backup}"));
-    site.fails(&format!("backup create {backup}/.."), "neither empty nor a backup");
-    site.fails(&format!("backup verify {backup}/.."), "is not a backup");
-    site.fails(&format!("backup restore {backup} --run 7"), "has no run 7");
-    Site::start(1, &[]).fails(&format!("backup create {backup}"), "is a backup of cluster");
+    site.ok(format!("backup create {backup}"));
+    site.run(format!("backup create {backup}/..")).assert_fails(1, "neither empty nor a backup");
+    site.run(format!("backup verify {backup}/..")).assert_fails(1, "is not a backup");
+    site.run(format!("backup restore {backup} --run 7")).assert_fails(1, "has no run 7");
+    Site::start().run(format!("backup create {backup}")).assert_fails(1, "is a backup of cluster");
     let lock = fs::File::open(backup.path().join("lock")).unwrap();
     lock.lock().unwrap();
-    site.fails(&format!("backup create {backup}"), "another `caudal backup create`");
-    assert_eq!(site.json(&format!("backup list {backup}"))["runs"].as_array().unwrap().len(), 1);
+    site.run(format!("backup create {backup}")).assert_fails(1, "another `caudal backup create`");
+    assert_eq!(site.json(format!("backup list {backup}"))["runs"].as_array().unwrap().len(), 1);
 }
 
 #[test]
 fn a_run_that_runs_out_of_space_leaves_the_earlier_ones_intact() {
     let (site, backup) = with_records("a\n");
-    site.ok(&format!("backup create {backup}"));
-    site.feed("produce t -k k", &format!("{}\n", "x".repeat(1000)).repeat(100));
+    site.ok(format!("backup create {backup}"));
+    site.input(format!("{}\n", "x".repeat(1000)).repeat(100)).ok("produce t -k k");
     // A limit on the size of files makes a write fail halfway, as a full disk does.
-    let output = Command::new("sh")
-        .args(["-c", r#"trap '' XFSZ; ulimit -f 20; exec "$@""#, "sh"])
-        .arg(binary())
-        .args(["backup", "create", &backup.to_string(), "-b", &site.cluster.addresses(), "--timeout", "100s"])
-        .output()
-        .unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && stderr.contains("cannot write"), "{output:?}");
-    let verified = site.json(&format!("backup verify {backup}"));
+    let limited = site.wrapped(["sh", "-c", r#"trap '' XFSZ; ulimit -f 20; exec "$@""#, "sh"]);
+    limited.run(format!("backup create {backup}")).assert_fails(1, "cannot write");
+    let verified = site.json(format!("backup verify {backup}"));
     assert_eq!((&verified["runs"], &verified["records"]), (&json!(1), &json!(1)));
-    site.ok(&format!("backup create {backup}"));
-    site.ok(&format!("backup restore {backup} -t t --as copy"));
+    site.ok(format!("backup create {backup}"));
+    site.ok(format!("backup restore {backup} -t t --as copy"));
     assert_eq!(site.records("copy", 0), site.records("t", 0));
 }
 
@@ -126,39 +120,32 @@ fn a_run_that_runs_out_of_space_leaves_the_earlier_ones_intact() {
 pub(super) fn kill_until_done(site: &Site, line: &str) {
     let mut was_killed = false;
     for millis in std::iter::successors(Some(0), |millis| Some(millis + 1 + millis / 3)) {
-        let mut child = Command::new(binary())
-            .args(line.split(' '))
-            .args(["-b", &site.cluster.addresses(), "--timeout", "100s"])
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        caudal_tests::load::pause(millis);
-        child.kill().unwrap();
-        let output = child.wait_with_output().unwrap();
-        if output.status.success() {
+        let process = site.spawn(line);
+        wait::pause(Duration::from_millis(millis));
+        let output = process.kill();
+        if output.code == 0 {
             return;
         }
         // The last request of a killed restore may make the topics writable under the next one.
-        let is_killed = output.status.code().is_none();
-        let is_overtaken = was_killed && String::from_utf8_lossy(&output.stderr).contains("import mode");
+        let is_killed = output.code == 128 + Signal::KILL.as_raw();
+        let is_overtaken = was_killed && output.stderr.contains("import mode");
         assert!(is_killed || is_overtaken, "{output:?}");
         was_killed |= is_killed;
         assert!(Duration::from_millis(millis) < PATIENCE, "{line} does not finish");
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backup_and_a_restore_resume_after_a_kill_at_any_point() {
-    let (source, target, backup) = (Site::start(1, &[]), Site::start(1, &[]), Directory::new());
+    let (source, target, backup) = (Site::start(), Site::start(), Directory::new());
     let lines: String = (0..4000).map(|number| format!("{number}={number:0200}\n")).collect();
     for topic in ["a", "b"] {
-        source.ok(&format!("topic create {topic} -p 6"));
-        source.feed(&format!(r"produce {topic} -f %k=%v\n"), &lines);
-        source.ok(&format!("group seek g --topic {topic} --to 7 --execute"));
+        source.ok(format!("topic create {topic} -p 6"));
+        source.input(&lines).ok(format!(r"produce {topic} -f %k=%v\n"));
+        source.ok(format!("group seek g --topic {topic} --to 7 --execute"));
     }
     kill_until_done(&source, &format!("backup create {backup}"));
-    assert_eq!(source.json(&format!("backup verify {backup}"))["records"], 8000);
+    assert_eq!(source.json(format!("backup verify {backup}"))["records"], 8000);
     // A kill may come after the topics have become writable.
     kill_until_done(&target, &format!("backup restore {backup} --skip-existing"));
     assert!(target.everything().await == source.everything().await);

@@ -22,7 +22,7 @@ const IN: usize = 0;
 const OUT: usize = 1;
 const TABLE: usize = 2;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn restores_to_random_runs_and_times_match_the_model() {
     let chosen = std::env::var("CAUDAL_BACKUP_SEEDS").ok().map(|text| {
         let (first, last) = text.split_once("..").unwrap();
@@ -30,7 +30,7 @@ async fn restores_to_random_runs_and_times_match_the_model() {
     });
     for seed in chosen.unwrap_or(size(3..4, 0..10)) {
         println!("seed {seed}");
-        let (mut world, target) = (World::start(seed).await, Site::start(1, &[]));
+        let (mut world, target) = (World::start(seed).await, Site::start());
         let mut random = Seeded::stream(seed, "restores");
         for _ in 0..4 {
             world.round().await;
@@ -38,7 +38,7 @@ async fn restores_to_random_runs_and_times_match_the_model() {
                 check(&world.model, &world.backup, &target, by_time, &mut random).await;
             }
         }
-        target.ok(&format!("backup verify {}", world.backup));
+        target.ok(format!("backup verify {}", world.backup));
     }
 }
 
@@ -64,7 +64,7 @@ async fn check(model: &Model, backup: &Directory, target: &Site, by_time: bool, 
 }
 
 async fn read(site: &Site) -> Restored {
-    let (admin, mut restored) = (site.client().await.admin(), Restored::default());
+    let (admin, mut restored) = (sdk::connect(site).await.admin(), Restored::default());
     for (topic, name) in TOPICS.into_iter().enumerate() {
         let configs = admin.describe_topics(&[name]).await.unwrap().remove(0).1.unwrap().configs;
         let retention = configs.iter().find(|config| config.key == "retention.ms").unwrap();

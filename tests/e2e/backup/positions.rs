@@ -6,35 +6,35 @@ use super::*;
 
 /// 200 records in `in`, with the group `g` and the queue `jobs`.
 fn pipeline() -> (Site, Directory) {
-    let site = Site::start(1, &[]);
+    let site = Site::start();
     site.ok("topic create in out");
-    site.feed("produce in", &"input\n".repeat(200));
+    site.input("input\n".repeat(200)).ok("produce in");
     site.ok("queue create jobs --topic in");
     (site, Directory::new())
 }
 
 /// Writes a result, and then moves both consumers.
 fn process(site: &Site, offset: i64) {
-    site.feed("produce out", "result\n");
-    site.ok(&format!("group seek g --topic in --to {offset} --execute"));
-    site.ok(&format!("queue seek jobs --to-offset in:0={offset} --execute"));
+    site.input("result\n").ok("produce out");
+    site.ok(format!("group seek g --topic in --to {offset} --execute"));
+    site.ok(format!("queue seek jobs --to-offset in:0={offset} --execute"));
 }
 
 /// The offsets of the group and the queue after a restore, the number of results, and the warnings.
 async fn restored(backup: &Directory, flags: &str) -> ([i64; 3], String) {
-    let site = Site::start(1, &[]);
+    let site = Site::start();
     let warnings = site.warnings(&format!("backup restore {backup} {flags}"));
-    let queue = site.client().await.admin().describe_queue("jobs").await.unwrap();
+    let queue = sdk::connect(&site).await.admin().describe_queue("jobs").await.unwrap();
     let results = site.values("out").matches("result").count() as i64;
     ([site.offsets("g")[0].2, queue.partitions[0].start_offset, results], warnings)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn committed_transactions_behind_an_open_one_do_not_advance_their_group() {
     let (site, backup) = pipeline();
     let mut stuck = site.transactional_producer().await;
     write(&mut stuck, "out", "open").await;
-    let client = site.client().await;
+    let client = sdk::connect(&site).await;
     let group = GroupConfig::new("g").begin(Start::Start).auto_commit(None);
     let mut consumer = client.consumer().group(group).subscribe(["in"]).build().await.unwrap();
     let mut producer = client.transactional_producer("processor").build().await.unwrap();
@@ -42,13 +42,14 @@ async fn committed_transactions_behind_an_open_one_do_not_advance_their_group() 
         let mut offsets = Vec::new();
         producer.begin().unwrap();
         for _ in 0..10 {
-            offsets = vec![NewOffset::after(&consumer.next().await.unwrap().unwrap())];
+            offsets =
+                vec![NewOffset::after(&wait::done("a record", consumer.next()).await.unwrap().unwrap())];
             producer.send(NewRecord::to("out").value("result")).await.unwrap();
         }
         producer.send_offsets(&consumer, offsets).unwrap();
         producer.commit().await.unwrap();
     }
-    until("the last commit is visible", || site.offsets("g")[0].2 == 200).await;
+    wait::until("the last commit is visible", || wait::equal(site.offsets("g")[0].2, 200));
     site.ok("queue seek jobs --to end --execute");
 
     let created = site.warnings(&format!("backup create {backup} --wait 0s"));
@@ -58,11 +59,11 @@ async fn committed_transactions_behind_an_open_one_do_not_advance_their_group() 
         assert!(warnings.contains(r#""writer""#) && warnings.contains("back at the log start"), "{warnings}");
     }
     stuck.abort().await.unwrap();
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
     assert_eq!(restored(&backup, "").await, ([200, 200, 200], String::new()));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn positions_advance_although_a_transaction_is_open_during_every_run() {
     let (site, backup) = pipeline();
     let create = format!("backup create {backup} --wait 0s");
@@ -72,7 +73,7 @@ async fn positions_advance_although_a_transaction_is_open_during_every_run() {
     write(&mut producer, "out", "open").await;
     process(&site, 20);
     site.ok(&create);
-    site.ok(&format!("{create} --no-groups"));
+    site.ok(format!("{create} --no-groups"));
     process(&site, 30);
     assert!(site.warnings(&create).contains("those of run 1"));
     assert_eq!(restored(&backup, "").await.0, [10, 10, 1]);
@@ -88,27 +89,27 @@ async fn positions_advance_although_a_transaction_is_open_during_every_run() {
     assert_eq!(restored(&backup, "").await.0, [5, 5, 3], "a seek backwards is not undone");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_run_without_the_high_watermark_provides_positions_only_if_it_is_older_than_the_transaction() {
     let (site, backup) = pipeline();
     process(&site, 10);
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
     backup.rewrite_as_release_0_3();
     let mut producer = site.transactional_producer().await;
     write(&mut producer, "out", "open").await;
     process(&site, 20);
-    site.ok(&format!("backup create {backup} --topic in"));
-    site.ok(&format!("backup create {backup} --wait 0s"));
+    site.ok(format!("backup create {backup} --topic in"));
+    site.ok(format!("backup create {backup} --wait 0s"));
     assert_eq!(restored(&backup, "").await.0, [10, 10, 1]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn positions_from_after_a_time_are_not_restored_without_their_results() {
     let (site, backup) = pipeline();
     site.ok("group seek idle --topic in --to 7 --execute");
     let time = site.now_ms().await;
     process(&site, 200);
-    site.ok(&format!("backup create {backup}"));
+    site.ok(format!("backup create {backup}"));
     let (positions, warnings) = restored(&backup, &format!("--until {time}")).await;
     assert_eq!(positions, [0, 0, 0]);
     assert!(

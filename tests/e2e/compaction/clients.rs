@@ -1,42 +1,40 @@
 //! Producers, consumers and groups on a compacted topic: keys, tombstones, and gaps between offsets.
 
-use caudal_client::{Client, ErrorKind, NewRecord, Reason, Start, TopicAlteration};
+use caudal_client::{ErrorKind, NewRecord, Reason, Start, TopicAlteration};
 use caudal_harness::wait;
 use caudal_proto::v1::{FetchFormat, FetchItem, FetchRequest};
 use caudal_tests::api::{Api, named};
+use caudal_tests::sdk;
 use serde_json::json;
 
-use super::{KEPT, TOPIC, json, read, start, wait_for_cleaning, write, write_changes};
-use crate::recover::{done, run};
+use super::{KEPT, TOPIC, read, start, wait_for_cleaning, write, write_changes};
 
 #[test]
 fn consumers_and_groups_pass_the_gaps_and_tell_null_from_empty() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = start(directory.path(), 1, &[]);
+    let cluster = start(1, &[]);
     write_changes(&cluster);
     wait_for_cleaning(&cluster.brokers[0], 7);
     assert_eq!(read(&cluster, &[]), KEPT);
     assert_eq!(read(&cluster, &["-o", "0:4"]), "1 b=first-b\n2 d=\n", "it ends in a gap");
     assert_eq!(read(&cluster, &["-o", "3:5"]), "", "it is only a gap");
     assert_eq!(read(&cluster, &["-o", "4"]), "5 c=NULL\n6 a=third-a\n", "it begins in a gap");
-    let documents = done(&cluster, &["consume", TOPIC, "-e", "-f", "json", "--null", "ignored"], "");
+    let documents = cluster.ok("consume users -e -f json --null ignored");
     let value = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["value"].take();
     let values: Vec<_> = documents.lines().map(value).collect();
     assert_eq!(values, [json!("first-b"), json!(""), json!(null), json!("third-a")]);
 
-    let lag = || json(&cluster.addresses(), &["group", "describe", "g"])["groups"][0]["lag_records"].take();
+    let lag = || cluster.json("group describe g")["groups"][0]["lag_records"].take();
     assert_eq!(read(&cluster, &["-g", "g", "-n", "2"]), "1 b=first-b\n2 d=\n");
     assert_eq!(lag(), 2, "the gap after the committed offset is no lag");
     assert_eq!(read(&cluster, &["-g", "g"]), "5 c=NULL\n6 a=third-a\n");
     assert_eq!(lag(), 0);
-    let explained = done(&cluster, &["group", "explain", "g"], "");
+    let explained = cluster.ok("group explain g");
     assert!(explained.contains("No records are waiting"), "{explained}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_smallest_fetch_returns_the_next_record_from_every_offset() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = start(directory.path(), 1, &[]);
+    let cluster = start(1, &[]);
     write_changes(&cluster);
     wait_for_cleaning(&cluster.brokers[0], 7);
     let mut api = Api::connect(&cluster.brokers[0]).await;
@@ -49,11 +47,10 @@ async fn the_smallest_fetch_returns_the_next_record_from_every_offset() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_sdk_rejects_only_the_record_without_a_key() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = start(directory.path(), 1, &[]);
-    let client = Client::connect(&cluster.addresses()).await.unwrap();
+    let cluster = start(1, &[]);
+    let client = sdk::connect(&cluster).await;
     let producer = client.producer().build().await.unwrap();
     let before = producer.send(NewRecord::to(TOPIC).key("").value("")).await.unwrap();
     let error = producer.send(NewRecord::to(TOPIC).value("v")).await.unwrap_err();
@@ -64,17 +61,16 @@ async fn the_sdk_rejects_only_the_record_without_a_key() {
     let mut consumer = client.consumer().build().await.unwrap();
     consumer.assign_until(TOPIC, 0, Start::Start, 2).await.unwrap();
     let mut tombstones = Vec::new();
-    while let Some(batch) = consumer.next_batch().await.unwrap() {
+    while let Some(batch) = wait::done("a batch", consumer.next_batch()).await.unwrap() {
         tombstones.extend(batch.map(|record| record.unwrap().is_tombstone()));
     }
     assert_eq!(tombstones, [false, true]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_running_producer_follows_a_change_of_the_cleanup_policy() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = start(directory.path(), 1, &[("cleanup.policy", "delete")]);
-    let client = Client::connect(&cluster.addresses()).await.unwrap();
+    let cluster = start(1, &[("cleanup.policy", "delete")]);
+    let client = sdk::connect(&cluster).await;
     let (admin, producer) = (client.admin(), client.producer().build().await.unwrap());
     let keyless = NewRecord::to(TOPIC).value("v");
     let set_policy = async |policy| {
@@ -84,33 +80,26 @@ async fn a_running_producer_follows_a_change_of_the_cleanup_policy() {
     producer.send(keyless).await.unwrap().await.unwrap();
 
     set_policy("compact").await;
-    let rejected_at_once = async {
-        while let Ok(delivery) = producer.send(keyless).await {
-            assert!(delivery.await.err().is_none_or(|error| error.reason() == Some(Reason::KeyRequired)));
-        }
-    };
-    wait::done("the producer to reject the record itself", rejected_at_once).await;
+    wait::until_async("the producer rejects the record itself", async || {
+        let Ok(delivery) = producer.send(keyless).await else { return Ok(()) };
+        let result = delivery.await;
+        assert!(result.as_ref().err().is_none_or(|error| error.reason() == Some(Reason::KeyRequired)));
+        Err(result.into())
+    })
+    .await;
     producer.send(keyless.key("k")).await.unwrap().await.unwrap();
 
     set_policy("delete").await;
-    let accepted = async {
-        loop {
-            if let Ok(delivery) = producer.send(keyless).await
-                && delivery.await.is_ok()
-            {
-                break;
-            }
-        }
-    };
-    wait::done("the producer to accept the record again", accepted).await;
+    wait::until_async("the producer accepts the record again", async || {
+        Ok(producer.send(keyless).await?.await?)
+    })
+    .await;
 }
 
 #[test]
 fn the_command_line_names_the_lines_without_a_key() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = start(directory.path(), 1, &[]);
-    let (code, _, error) = run(&cluster, &["produce", TOPIC], "one\ntwo\n");
-    assert_eq!(code, 1, "{error}");
+    let cluster = start(1, &[]);
+    let error = cluster.input("one\ntwo\n").fails("produce users", 1);
     assert!(error.contains("lines 1 to 2") && error.contains("every record needs a key"), "{error}");
     write(&cluster, "k v\n");
     assert_eq!(read(&cluster, &[]), "0 k=v\n");

@@ -4,13 +4,12 @@ use std::io::{BufReader, Read, Write};
 
 use caudal_broker::limits::{CONSOLE_REQUESTS_MAX, HTTP_CONNECTIONS_MAX};
 use caudal_broker_console::FORM_BYTES_MAX;
+use caudal_harness::Fixture;
 use caudal_tests::console::{Client, Response};
-
-use super::open;
 
 #[test]
 fn only_the_console_keeps_a_connection_alive() {
-    let (broker, _directory) = open(&[]);
+    let broker = Fixture::new().broker();
     let client = Client::of(&broker);
     let mut connection = BufReader::new(client.connect());
     let requests = ["/ui/", "/ui/topics", "/healthz"].map(|path| client.head("GET", path, 0));
@@ -23,7 +22,7 @@ fn only_the_console_keeps_a_connection_alive() {
 
 #[test]
 fn every_response_of_the_console_restricts_the_browser() {
-    let (broker, _directory) = open(&[]);
+    let broker = Fixture::new().broker();
     let client = Client::of(&broker);
     let rejected = client.with("host", "example.org").get("/ui/");
     for page in [client.get("/ui/"), client.get("/ui/nowhere"), client.get("/ui"), rejected] {
@@ -43,7 +42,7 @@ fn every_response_of_the_console_restricts_the_browser() {
 
 #[test]
 fn a_form_above_the_limit_is_rejected_whether_or_not_it_declares_its_size() {
-    let (broker, _directory) = open(&[]);
+    let broker = Fixture::new().broker();
     let (client, size) = (Client::of(&broker), 8 * FORM_BYTES_MAX);
     let declared = client.head("POST", "/ui/", size);
     let chunked = declared.replace(&format!("content-length: {size}"), "transfer-encoding: chunked");
@@ -58,7 +57,7 @@ fn a_form_above_the_limit_is_rejected_whether_or_not_it_declares_its_size() {
 
 #[test]
 fn probes_and_scrapes_are_served_while_the_console_is_saturated() {
-    let (broker, _directory) = open(&[]);
+    let mut broker = Fixture::new().broker();
     let client = Client::of(&broker);
     let head = client.with("expect", "100-continue").head("POST", "/ui/", 1);
     let begin_form = |number| {

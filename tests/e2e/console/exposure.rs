@@ -1,19 +1,15 @@
 //! Who can reach a console that requires no login.
 
 use caudal_harness::cluster_key::KeyFile;
-use caudal_harness::port::Port;
-use caudal_harness::wait::polls;
-use caudal_tests::api::start;
-use caudal_tests::console::Client;
-
-use super::{PASSWORD, Secured, open, run};
+use caudal_harness::{Fixture, wait};
+use caudal_tests::console::{Client, PASSWORD, create_user};
 
 const CREATE: &str = "/ui/create-topic";
 const NEW_TOPIC: &[(&str, &str)] = &[("name", "planted"), ("step", "apply")];
 
 #[test]
 fn the_broker_prints_the_address_and_only_browsers_are_redirected_to_it() {
-    let (broker, _directory) = open(&["console.path=/tools/caudal"]);
+    let broker = Fixture::new().setting("console.path=/tools/caudal").broker();
     let (client, http) = (Client::of(&broker), broker.ready("http").unwrap());
     assert_eq!(broker.ready("console").unwrap(), format!("http://{http}/tools/caudal/"));
     client.get("/tools/caudal/").assert(200, "href=\"/tools/caudal/topics\"");
@@ -27,7 +23,7 @@ fn the_broker_prints_the_address_and_only_browsers_are_redirected_to_it() {
 
 #[test]
 fn a_published_metrics_port_has_no_console_by_default() {
-    let (broker, _directory) = open(&["http.listen=0.0.0.0:0", "security.allow_insecure=true"]);
+    let broker = Fixture::new().settings(&["http.listen=0.0.0.0:0", "security.allow_insecure=true"]).broker();
     let client = Client::of(&broker).with("sec-fetch-mode", "navigate");
     for path in ["/", "/ui/", "/ui/topics"] {
         client.get(path).assert(404, "console.mode");
@@ -39,7 +35,7 @@ fn a_published_metrics_port_has_no_console_by_default() {
 #[test]
 fn a_proxy_that_publishes_a_loopback_port_gets_no_console_until_the_operator_enables_it() {
     for (settings, status) in [(&[][..], 403), (&["console.mode=full"], 200)] {
-        let (broker, _directory) = open(settings);
+        let broker = Fixture::new().settings(settings).broker();
         let proxy = Client::of(&broker).with("x-forwarded-for", "192.0.2.7");
         assert_eq!([proxy.get("/ui/topics").status, proxy.get("/metrics").status], [status, 200]);
     }
@@ -47,7 +43,7 @@ fn a_proxy_that_publishes_a_loopback_port_gets_no_console_until_the_operator_ena
 
 #[test]
 fn another_website_can_neither_read_nor_change_anything() {
-    let (broker, _directory) = open(&["http.hosts=caudal.example.org"]);
+    let broker = Fixture::new().setting("http.hosts=caudal.example.org").broker();
     let client = Client::of(&broker);
     let rebound = client.with("host", "attacker.example.org:7173").with("sec-fetch-site", "same-origin");
     rebound.get("/ui/topics").assert(403, "http.hosts");
@@ -56,57 +52,52 @@ fn another_website_can_neither_read_nor_change_anything() {
     for foreign in [client.with("sec-fetch-site", "same-site"), client.with("origin", "http://127.0.0.1:1")] {
         foreign.post(CREATE, NEW_TOPIC).assert(403, "another website");
     }
-    assert!(!run(&broker, &["topic", "list"]).contains("planted"));
+    assert!(!broker.ok("topic list").contains("planted"));
     let own = client.with("host", "caudal.example.org").with("origin", "http://caudal.example.org");
     own.post(CREATE, NEW_TOPIC);
-    assert!(run(&broker, &["topic", "list"]).contains("planted"));
+    assert!(broker.ok("topic list").contains("planted"));
 }
 
 #[test]
 fn a_read_only_console_rejects_every_change() {
-    let (broker, _directory) = open(&["console.mode=read-only"]);
-    run(&broker, &["topic", "create", "orders"]);
+    let broker = Fixture::new().setting("console.mode=read-only").topic("orders").broker();
     let changes: Vec<_> = caudal_broker_console::routes().filter(|route| !route.method.is_safe()).collect();
     assert!(changes.iter().any(|route| CREATE.ends_with(route.path)));
     for route in changes {
         let path = format!("/ui{}", route.path.replace("{topic}", "orders"));
         Client::of(&broker).post(&path, NEW_TOPIC).assert(403, "read-only");
     }
-    assert!(!run(&broker, &["topic", "list"]).contains("planted"));
+    assert!(!broker.ok("topic list").contains("planted"));
 }
 
 #[test]
 fn while_logins_are_optional_anonymous_visitors_see_topics_but_no_users() {
-    let secured = Secured::start(1, &["security.require=false"]);
-    secured.run(&["topic", "create", "orders"], "");
-    secured.create_user("ann-the-admin", &["--admin"]);
-    let plaintext = Client::of(&secured.cluster.brokers[0]);
+    let broker = Fixture::new().secured().setting("security.require=false").topic("orders").broker();
+    create_user(&broker, "ann-the-admin --admin");
+    let plaintext = Client::of(&broker);
     plaintext.get("/ui/topics").assert(200, "orders");
     plaintext.with("host", "attacker.example.org").get("/ui/topics").assert(403, "http.hosts");
     plaintext.log_in("ann-the-admin", PASSWORD).assert(403, "https://");
-    for anonymous in [plaintext, secured.anonymous(0)] {
+    for anonymous in [plaintext, Client::anonymous(&broker)] {
         assert!(!anonymous.get("/ui/users").body.contains("ann-the-admin"));
     }
-    secured.session(0, "ann-the-admin").get("/ui/users").assert(200, "ann-the-admin");
+    Client::session(&broker, "ann-the-admin").get("/ui/users").assert(200, "ann-the-admin");
 }
 
 #[test]
 fn a_broker_without_the_key_closes_its_console_when_the_cluster_gets_a_user() {
-    let (port, directory) = (Port::reserve().unwrap(), tempfile::tempdir().unwrap());
-    let (data, peer) = (directory.path().join("first"), format!("peer.listen={}", port.address()));
-    let first = start(&data, &[&peer]);
-    let (second, _directory) = open(&[&format!("cluster.seeds={}", port.address())]);
-    let client = Client::of(&second);
+    let mut cluster = Fixture::new().cluster(1);
+    cluster.join(1);
+    let client = Client::of(&cluster.brokers[1]);
     client.get("/ui/topics").assert(200, "Topics");
 
+    let key = KeyFile::create(&cluster.path("key")).unwrap();
+    let first = &mut cluster.brokers[0];
     assert!(first.stop().unwrap().success());
-    let key = KeyFile::create(directory.path()).unwrap();
-    let first = start(&data, &[&peer, &key.setting(), "security.require=false"]);
-    let create = || key.caudal(first.address(), &["user", "create", "ann"], b"").unwrap();
-    let is_closed = polls().any(|()| {
-        create();
-        client.get("/ui/topics").status == 403
+    first.restart_with(&[&key.setting(), "security.require=false"]).unwrap();
+    wait::until("the console is closed", || {
+        let created = first.run("user create ann");
+        wait::that((client.get("/ui/topics").status, created), |(status, _)| *status == 403)
     });
-    assert!(is_closed, "{:?}", create());
     client.get("/ui/users").assert(403, "has been secured");
 }

@@ -1,10 +1,11 @@
 //! Topics that are being restored or migrated.
 
-use super::{Client, open, run};
+use caudal_harness::Fixture;
+use caudal_tests::console::Client;
 
 #[test]
 fn a_topic_is_marked_until_its_import_ends() {
-    let (broker, _directory) = open(&[]);
+    let broker = Fixture::new().broker();
     let client = Client::of(&broker);
     let shown = || {
         [
@@ -14,8 +15,8 @@ fn a_topic_is_marked_until_its_import_ends() {
         ]
         .map(|(path, text)| client.get(&format!("/ui{path}")).body.contains(text))
     };
-    run(&broker, &["topic", "create", "copy", "-c", "import.source=elsewhere"]);
+    broker.ok("topic create copy -c import.source=elsewhere");
     assert_eq!(shown(), [true, true, false]);
-    run(&broker, &["topic", "alter", "copy", "--unset", "import.source"]);
+    broker.ok("topic alter copy --unset import.source");
     assert_eq!(shown(), [false, false, true]);
 }

@@ -4,30 +4,27 @@ use std::time::Duration;
 
 use caudal_broker_console::{Route, routes};
 use caudal_client::NewRecord;
-use caudal_harness::wait::{PATIENCE, polls};
-use caudal_tests::console::{Client, Response, encode};
-
-use super::Secured;
+use caudal_harness::{Cluster, Fixture, wait};
+use caudal_tests::access::wait_until_users_agree;
+use caudal_tests::console::{Client, LOGIN_FORM, Response, create_user, encode};
+use caudal_tests::sdk;
 
 /// The names of a topic, and of a group and a transaction, that exist; and names of the same length that do not.
 const EXISTING: [&str; 2] = ["secret-topic", "secret-id"];
 const ABSENT: [&str; 2] = ["absent-topic", "absent-id"];
 
 /// Three brokers with a record, a group, a queue, an open transaction, users and an ACL. Each has a name that begins with `secret`.
-async fn with_secrets() -> Secured {
-    let (secured, [topic, id]) = (Secured::start(3, &[]), EXISTING);
-    secured.run(&["topic", "create", topic], "");
-    secured.run(&["produce", topic, "-k", "secret-record", "-H", "h=secret-record"], "secret-record\n");
-    secured.run(&["group", "seek", id, "--to", "start", "--topic", topic, "--execute"], "");
-    secured.run(&["queue", "create", &format!("{id}-queue"), "--topic", topic], "");
-    secured.run(
-        &["schema", "register", &format!("{id}-value"), "-"],
-        r#"{"type":"fixed","name":"secret","size":1}"#,
-    );
-    secured.create_user("secret-admin", &["--admin"]);
-    secured.run(&["access", "allow", "secret-admin", "read", "secret-acl"], "");
-    let client = caudal_client::Client::builder(&secured.cluster.addresses()).request_timeout(PATIENCE);
-    let client = client.cluster_key_file(&secured.key.path).connect().await.unwrap();
+async fn with_secrets() -> Cluster {
+    let [topic, id] = EXISTING;
+    let cluster = Fixture::new().secured().topic(topic).cluster(3);
+    cluster.input("secret-record\n").ok(["produce", topic, "-k", "secret-record", "-H", "h=secret-record"]);
+    cluster.ok(["group", "seek", id, "--to", "start", "--topic", topic, "--execute"]);
+    cluster.ok(["queue", "create", &format!("{id}-queue"), "--topic", topic]);
+    let schema = r#"{"type":"fixed","name":"secret","size":1}"#;
+    cluster.input(schema).ok(format!("schema register {id}-value -"));
+    create_user(&cluster, "secret-admin --admin");
+    cluster.ok("access allow secret-admin read secret-acl");
+    let client = sdk::connect(&cluster).await;
     let producer = client.transactional_producer(id).transaction_timeout(Duration::from_secs(3600));
     let mut producer = producer.build().await.unwrap();
     producer.begin().unwrap();
@@ -35,7 +32,7 @@ async fn with_secrets() -> Secured {
     producer.flush().await.unwrap();
     // Dropping it would abort the transaction.
     std::mem::forget(producer);
-    secured
+    cluster
 }
 
 /// The name of the route's group, queue, subject or transaction. A queue cannot have the name of a group.
@@ -57,7 +54,7 @@ fn request(client: &Client, route: &Route, [topic, id]: [&str; 2], more: &[(&str
     let path = format!("/ui{}?{}", route.path.replace("{topic}", topic), encode(&query.concat()));
     // An election makes a request fail temporarily.
     let send = || if route.method.is_safe() { client.get(&path) } else { client.post(&path, more) };
-    polls().map(|()| send()).find(|response| response.status != 503).expect("a final response")
+    wait::until("the response is final", || wait::that(send(), |response| response.status != 503))
 }
 
 /// The names and values of the hidden fields in a page.
@@ -68,18 +65,13 @@ fn hidden_fields(page: &str) -> Vec<(&str, &str)> {
 }
 
 /// Calls `check` with each route, and with the form that applies its change for an administrator.
-fn each_route(secured: &Secured, check: impl Fn(&Route, &[(&str, &str)])) {
+fn each_route(cluster: &Cluster, check: impl Fn(&Route, &[(&str, &str)])) {
     let state = || {
-        let commands: [&[&str]; 5] = [
-            &["topic", "list"],
-            &["consume", EXISTING[0], "-e", "--isolation", "uncommitted"],
-            &["group", "list"],
-            &["queue", "list"],
-            &["transaction", "list"],
-        ];
-        commands.map(|command| secured.run(command, "").matches("secret").count())
+        let consume = format!("consume {} -e --isolation uncommitted", EXISTING[0]);
+        let commands = ["topic list", &consume, "group list", "queue list", "transaction list"];
+        commands.map(|command| cluster.ok(command).matches("secret").count())
     };
-    let (admin, before) = (secured.session(0, "secret-admin"), state());
+    let (admin, before) = (Client::session(&cluster.brokers[0], "secret-admin"), state());
     for route in routes() {
         let preview = request(&admin, &route, EXISTING, &[("step", "preview")]);
         assert_eq!(preview.status, 200, "the test's request must be valid for {route:?}: {}", preview.body);
@@ -88,17 +80,17 @@ fn each_route(secured: &Secured, check: impl Fn(&Route, &[(&str, &str)])) {
         check(&route, &[&hidden_fields(&preview.body)[..], &[("step", "apply"), ("confirm", name)]].concat());
     }
     assert_eq!(state(), before);
-    assert!(!secured.run(&["topic", "list"], "").contains("planted"));
+    assert!(!cluster.ok("topic list").contains("planted"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_without_permissions_learns_nothing_and_changes_nothing() {
-    let secured = with_secrets().await;
-    secured.create_user("eve", &[]);
-    let sessions = [0, 1, 2].map(|broker| secured.session(broker, "eve"));
+    let cluster = with_secrets().await;
+    create_user(&cluster, "eve");
+    let sessions = [0, 1, 2].map(|broker| Client::session(&cluster.brokers[broker], "eve"));
     assert!(!sessions[0].get("/ui/schema?schema=1").body.contains("secret"));
-    each_route(&secured, |route, form| {
-        request(&secured.anonymous(0), route, ABSENT, &[]).assert(401, "type=\"password\"");
+    each_route(&cluster, |route, form| {
+        request(&Client::anonymous(&cluster.brokers[0]), route, ABSENT, &[]).assert(401, LOGIN_FORM);
         for eve in &sessions {
             let response = request(eve, route, EXISTING, form);
             assert!(route.method.is_safe() || response.status == 403, "{route:?}: {response:?}");
@@ -111,20 +103,21 @@ async fn a_user_without_permissions_learns_nothing_and_changes_nothing() {
                 })
             };
             // A broker that is slow to respond adds a warning to one of the two.
-            let is_same = polls().map(|()| both()).any(|[existing, absent]| existing == absent);
-            assert!(is_same, "{route:?} shows whether a name exists: {:#?}", both());
+            wait::until(&format!("{route:?} does not show whether a name exists"), || {
+                wait::that(both(), |[existing, absent]| existing == absent)
+            });
         }
     });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_who_may_describe_everything_sees_no_record_and_changes_nothing() {
-    let secured = with_secrets().await;
-    secured.create_user("monitor", &[]);
-    let everything = ["*", "--group", "*", "--transactional-id", "*", "--cluster"];
-    secured.run(&[&["access", "allow", "monitor", "describe"], &everything[..]].concat(), "");
-    let sessions = [0, 1, 2].map(|broker| secured.session(broker, "monitor"));
-    each_route(&secured, |route, form| {
+    let cluster = with_secrets().await;
+    create_user(&cluster, "monitor");
+    cluster.ok("access allow monitor describe * --group * --transactional-id * --cluster");
+    wait_until_users_agree(&cluster).await;
+    let sessions = [0, 1, 2].map(|broker| Client::session(&cluster.brokers[broker], "monitor"));
+    each_route(&cluster, |route, form| {
         for monitor in &sessions {
             let response = request(monitor, route, EXISTING, form);
             assert!(!response.body.contains("secret-record"), "{route:?}: {response:?}");
@@ -132,5 +125,5 @@ async fn a_user_who_may_describe_everything_sees_no_record_and_changes_nothing()
             assert!(!is_forbidden || response.status == 403, "{route:?}: {response:?}");
         }
     });
-    assert!(polls().any(|()| sessions[0].get("/ui/topics").body.contains(EXISTING[0])));
+    wait::until("the topic is listed", || wait::contains(sessions[0].get("/ui/topics").body, EXISTING[0]));
 }

@@ -26,15 +26,18 @@ fn restart_and_recover(setup: &mut Setup) -> Vec<String> {
         assert!(*code == 1 && report.contains("the journal is damaged"), "{report}");
     }
     setup.restart();
-    let (code, health, _) = run(&setup.cluster, &["cluster", "health"], "");
-    assert!(code == 1 && health.contains("may be missing") && health.contains(RECOVER), "{health}");
+    wait::until("health reports the loss", || {
+        wait::that(setup.run("cluster health"), |health| {
+            health.code == 1 && health.stdout.contains("may be missing") && health.stdout.contains(RECOVER)
+        })
+    });
     let mut served = setup.consume("t -e --isolation uncommitted");
     served.retain(|record| record.starts_with("value-"));
     assert_eq!(reports[0].1.matches("value-").count(), served.len(), "the dump shows what a start finds");
-    setup.command(&format!("{RECOVER} --yes"));
-    healthy(&setup.cluster);
-    let (code, _, notes) = run(&setup.cluster, &RECOVER.split(' ').collect::<Vec<_>>(), "");
-    assert!(code == 0 && notes.contains("no partition needs recovery"), "{notes}");
+    setup.ok(format!("{RECOVER} --yes"));
+    setup.wait_until_healthy();
+    let notes = setup.fails(RECOVER, 0);
+    assert!(notes.contains("no partition needs recovery"), "{notes}");
     served
 }
 
@@ -51,10 +54,10 @@ fn a_single_broker_reports_a_corrupt_journal_and_serves_the_rest() {
     assert_eq!(setup.consume("t -e"), served);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn groups_queues_and_transactions_continue_after_a_single_broker_loses_its_journal() {
     let mut setup = Setup::start(1);
-    setup.command("queue create jobs --topic t");
+    setup.ok("queue create jobs --topic t");
     setup.rounds += 1;
     setup.begin_transaction(&value(setup.rounds)).await.commit().await.unwrap();
     let (readers, handled) = (["t -g readers", "--queue jobs"], setup.rounds * PARTITIONS);
@@ -80,17 +83,16 @@ fn one_broker_of_three_loses_its_journal_and_heals_without_a_command() {
     let mut setup = Setup::start(3);
     setup.consume("t -e -g readers");
     let handled = setup.rounds * PARTITIONS;
-    healthy(&setup.cluster);
+    setup.wait_until_healthy();
     setup.cut_power();
     delete(&setup);
     setup.restart();
     let all = values(setup.rounds);
-    let is_restored = || {
-        let (code, dump) = setup.offline(&["log", "dump", "--records"]);
-        code == 0 && dump.matches("value-").count() == all.len()
-    };
-    assert!(polls().any(|()| is_restored()), "{:?}", setup.offline(&["log", "verify"]));
-    healthy(&setup.cluster);
+    wait::until("the records are restored", || {
+        let dump = setup.run(("log dump --records", [setup.broker().data()])).success()?;
+        wait::equal(dump.matches("value-").count(), all.len())
+    });
+    setup.wait_until_healthy();
     assert!(setup.broker().log().contains("the journal is damaged"));
     assert_eq!(setup.consume("t -e"), all);
     assert_eq!(setup.consume("t -e -g readers"), all[handled..]);

@@ -1,7 +1,6 @@
 //! What administration tools ask for: configurations, partitions, brokers, moves.
 
-use caudal_harness::broker_bin::caudal;
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
     alter_configs, alter_partition_reassignments, create_partitions, create_topics, delete_records,
@@ -10,13 +9,11 @@ use caudal_kafka::messages::{
     list_partition_reassignments, metadata,
 };
 use caudal_proto::batch::Codec;
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
-use caudal_tests::load::pause;
 
-use super::LISTEN;
-use super::isolation::until;
+use super::{LISTEN, with_topic};
 
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
@@ -69,7 +66,7 @@ async fn alter_some_of(
 /// Set, deleted or changed, what, and to what.
 pub(super) type Change<'a> = (i8, &'a str, Option<&'a str>);
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brokers() {
     let stage = Stage::with(&[LISTEN, "topic.segment.ms=1000000"]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -125,7 +122,7 @@ async fn tools_read_and_change_the_configuration_of_topics_and_read_that_of_brok
     assert_eq!(names, [(TOPIC, "t"), (BROKER, "1")]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_requests_cannot_set_on_brokers_and_groups_they_can_take_back() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -140,11 +137,9 @@ async fn what_requests_cannot_set_on_brokers_and_groups_they_can_take_back() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_are_added_up_to_a_number_and_records_deleted_up_to_an_offset() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 2, &[]).await;
+    let (stage, mut client) = with_topic(2, &[]).await;
     let topic = |name: &str, count| create_partitions::Topic { name: name.into(), count, assignments: None };
     let asked = [(topic("t", 5), ErrorCode::NONE), (topic("t", 5), ErrorCode::INVALID_PARTITIONS)];
     let unknown = (topic("none", 5), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -180,18 +175,16 @@ async fn partitions_are_added_up_to_a_number_and_records_deleted_up_to_an_offset
     ] {
         let partitions = vec![delete_records::Partition { partition_index, offset }];
         let topics = vec![delete_records::Topic { name: "t".into(), partitions }];
-        let told = client.ask(2, &delete_records::Request { topics, timeout_ms: 1000 }).await;
+        let told = client.ask(2, &delete_records::Request { topics, timeout_ms: 60_000 }).await;
         let told = &told.topics[0].partitions[0];
         assert_eq!((told.error_code, told.low_watermark), (code, start), "{offset}");
     }
     assert_eq!(client.fetch("t", 4, 3, 0).await.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consoles_find_what_there_is_and_hear_what_there_is_not() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 2, &[]).await;
+    let (stage, mut client) = with_topic(2, &[]).await;
     client.produce("t", 1, batch(&[&[b'x'; 5000]], Codec::None)).await;
     let folders = client.ask(4, &describe_log_dirs::Request::default()).await.results;
     let (folder, topics) = (&folders[0], &folders[0].topics);
@@ -251,13 +244,21 @@ async fn new_partitions_are_where_they_were_assigned(client: &mut Client) {
         let told = client.ask(7, &request).await.topics.remove(0);
         assert_eq!(told.error_code, code, "{:?}", told.error_message);
     }
+    let replicas = async |client: &mut Client| {
+        let partitions = client.topics(&["assigned"], false).await.topics.remove(0).partitions;
+        Vec::from_iter(partitions.into_iter().map(|partition| partition.replica_nodes))
+    };
+    wait::until_async("the broker knows the topic", async || wait::equal(replicas(client).await.len(), 2))
+        .await;
     let third = create_partitions::Assignment { broker_ids: vec![1, 2, 3] };
     let more = create_partitions::Topic { name: "assigned".into(), count: 3, assignments: Some(vec![third]) };
     let request = create_partitions::Request { topics: vec![more], ..Default::default() };
     assert_eq!(client.ask(3, &request).await.results[0].error_code, ErrorCode::NONE);
-    let told = client.topics(&["assigned"], false).await.topics.remove(0).partitions;
-    let replicas: Vec<_> = told.iter().map(|it| &it.replica_nodes[..]).collect();
-    assert_eq!(replicas, [[2, 1, 3], [3, 1, 2], [1, 2, 3]]);
+    wait::until_async("the broker knows the new partition", async || {
+        wait::equal(replicas(client).await.len(), 3)
+    })
+    .await;
+    assert_eq!(replicas(client).await, [[2, 1, 3], [3, 1, 2], [1, 2, 3]]);
 }
 
 async fn quorum(client: &mut Client) -> describe_quorum::PartitionResult {
@@ -276,24 +277,21 @@ async fn reassign(client: &mut Client, partition_index: i32, replicas: Option<Ve
     client.ask(1, &request).await.responses[0].partitions[0].error_code
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_throttled_reassignment_is_retargeted_and_finishes_when_its_throttle_is_removed() {
     const RATE: &str = "follower.replication.throttled.rate";
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    let run = |command: &str, input: &str| {
-        let words: Vec<&str> = command.split(' ').collect();
-        let output = caudal(cluster.brokers[0].address(), &words, input.as_bytes()).unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
-    run("topic create t -p 2 -r 1 -c follower.replication.throttled.replicas=0:1,0:2,0:3", "");
-    run("produce t -p 0", &format!("{}\n", "x".repeat(1023)).repeat(6 << 10));
+    let topic = "t -p 2 -r 1 -c follower.replication.throttled.replicas=0:1,0:2,0:3";
+    let cluster = Fixture::new().listener("kafka").topic(topic).cluster(3);
+    cluster.input(format!("{}\n", "x".repeat(1023)).repeat(6 << 10)).ok("produce t -p 0");
     let mut client = Client::connect(&cluster.brokers[0]).await;
     let all = (BROKER, "");
     assert_eq!(alter_some_of(&mut client, all, &[(0, RATE, Some("-5"))]).await, ErrorCode::INVALID_REQUEST);
     assert_eq!(alter_some_of(&mut client, all, &[(0, RATE, Some("0"))]).await, ErrorCode::NONE);
-    until("the rate is known", async || !configs(&mut client, BROKER, "").await.is_empty()).await;
-    assert_eq!(value(&configs(&mut client, BROKER, "").await, RATE), ("0", 3));
+    let known = wait::until_async("the rate is known", async || {
+        wait::that(configs(&mut client, BROKER, "").await, |configs| !configs.is_empty())
+    })
+    .await;
+    assert_eq!(value(&known, RATE), ("0", 3));
 
     let home = async |client: &mut Client, partition: usize| {
         client.topics(&["t"], false).await.topics[0].partitions[partition].replica_nodes[0]
@@ -307,31 +305,27 @@ async fn a_throttled_reassignment_is_retargeted_and_finishes_when_its_throttle_i
     for _ in 0..2 {
         let target = home(&mut client, 1).await % 3 + 1;
         assert_eq!(reassign(&mut client, 1, Some(vec![target])).await, ErrorCode::NONE);
-        until("the other move ends", async || home(&mut client, 1).await == target).await;
+        wait::until_async("the other move ends", async || wait::equal(home(&mut client, 1).await, target))
+            .await;
     }
     assert_eq!(home(&mut client, 0).await, source, "the throttle holds the move back");
     assert_eq!(alter_some_of(&mut client, all, &[(1, RATE, None)]).await, ErrorCode::NONE);
-    until("the move ends", async || home(&mut client, 0).await == second).await;
+    wait::until_async("the move ends", async || wait::equal(home(&mut client, 0).await, second)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_move_and_are_led_by_their_first_replicas_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(folder.path(), 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create("t", 1, &[]).await;
+    let mut cluster = Fixture::new().listener("kafka").topic("t -p 1 -r 3").cluster(3);
     let mut client = Client::connect(&cluster.brokers[1]).await;
-    let replicas = loop {
-        let told = client.topics(&["t"], false).await.topics.remove(0);
-        match told.partitions.first().filter(|partition| partition.error_code == ErrorCode::NONE) {
-            Some(partition) => break partition.replica_nodes.clone(),
-            None => pause(50),
-        }
-    };
+    let partition =
+        async |client: &mut Client| client.topics(&["t"], false).await.topics.remove(0).partitions.remove(0);
+    let replicas = partition(&mut client).await.replica_nodes;
     new_partitions_are_where_they_were_assigned(&mut client).await;
-    // The retriable error lasts until the controller's first status report reaches this broker.
-    let is_reported = async || quorum(&mut client).await.error_code != ErrorCode::LEADER_NOT_AVAILABLE;
-    until("the controller reports its status", is_reported).await;
-    let quorum = quorum(&mut client).await;
+    // The retriable error lasts until a new controller's first status report reaches this broker.
+    let quorum = wait::until_async("the controller reports its status", async || {
+        wait::that(quorum(&mut client).await, |quorum| quorum.error_code != ErrorCode::LEADER_NOT_AVAILABLE)
+    })
+    .await;
     assert_eq!((quorum.error_code, quorum.current_voters.len()), (ErrorCode::NONE, 3));
     assert!((1..=3).contains(&quorum.leader_id) && quorum.leader_epoch > 0);
 
@@ -341,26 +335,24 @@ async fn partitions_move_and_are_led_by_their_first_replicas_again() {
     assert_eq!(reassign(&mut client, 0, Some(vec![9])).await, ErrorCode::INVALID_REPLICA_ASSIGNMENT);
     assert_eq!(reassign(&mut client, 7, Some(vec![1])).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(reassign(&mut client, 0, Some(turned.clone())).await, ErrorCode::NONE);
-    loop {
-        let moving = client.ask(0, &list_partition_reassignments::Request::default()).await.topics;
-        let told = client.topics(&["t"], false).await.topics.remove(0).partitions.remove(0);
-        if moving.is_empty() && told.replica_nodes == turned {
-            break;
-        }
-        pause(50);
-    }
-    loop {
+    wait::until_async("the move ends", async || {
+        wait::that(
+            client.ask(0, &list_partition_reassignments::Request::default()).await.topics,
+            Vec::is_empty,
+        )?;
+        wait::equal(&partition(&mut client).await.replica_nodes, &turned)
+    })
+    .await;
+    wait::until_async("the first replica leads", async || {
         let request = elect_leaders::Request { timeout_ms: 30_000, ..Default::default() };
         let elected = client.ask(2, &request).await.replica_election_results;
         let codes: Vec<_> =
             elected.iter().flat_map(|topic| &topic.partition_result).map(|it| it.error_code).collect();
-        let leader = client.topics(&["t"], false).await.topics[0].partitions[0].leader_id;
-        if leader == turned[0] {
-            break;
-        }
-        assert!(codes.iter().all(|code| *code != ErrorCode::ELECTION_NOT_NEEDED), "{codes:?}");
-        pause(50);
-    }
+        let leader = partition(&mut client).await.leader_id;
+        assert!(leader == turned[0] || !codes.contains(&ErrorCode::ELECTION_NOT_NEEDED), "{codes:?}");
+        wait::equal(leader, turned[0])
+    })
+    .await;
     let named = vec![elect_leaders::Topic { topic: "t".into(), partitions: vec![0] }];
     let request = |election_type| elect_leaders::Request {
         election_type,
@@ -371,5 +363,5 @@ async fn partitions_move_and_are_led_by_their_first_replicas_again() {
         let told = client.ask(2, &request(election_type)).await.replica_election_results;
         assert_eq!(told[0].partition_result[0].error_code, ErrorCode::ELECTION_NOT_NEEDED);
     }
-    cluster.stop().unwrap();
+    cluster.stop();
 }

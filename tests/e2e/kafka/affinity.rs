@@ -2,9 +2,9 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn pipelined_requests_survive_the_move_of_their_connection() {
-    let stage = Stage::with(&[LISTEN, "shards=4", "log.level=debug"]).await;
+    let mut stage = Stage::with(&[LISTEN, "shards=4", "log.level=debug"]).await;
     stage.api.create("t", 16, &[]).await;
     let mut client = Client::connect(&stage.broker).await;
     // Until a partition is on another shard than the connection.

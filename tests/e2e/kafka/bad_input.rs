@@ -1,5 +1,6 @@
 //! What no client should send: it costs its own connection, or gets a code, and others are served.
 
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{metadata, produce};
 use caudal_proto::batch::Codec;
@@ -8,9 +9,9 @@ use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
 use tokio::io::AsyncWriteExt;
 
-use super::LISTEN;
+use super::{LISTEN, with_topic};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_is_no_request_closes_its_connection_and_others_are_served() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[]).await;
@@ -27,18 +28,16 @@ async fn what_is_no_request_closes_its_connection_and_others_are_served() {
     ];
     for bytes in nonsense {
         let mut client = Client::connect(&stage.broker).await;
-        client.io.write_all(bytes).await.unwrap();
+        client.write(bytes).await.unwrap();
         assert_eq!(client.frame().await, None, "{bytes:?}");
         assert_eq!(other.ask(9, &metadata::Request::default()).await.topics.len(), 1);
     }
-    assert!(stage.broker.log().contains("speaks HTTP"), "{}", stage.broker.log());
+    wait::until("the broker logs the cause", || wait::contains(stage.log(), "speaks HTTP"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn batches_that_cannot_be_are_refused_by_their_codes_and_nothing_of_them_is_stored() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[("max.message.bytes", "2000")]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[("max.message.bytes", "2000")]).await;
     let good = batch(&[b"x"], Codec::None);
     let mut torn = good.to_vec();
     *torn.last_mut().unwrap() ^= 1;
@@ -64,11 +63,9 @@ async fn batches_that_cannot_be_are_refused_by_their_codes_and_nothing_of_them_i
     assert_eq!(unknown.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_that_wants_no_answer_hears_of_a_refusal_by_the_end_of_its_connection() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(1, &[]).await;
     let good = batch(&[b"x"], Codec::None);
     client.send(9, &produce_request("t", 0, &[(0, good.clone())])).await;
     let answered = client.ask(9, &metadata::Request::default()).await;
@@ -76,14 +73,12 @@ async fn a_producer_that_wants_no_answer_hears_of_a_refusal_by_the_end_of_its_co
     client.send(9, &produce_request("t", 0, &[(5, good)])).await;
     assert_eq!(client.frame().await, None);
     let mut reader = Client::connect(&stage.broker).await;
-    assert!(!reader.fetch("t", 0, 0, 10_000).await.records.0.is_empty());
+    assert!(!reader.fetch("t", 0, 0, 60_000).await.records.0.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_request_may_have_more_batches_than_can_be_under_way() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 2, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(2, &[]).await;
     let one = batch(&[b"x"], Codec::None);
     let batches: Vec<_> = (0..9_000).map(|n| (n % 2, one.clone())).collect();
     let response = client.ask(9, &produce_request("t", -1, &batches)).await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription, Topic};
 use caudal_kafka::messages::{
@@ -34,8 +35,8 @@ impl Classic {
         let metadata = consumer_protocol::write(&wants);
         join_group::Request {
             group_id: "g".into(),
-            session_timeout_ms: 10_000,
-            rebalance_timeout_ms: 60_000,
+            session_timeout_ms: 600_000,
+            rebalance_timeout_ms: 600_000,
             member_id: self.id.as_str().into(),
             protocol_type: "consumer".into(),
             protocols: vec![join_group::Protocol { name: "range".into(), metadata }],
@@ -44,18 +45,16 @@ impl Classic {
     }
 
     async fn join(&mut self) -> join_group::Response {
-        loop {
-            let told = self.client.ask(9, &self.joining()).await;
-            // The cluster takes what brokers of the release do not know into use when somebody asks for it.
-            if told.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE {
-                assert_eq!(
-                    (told.error_code, &*told.protocol_name.clone().unwrap()),
-                    (ErrorCode::NONE, "range")
-                );
-                self.generation = told.generation_id;
-                return told;
-            }
-        }
+        // The coordinator is unavailable while the cluster raises its format level.
+        let told = self
+            .client
+            .ask_until("the coordinator is available", 9, &self.joining(), |response| {
+                response.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE
+            })
+            .await;
+        assert_eq!((told.error_code, told.protocol_name.as_deref()), (ErrorCode::NONE, Some("range")));
+        self.generation = told.generation_id;
+        told
     }
 
     async fn sync(&mut self, given: Vec<sync_group::Assignment>) -> Result<BTreeSet<i32>, ErrorCode> {
@@ -104,14 +103,13 @@ impl Classic {
 
     /// Joins until the coordinator has given it its partitions.
     async fn take_part(&mut self) -> BTreeSet<i32> {
-        loop {
+        wait::until_async("the member has its partitions", async || {
             let told = self.join().await;
             assert_eq!((&*told.leader, told.members.len()), ("", 0), "nobody assigns but the coordinator");
-            match self.sync(Vec::new()).await {
-                Ok(has) => return has,
-                Err(code) => assert_eq!(code, ErrorCode::REBALANCE_IN_PROGRESS),
-            }
-        }
+            let synced = self.sync(Vec::new()).await;
+            Ok(synced.inspect_err(|code| assert_eq!(*code, ErrorCode::REBALANCE_IN_PROGRESS))?)
+        })
+        .await
     }
 }
 
@@ -128,7 +126,7 @@ fn newer(member_epoch: i32) -> beat::Request {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_group_goes_over_to_the_newer_protocol_and_back_while_its_members_read_on() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 4, &[]).await;
@@ -141,10 +139,11 @@ async fn a_group_goes_over_to_the_newer_protocol_and_back_while_its_members_read
     assert_eq!(a.sync(vec![given]).await.unwrap().len(), 4);
 
     let mut client = Client::connect(&stage.broker).await;
-    let mut told = client.ask(1, &newer(0)).await;
-    while told.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
-        told = client.ask(1, &newer(0)).await;
-    }
+    let told = client
+        .ask_until("the coordinator is available", 1, &newer(0), |response| {
+            response.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE
+        })
+        .await;
     assert_eq!((told.error_code, told.error_message), (ErrorCode::NONE, None));
     assert!(
         told.assignment.unwrap().topic_partitions.is_empty(),

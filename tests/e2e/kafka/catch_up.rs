@@ -3,11 +3,10 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_records, fetch};
 use caudal_proto::batch::{Codec, Header};
-use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
+use super::with_topic;
 
 /// The error and the offsets of the batches in the answer to a fetch.
 async fn fetched(client: &mut Client, fetch_offset: i64, partition_max_bytes: i32) -> (ErrorCode, Vec<i64>) {
@@ -20,11 +19,9 @@ async fn fetched(client: &mut Client, fetch_offset: i64, partition_max_bytes: i3
     (told.error_code, caudal_proto::batch::batches(&bytes).map(offset).collect())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_was_read_ahead_answers_only_the_fetch_that_it_was_read_for() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     // The newest 8 MiB are not read ahead.
     for _ in 0..40 {
         client.produce("t", 0, batch(&[&vec![7; 500_000]], Codec::None)).await;

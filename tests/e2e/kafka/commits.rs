@@ -17,7 +17,7 @@ async fn committed(client: &mut Client) -> Vec<(i64, String)> {
     partitions.map(|one| (one.committed_offset, one.metadata.as_deref().unwrap().to_owned())).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn negative_offsets_are_stored_and_returned() {
     let (mut stage, mut client) = start().await;
     let member = Identity::stable(&mut client, None).await;
@@ -27,17 +27,14 @@ async fn negative_offsets_are_stored_and_returned() {
     }
     stage.crash().await;
     let mut client = Client::connect(&stage.broker).await;
-    let restored = async {
-        loop {
-            if let [(offset, _)] = committed(&mut client).await[..] {
-                break offset;
-            }
-        }
-    };
-    assert_eq!(wait::done("the restored offset", restored).await, -2);
+    let restored = wait::until_async("the offset is restored", async || {
+        wait::that(committed(&mut client).await, |offsets| offsets.len() == 1)
+    })
+    .await;
+    assert_eq!(restored[0].0, -2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_negative_offset_is_no_commit_for_grpc_lag_and_seek() {
     let (stage, mut client) = start().await;
     stage.api.send_values("t", 0, &["a", "b", "c"]).await;
@@ -69,13 +66,14 @@ async fn a_negative_offset_is_no_commit_for_grpc_lag_and_seek() {
     let describe = v1::DescribeGroupRequest { group_id: "g".into() };
     let lag = groups.describe_group(describe).await.unwrap().into_inner().partitions.remove(0);
     assert_eq!((lag.committed_offset, lag.committed_ms, lag.lag_records), (None, None, Some(3)));
-    let has_lag = |(name, lag): (&String, &f64)| {
-        name.starts_with("caudal_group_lag_records") && (lag - 3.0).abs() < 0.5
-    };
-    wait::until("the lag metric", || scrape(&stage.broker).iter().any(has_lag)).await;
+    wait::until("the metric shows the lag", || {
+        let mut lags = scrape(&stage);
+        lags.retain(|name, _| name.starts_with("caudal_group_lag_records"));
+        wait::that(lags, |lags| lags.values().any(|lag| (lag - 3.0).abs() < 0.5))
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn ids_without_a_generation_matter_only_if_the_group_has_members() {
     let (_stage, mut client) = start().await;
     let outsiders = [Identity::new("nobody", None), Identity::new("", Some("i"))];
@@ -92,7 +90,7 @@ async fn ids_without_a_generation_matter_only_if_the_group_has_members() {
     assert_eq!(committed(&mut client).await[0].0, 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn deletions_have_one_result_for_each_partition_and_group() {
     let (_stage, mut client) = start().await;
     for partition in [0, 1] {

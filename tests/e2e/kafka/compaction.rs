@@ -1,18 +1,16 @@
 //! Compacted topics through Kafka's protocol: keys are required, and `cleanup.policy` is a list.
 
 use bytes::Bytes;
-use caudal_harness::wait::polls;
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::delete_records;
 use caudal_proto::batch::{Builder, Codec, batches, records};
 use caudal_proto::v1::{OffsetAnchor, Reason};
-use caudal_tests::api::Stage;
 use caudal_tests::batches::WHEN;
 use caudal_tests::compaction::EAGER;
-use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
 use super::admin::{TOPIC, alter_some, configs, value};
+use super::with_topic;
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 const APPEND: i8 = 2;
@@ -27,11 +25,9 @@ fn batch(keys: &[Option<&str>], codec: Codec) -> Bytes {
     builder.finish(codec, None).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn both_listeners_reject_a_record_without_a_key_in_every_codec() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &EAGER).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(1, &EAGER).await;
     for codec in CODECS {
         let keyless = batch(&[Some(""), Some("k"), None, Some("k"), None], codec);
         let result = client.produce("t", 0, keyless.clone()).await;
@@ -43,32 +39,24 @@ async fn both_listeners_reject_a_record_without_a_key_in_every_codec() {
     assert_eq!(stage.api.offset("t", 0, OffsetAnchor::End).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn cleaned_batches_of_every_codec_keep_their_offsets() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &EAGER).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &EAGER).await;
     for codec in CODECS {
         let sent = batch(&[Some("shared"), Some(codec.name())], codec);
         assert_eq!(client.produce("t", 0, sent).await.error_code, ErrorCode::NONE);
     }
-    let (kept, mut found) = ([1, 3, 5, 7, 8, 9], Vec::new());
-    for () in polls() {
+    wait::until_async("the topic is compacted", async || {
         let fetched = Bytes::from(client.fetch("t", 0, 0, 0).await.records.0.concat());
         let decoded = batches(&fetched).flat_map(|batch| records(&batch.unwrap(), 1 << 20).unwrap());
-        found = decoded.map(|record| record.unwrap().offset).collect();
-        if found == kept {
-            break;
-        }
-    }
-    assert_eq!(found, kept);
+        wait::equal(Vec::from_iter(decoded.map(|record| record.unwrap().offset)), [1, 3, 5, 7, 8, 9])
+    })
+    .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_cleanup_policy_is_edited_as_a_list_and_decides_whether_records_can_be_deleted() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     for (operation, element, policy, deletion) in [
         (APPEND, "compact", "delete,compact", ErrorCode::NONE),
         (APPEND, "compact", "delete,compact", ErrorCode::NONE),

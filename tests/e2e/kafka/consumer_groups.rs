@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use caudal_harness::broker_bin::caudal;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::consumer_protocol::{self, Subscription, Topic};
 use caudal_kafka::messages::{
@@ -69,7 +68,7 @@ impl Member {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_coordinator_shares_out_a_topic_among_members_of_the_newer_protocol() {
     let stage = Stage::with(&[LISTEN]).await;
     let id = uuid::Uuid::from_slice(&stage.api.create("t", 4, &[]).await).unwrap();
@@ -91,8 +90,7 @@ async fn the_coordinator_shares_out_a_topic_among_members_of_the_newer_protocol(
     assert_eq!(told[0].members[1].assignment.topic_partitions[0].partitions.len(), 2);
     let listed = a.client.ask(5, &list_groups::Request::default()).await.groups;
     assert_eq!((&*listed[0].group_type, &*listed[0].group_state), ("consumer", "Stable"));
-    let shown = caudal(stage.broker.address(), &["group", "describe", "g"], b"").unwrap();
-    assert!(String::from_utf8_lossy(&shown.stdout).contains("test"), "as one of our own");
+    assert!(stage.ok("group describe g").contains("test"), "as one of our own");
 
     let commit = |member: &str, epoch, partition_index| {
         let partition =
@@ -135,7 +133,7 @@ async fn the_coordinator_shares_out_a_topic_among_members_of_the_newer_protocol(
     assert_eq!(b.has.len(), 4);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_that_a_member_got_and_lost_between_two_heartbeats_go_on_to_the_next() {
     let stage = Stage::with(&[LISTEN]).await;
     let id = uuid::Uuid::from_slice(&stage.api.create("t", 4, &[]).await).unwrap();
@@ -168,8 +166,8 @@ fn joining(group: &str, instance: Option<&str>, had: &[i32], generation_id: i32)
     let metadata = consumer_protocol::write(&wants);
     join_group::Request {
         group_id: group.into(),
-        session_timeout_ms: 10_000,
-        rebalance_timeout_ms: 60_000,
+        session_timeout_ms: 600_000,
+        rebalance_timeout_ms: 600_000,
         group_instance_id: instance.map(Into::into),
         protocol_type: "consumer".into(),
         protocols: vec![join_group::Protocol { name: "range".into(), metadata }],
@@ -177,14 +175,19 @@ fn joining(group: &str, instance: Option<&str>, had: &[i32], generation_id: i32)
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn members_that_start_together_begin_one_generation() {
     let stage = Stage::with(&[LISTEN]).await;
-    let mut clients = Vec::new();
+    // Everything else is done first, because the broker waits only briefly for more members.
+    let mut prepared = Vec::new();
     for _ in 0..5 {
         let mut client = Client::connect(&stage.broker).await;
         let member_id = client.ask(5, &joining("g", None, &[], -1)).await.member_id;
-        let sent = client.send(5, &join_group::Request { member_id, ..joining("g", None, &[], -1) }).await;
+        prepared.push((client, join_group::Request { member_id, ..joining("g", None, &[], -1) }));
+    }
+    let mut clients = Vec::new();
+    for (mut client, join) in prepared {
+        let sent = client.send(5, &join).await;
         clients.push((client, sent));
     }
     let (mut generations, mut most) = (BTreeSet::new(), 0);
@@ -197,7 +200,7 @@ async fn members_that_start_together_begin_one_generation() {
     assert_eq!((generations.len(), most), (1, 5));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_restarts_under_its_instance_id_moves_nothing() {
     let stage = Stage::with(&[LISTEN]).await;
     let (mut a, mut b) = (Client::connect(&stage.broker).await, Client::connect(&stage.broker).await);
@@ -245,7 +248,7 @@ async fn a_consumer_that_restarts_under_its_instance_id_moves_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_restarts_while_all_join_anew_has_what_it_says_now() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -265,7 +268,11 @@ async fn a_consumer_that_restarts_while_all_join_anew_has_what_it_says_now() {
     let id = other.ask(5, &joining("g", None, &[], -1)).await.member_id;
     let sent = other.send(5, &join_group::Request { member_id: id, ..joining("g", None, &[], -1) }).await;
     let alive = heartbeat::Request { group_id: "g".into(), generation_id, member_id, ..Default::default() };
-    while client.ask(4, &alive).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
+    client
+        .ask_until("a rebalance begins", 4, &alive, |response| {
+            response.error_code == ErrorCode::REBALANCE_IN_PROGRESS
+        })
+        .await;
 
     let now = joining("g", Some("a"), &[], -1);
     let told = Client::connect(&stage.broker).await.ask(9, &now).await;

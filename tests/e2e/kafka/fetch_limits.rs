@@ -7,13 +7,11 @@ use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
 
-use super::LISTEN;
+use super::with_topic;
 
 /// Three partitions, each with ten batches of a little over 1,000 bytes.
 async fn filled() -> (Stage, Client) {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 3, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(3, &[]).await;
     let all: Vec<_> = (0..30).map(|n| (n % 3, batch(&[&[0; 1000]], Codec::None))).collect();
     client.ask(9, &produce_request("t", -1, &all)).await;
     (stage, client)
@@ -44,7 +42,7 @@ fn counts(response: &fetch::Response) -> [i64; 3] {
     counts
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_the_first_batch_of_a_response_may_exceed_a_limit() {
     let (_stage, mut client) = filled().await;
     for (max_bytes, partition_max_bytes, expected) in [
@@ -63,7 +61,7 @@ async fn only_the_first_batch_of_a_response_may_exceed_a_limit() {
     assert_eq!(counts(&client.ask(12, &patient).await), [1, 0, 0]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_partition_starves_with_or_without_a_session() {
     let (stage, _) = filled().await;
     for (max_bytes, partition_max_bytes) in [(1500, 9000), (9000, 500)] {
@@ -86,11 +84,9 @@ async fn no_partition_starves_with_or_without_a_session() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_offset_that_was_acknowledged_by_the_leader_is_in_range() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     client.io.set_nodelay(true).unwrap();
     // The fetch is waiting in the broker when the record is acknowledged, and its sync takes longer than that.
     for end in 1..=50 {

@@ -1,16 +1,16 @@
 //! An idempotent producer continues in a partition that does not know it, but never out of order.
 
 use bytes::Bytes;
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Cluster, Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_topics, produce};
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::v1::Reason;
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::WHEN;
 use caudal_tests::kafka::client::{Client, produce_request};
 
-use super::LISTEN;
+use super::{LISTEN, at, with_topic};
 
 const RETRY: (ErrorCode, i64) = (ErrorCode::NOT_LEADER_OR_FOLLOWER, -1);
 
@@ -38,11 +38,9 @@ async fn pipeline(client: &mut Client, sequences: &[i32]) -> Vec<(ErrorCode, i64
     results
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_continues_after_its_topic_was_recreated() {
-    let mut stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (mut stage, mut client) = with_topic(1, &[]).await;
     assert_eq!(pipeline(&mut client, &[0, 1]).await, [written(0), written(1)]);
     let topic = delete_topics::Topic { name: Some("t".into()), ..Default::default() };
     client.ask(6, &delete_topics::Request { topics: vec![topic], ..Default::default() }).await;
@@ -57,7 +55,7 @@ async fn a_producer_continues_after_its_topic_was_recreated() {
     assert_eq!(pipeline(&mut client, &[2, 3, 4, 6]).await, [written(0), written(1), written(3), gap]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn no_batch_overtakes_one_that_was_rejected() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -72,9 +70,7 @@ async fn no_batch_overtakes_one_that_was_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_batch_overtakes_one_that_went_to_another_broker() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create("t", 1, &[]).await;
+    let mut cluster = Fixture::new().listener("kafka").topic("t -p 1 -r 3").cluster(3);
     let (leader, mut client) = find_leader(&cluster, &[0, 1, 2]).await;
     // Sequence 5 went to a broker that no longer leads, and the producer has no response yet.
     assert_eq!(pipeline(&mut client, &[6, 7]).await, [RETRY; 2]);
@@ -89,14 +85,12 @@ async fn no_batch_overtakes_one_that_went_to_another_broker() {
 
 /// Waits until one of these brokers leads the partition.
 pub(super) async fn find_leader(cluster: &Cluster, candidates: &[usize]) -> (usize, Client) {
-    for () in caudal_harness::wait::polls() {
-        for &candidate in candidates {
-            let mut client = Client::connect(&cluster.brokers[candidate]).await;
-            if client.ask(7, &super::at("t", -1)).await.topics[0].partitions[0].error_code == ErrorCode::NONE
-            {
-                return (candidate, client);
-            }
-        }
-    }
-    panic!("the partition has no leader");
+    let mut turns = candidates.iter().cycle();
+    wait::until_async("the partition has a leader", async || {
+        let candidate = *turns.next().unwrap();
+        let mut client = Client::connect(&cluster.brokers[candidate]).await;
+        wait::equal(client.ask(7, &at("t", -1)).await.topics[0].partitions[0].error_code, ErrorCode::NONE)?;
+        Ok((candidate, client))
+    })
+    .await
 }

@@ -2,19 +2,11 @@
 
 use caudal_broker::limits::EARLY_OFFSETS_MAX;
 use caudal_broker::log::{DiskFs, MetaLog};
-use caudal_harness::broker_bin::caudal;
 use caudal_proto::batch::Header;
 use caudal_tests::api::Stage;
 use caudal_tests::kafka::client::{Client, fetch_request};
 
 use super::LISTEN;
-
-/// What a command prints.
-fn run(stage: &Stage, line: &str) -> String {
-    let out = caudal(stage.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").expect("it runs");
-    assert!(out.status.success(), "{line}: {}", String::from_utf8_lossy(&out.stderr));
-    String::from_utf8_lossy(&out.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
-}
 
 /// The file in which the broker notes how far the topic's log is written.
 fn written_ends(stage: &Stage) -> String {
@@ -23,21 +15,21 @@ fn written_ends(stage: &Stage) -> String {
     format!("/dev/shm/caudal-{:016x}", record.written_ends)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn readers_and_groups_go_on_behind_skipped_offsets() {
     let mut stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[("durability", "memory")]).await;
     stage.api.send_values("t", 0, &["a"]).await;
     stage.crash().await;
     assert_eq!(stage.api.send_values("t", 0, &["b"]).await.base_offset, 1, "only the process died");
-    assert_eq!(run(&stage, "consume t -g g -n 2"), "a b");
+    assert_eq!(stage.ok("consume t -g g -n 2"), "a\nb\n");
 
     // A new start of the machine takes this file.
     std::fs::remove_file(written_ends(&stage)).unwrap();
     stage.crash().await;
     let next = 2 + EARLY_OFFSETS_MAX;
-    assert_eq!(run(&stage, "consume t -e"), "a b");
-    let explained = run(&stage, "group explain g");
+    assert_eq!(stage.ok("consume t -e"), "a\nb\n");
+    let explained = Vec::from_iter(stage.ok("group explain g").split_whitespace()).join(" ");
     assert!(explained.contains("gap in the offsets of t:0 from 2 to 1,000,001"), "{explained}");
     let mut client = Client::connect(&stage.broker).await;
     let empty = Header::parse(&client.fetch("t", 0, 5, 0).await.records.0.concat()).unwrap();
@@ -54,7 +46,7 @@ async fn readers_and_groups_go_on_behind_skipped_offsets() {
     assert_eq!((behind.count, behind.base_offset), (1, next));
     let old = client.ask(4, &fetch_request("t", 0, 2, 0)).await.responses.remove(0).partitions.remove(0);
     assert_eq!(Header::parse(&old.records.0.concat()), Ok(behind));
-    assert_eq!(run(&stage, "consume t --group g -n 1"), "c");
+    assert_eq!(stage.ok("consume t --group g -n 1"), "c\n");
 
     let file = written_ends(&stage);
     assert!(stage.broker.stop().unwrap().success());

@@ -26,7 +26,7 @@ fn peak(stage: &Stage) -> u64 {
     line.split_whitespace().next().unwrap().parse::<u64>().unwrap() * 1024
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_long_name_is_not_copied_for_each_partition() {
     let stage = Stage::with(&[LISTEN, "shards=1"]).await;
     let beside = Beside::begin(&stage).await;
@@ -40,7 +40,7 @@ async fn a_long_name_is_not_copied_for_each_partition() {
     assert!(peak(&stage) < 500 << 20, "{}", peak(&stage));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_that_is_named_often_is_told_of_once() {
     let stage = Stage::with(&[LISTEN, "shards=1"]).await;
     stage.api.create("wide", 100, &[]).await;
@@ -52,7 +52,7 @@ async fn a_topic_that_is_named_often_is_told_of_once() {
     assert!(peak(&stage) < 500 << 20, "{}", peak(&stage));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_first_byte_of_a_request_does_not_keep_the_one_before_it() {
     let stage = Stage::with(&[LISTEN, "shards=1"]).await;
     let beside = Beside::begin(&stage).await;
@@ -61,14 +61,14 @@ async fn the_first_byte_of_a_request_does_not_keep_the_one_before_it() {
     for _ in 0..20 {
         let mut client = Client::connect(&stage.broker).await;
         let sent = client.send(9, &request).await;
-        client.io.write_all(&[0]).await.unwrap();
+        client.write(&[0]).await.unwrap();
         client.answer::<produce::Request>(9, sent).await;
         clients.push(client);
     }
     beside.end(300 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn answers_that_are_not_taken_hold_little_memory() {
     // The broker accepts about fifteen of these clients at a time, and the next ones when it has closed those.
     let stage =
@@ -78,15 +78,15 @@ async fn answers_that_are_not_taken_hold_little_memory() {
     for _ in 0..size(40, 60) {
         let mut client = Client::connect(&stage.broker).await;
         // Where there are too many, the broker closes the connection.
-        let _ = wait::done("the broker to read a request", client.io.write_all(&request)).await;
+        let _ = client.write(&request).await;
         deaf.push(client);
         assert!(stage.broker.memory() < 400 << 20, "{} bytes of memory", stage.broker.memory());
     }
     let stalled = || scrape(&stage.broker)[r#"caudal_stalled_total{at="socket"}"#];
-    wait::until("a stalled connection is closed", || stalled() > 0.0).await;
+    wait::until("a stalled connection is closed", || wait::that(stalled(), |count| *count > 0.0));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_heartbeat_does_not_wait_for_unread_responses() {
     const CLIENTS: u32 = 60;
     let stage = Stage::with(&[LISTEN, "shards=1", NO_STALL_TIMEOUT]).await;
@@ -103,29 +103,28 @@ async fn a_heartbeat_does_not_wait_for_unread_responses() {
             deaf.spawn(send);
         }
     }
-    let is_full = || {
+    wait::until("the client's budgets are used up", || {
         let metrics = scrape(&stage.broker);
-        metrics["caudal_open_requests"] >= f64::from(CLIENTS)
-            && metrics[r#"caudal_memory_bytes{budget="incomplete_requests"}"#]
-                >= INCOMPLETE_BYTES_TOGETHER as f64
-    };
-    wait::until("the client's budgets are used up", is_full).await;
+        wait::that(metrics["caudal_open_requests"], |open| *open >= f64::from(CLIENTS))?;
+        let incomplete = metrics[r#"caudal_memory_bytes{budget="incomplete_requests"}"#];
+        wait::that(incomplete, |bytes| *bytes >= INCOMPLETE_BYTES_TOGETHER as f64)
+    });
     // From the same address.
     let mut member = Client::connect(&stage.broker).await;
     let beat = heartbeat::Request { group_id: "g".into(), ..Default::default() };
-    wait::done("the response to a heartbeat", member.ask(4, &beat)).await;
+    member.ask(4, &beat).await;
     stage.api.create("t", 1, &[]).await;
     beside.end(400 << 20).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn who_leaves_while_a_request_waits_for_others_answers_is_let_go() {
     let stage = Stage::with(&[LISTEN, "shards=1", NO_STALL_TIMEOUT]).await;
     let request = long_names().concat();
     let mut deaf = Vec::new();
     for _ in 0..FILL_BUDGET {
         let mut client = Client::connect(&stage.broker).await;
-        client.io.write_all(&request).await.unwrap();
+        client.write(&request).await.unwrap();
         deaf.push(client);
     }
     let mut leaves = Client::connect(&stage.broker).await;
@@ -135,10 +134,10 @@ async fn who_leaves_while_a_request_waits_for_others_answers_is_let_go() {
         ..Default::default()
     };
     leaves.ask(3, &hello).await;
-    leaves.io.write_all(&request).await.unwrap();
+    leaves.write(&request).await.unwrap();
     // More than is read while the first one waits.
-    leaves.io.write_all(&request[..100_000]).await.unwrap();
+    leaves.write(&request[..100_000]).await.unwrap();
     drop(leaves);
     let connection = r#"caudal_kafka_connections{client="leaves",version="1"}"#;
-    wait::until("its connection is closed", || !scrape(&stage.broker).contains_key(connection)).await;
+    wait::until("its connection is closed", || wait::equal(scrape(&stage).get(connection), None));
 }

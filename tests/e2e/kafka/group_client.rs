@@ -10,14 +10,11 @@ use caudal_tests::api::Stage;
 use caudal_tests::kafka::client::Client;
 use tonic::transport::Channel;
 
-use super::LISTEN;
+use super::with_topic;
 
 /// A broker with the topic `t` of two partitions, and a client.
 pub(super) async fn start() -> (Stage, Client) {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 2, &[]).await;
-    let client = Client::connect(&stage.broker).await;
-    (stage, client)
+    with_topic(2, &[]).await
 }
 
 pub(super) async fn grpc(stage: &Stage) -> GroupServiceClient<Channel> {

@@ -16,7 +16,7 @@ async fn describe(client: &mut Client) -> describe_groups::Group {
         .remove(0)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_join_needs_protocols_and_an_id_from_the_broker() {
     let (_stage, mut client) = start().await;
     let join = Identity::new("", None).join();
@@ -32,7 +32,7 @@ async fn a_join_needs_protocols_and_an_id_from_the_broker() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_sync_with_another_protocol_assigns_nothing() {
     let (_stage, mut client) = start().await;
     let member = Identity::enter(&mut client, None).await;
@@ -48,7 +48,7 @@ async fn a_sync_with_another_protocol_assigns_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_stable_group_is_described_with_its_protocol() {
     let (_stage, mut client) = start().await;
     Identity::new("", None).commit(&mut client, 0, 0).await;
@@ -80,7 +80,7 @@ async fn subscribe(
     format!("{}|{}", names.join(","), member.subscribed_topic_regex.as_deref().unwrap_or("null"))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_null_field_of_a_subscription_keeps_its_value() {
     let ((_stage, mut client), mut epoch) = (start().await, 0);
     assert_eq!(subscribe(&mut client, &mut epoch, Some(&["t"]), Some("a.*")).await, "t|a.*");
@@ -89,7 +89,7 @@ async fn a_null_field_of_a_subscription_keeps_its_value() {
     assert_eq!(subscribe(&mut client, &mut epoch, None, Some("")).await, "u|");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_topic_name_in_a_subscription_is_ignored() {
     let (_stage, mut client) = start().await;
     assert_eq!(subscribe(&mut client, &mut 0, Some(&["not valid", "t"]), None).await, "t|");

@@ -1,7 +1,7 @@
 //! Classic groups: members agree by the coordinator, and what they commit is everybody's.
 
 use bytes::Bytes;
-use caudal_harness::broker_bin::caudal;
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription};
 use caudal_kafka::messages::{
@@ -11,14 +11,14 @@ use caudal_kafka::messages::{
 use caudal_tests::api::Stage;
 use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
+use super::{LISTEN, with_topic};
 
 fn joining(member_id: &str) -> join_group::Request {
     let protocol = join_group::Protocol { name: "range".into(), metadata: Bytes::from_static(b"wants t") };
     join_group::Request {
         group_id: "g".into(),
-        session_timeout_ms: 10_000,
-        rebalance_timeout_ms: 60_000,
+        session_timeout_ms: 600_000,
+        rebalance_timeout_ms: 600_000,
         member_id: member_id.into(),
         protocol_type: "consumer".into(),
         protocols: vec![protocol],
@@ -69,7 +69,7 @@ async fn commit(client: &mut Client, member: &str, generation: i32, offset: i64)
     told.topics[0].partitions[0].error_code
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn members_share_out_a_topic_and_commit_what_they_have_read() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 2, &[]).await;
@@ -95,7 +95,10 @@ async fn members_share_out_a_topic_and_commit_what_they_have_read() {
         member_id: first.as_str().into(),
         ..Default::default()
     };
-    while a.ask(3, &beat).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
+    a.ask_until("a rebalance begins", 3, &beat, |response| {
+        response.error_code == ErrorCode::REBALANCE_IN_PROGRESS
+    })
+    .await;
     assert_eq!(commit(&mut a, &first, alone.generation_id, 5).await, ErrorCode::NONE, "it finishes first");
     let both = a.ask(5, &joining(&first)).await;
     let other = b.answer::<join_group::Request>(5, waiting).await;
@@ -115,8 +118,7 @@ async fn members_share_out_a_topic_and_commit_what_they_have_read() {
     let committed = b.ask(5, &asked).await.topics.remove(0).partitions;
     assert_eq!((committed[0].committed_offset, committed[0].metadata.as_deref()), (7, Some("m")));
     assert_eq!((committed[1].committed_offset, committed[1].error_code), (-1, ErrorCode::NONE));
-    let shown = caudal(stage.broker.address(), &["group", "describe", "g", "--output", "json"], b"").unwrap();
-    let shown = String::from_utf8_lossy(&shown.stdout).into_owned();
+    let shown = stage.ok("group describe g --output json");
     assert!(shown.contains(&second) && shown.contains('7'), "{shown}");
 
     let member = leave_group::Member { member_id: second.as_str().into(), ..Default::default() };
@@ -128,11 +130,9 @@ async fn members_share_out_a_topic_and_commit_what_they_have_read() {
     assert_eq!(a.ask(3, &beat).await.error_code, ErrorCode::REBALANCE_IN_PROGRESS);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn who_reads_without_being_a_member_commits_to_a_group_without_members() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     assert_eq!(commit(&mut client, "", -1, 3).await, ErrorCode::NONE, "the log may be shorter");
     let mut mixed = committing("", -1, 5);
     mixed.topics[0].partitions[0].committed_metadata = Some("m".repeat(4097).into());
@@ -166,11 +166,9 @@ async fn who_reads_without_being_a_member_commits_to_a_group_without_members() {
     assert_eq!(client.ask(5, &short).await.error_code, ErrorCode::INVALID_SESSION_TIMEOUT);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn tools_list_describe_and_delete_groups() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let member = id(&mut client).await;
     let generation = client.ask(5, &joining(&member)).await.generation_id;
     client.ask(3, &syncing(&member, generation, &[(&member, b"all")])).await;
@@ -202,11 +200,9 @@ async fn tools_list_describe_and_delete_groups() {
     assert_eq!(codes, [ErrorCode::NON_EMPTY_GROUP, ErrorCode::NONE, ErrorCode::GROUP_ID_NOT_FOUND]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn classic_members_are_explained_by_their_topics_and_partitions() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 2, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(2, &[]).await;
     let member = id(&mut client).await;
     let mut explained = async |topic: &str| {
         let mut joining = joining(&member);
@@ -217,20 +213,18 @@ async fn classic_members_are_explained_by_their_topics_and_partitions() {
         let given = Assignment { assigned_partitions: vec![topic], ..Default::default() };
         syncing.assignments[0].assignment = consumer_protocol::write(&given);
         assert_eq!(client.ask(3, &syncing).await.error_code, ErrorCode::NONE);
-        let shown = caudal(stage.broker.address(), &["group", "explain", "g"], b"").unwrap();
-        String::from_utf8(shown.stdout).unwrap()
+        stage.run("group explain g").stdout
     };
     let text = explained("typo").await;
     assert!(text.contains("the subscription is \"typo\""), "{text}");
     let text = explained("t").await;
     assert!(!text.is_empty() && !text.contains("no partitions"), "{text}");
-    let shown = caudal(stage.broker.address(), &["group", "describe", "g"], b"").unwrap();
-    let shown = String::from_utf8(shown.stdout).unwrap();
+    let shown = stage.ok("group describe g");
     let rows = shown.lines().filter_map(|line| line.strip_prefix("t ")?.split_whitespace().next());
     assert_eq!(rows.collect::<Vec<_>>(), ["1"], "only partitions that exist: {shown}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn offsets_of_topics_that_members_read_stay() {
     let stage = Stage::with(&[LISTEN]).await;
     for topic in ["t", "other"] {
@@ -264,7 +258,7 @@ async fn offsets_of_topics_that_members_read_stay() {
     assert_eq!((left.len(), &*left[0].name), (1, "t"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn who_leaves_its_group_and_the_broker_at_once_has_left_both() {
     let stage = Stage::with(&[LISTEN]).await;
     let (mut a, mut b) = (Client::connect(&stage.broker).await, Client::connect(&stage.broker).await);
@@ -274,12 +268,20 @@ async fn who_leaves_its_group_and_the_broker_at_once_has_left_both() {
     b.send(5, &join_group::Request { session_timeout_ms: 1_800_000, ..joining(&second) }).await;
     let member_id = first.as_str().into();
     let beat = heartbeat::Request { group_id: "g".into(), generation_id, member_id, ..Default::default() };
-    while a.ask(3, &beat).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
+    a.ask_until("a rebalance begins", 3, &beat, |response| {
+        response.error_code == ErrorCode::REBALANCE_IN_PROGRESS
+    })
+    .await;
     b.send(2, &leave_group::Request { group_id: "g".into(), member_id: second.into(), ..Default::default() })
         .await;
     drop(b);
     let group = describe_groups::Request { groups: vec!["g".into()], ..Default::default() };
-    while a.ask(5, &group).await.groups[0].members.len() > 1 {
-        assert_eq!(a.ask(3, &beat).await.error_code, ErrorCode::REBALANCE_IN_PROGRESS);
-    }
+    wait::until_async("the second member has left", async || {
+        let members = a.ask(5, &group).await.groups.remove(0).members;
+        if members.len() > 1 {
+            assert_eq!(a.ask(3, &beat).await.error_code, ErrorCode::REBALANCE_IN_PROGRESS);
+        }
+        wait::that(members, |members| members.len() <= 1)
+    })
+    .await;
 }

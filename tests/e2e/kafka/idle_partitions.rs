@@ -1,12 +1,12 @@
 //! A fetch skips partitions without new records, but misses no change of them.
 
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{delete_topics, fetch};
 use caudal_proto::batch::Codec;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::{TransferLeaderRequest, TrimTopicRequest, trim_topic_request};
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
 
@@ -21,7 +21,7 @@ async fn idle_session(client: &mut Client, offsets: &[(i32, i64)]) -> i32 {
     id
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_races_with_a_fetch_always_wakes_it() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 8, &[("durability", "memory")]).await;
@@ -42,7 +42,7 @@ async fn a_write_that_races_with_a_fetch_always_wakes_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_notices_a_seek_a_trim_and_a_recreated_topic() {
     let mut stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 2, &[]).await;
@@ -70,26 +70,20 @@ async fn a_session_notices_a_seek_a_trim_and_a_recreated_topic() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_waiting_fetch_notices_a_new_leader() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create("t", 1, &[]).await;
+    let cluster = Fixture::new().listener("kafka").topic("t -p 1 -r 3").cluster(3);
     let (leader, mut with) = find_leader(&cluster, &[0, 1, 2]).await;
     let mut without = Client::connect(&cluster.brokers[leader]).await;
     let id = with.ask(12, &request((0, 0), &[(0, 0)], 0)).await.session_id;
     let first = with.send(12, &request((id, 1), &[], PATIENCE_MS)).await;
     let second = without.send(12, &request((0, -1), &[(0, 0)], PATIENCE_MS)).await;
 
-    let node_id = cluster.brokers[(leader + 1) % 3].ready("node").unwrap().parse().unwrap();
-    let mut admin = ClusterServiceClient::connect(cluster.brokers[leader].uri()).await.unwrap();
-    for () in caudal_harness::wait::polls() {
-        if admin
-            .transfer_leader(TransferLeaderRequest { topic: "t".into(), partition: 0, node_id })
-            .await
-            .is_ok()
-        {
-            break;
-        }
-    }
+    let node_id = cluster.brokers[(leader + 1) % 3].node();
+    let mut admin = ClusterServiceClient::new(cluster.brokers[leader].channel());
+    let transfer = TransferLeaderRequest { topic: "t".into(), partition: 0, node_id };
+    wait::until_async("the leadership is transferred", async || {
+        Ok(admin.transfer_leader(transfer.clone()).await?)
+    })
+    .await;
     for (mut client, waiting) in [(with, first), (without, second)] {
         let response = client.answer::<fetch::Request>(12, waiting).await;
         assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);

@@ -7,15 +7,16 @@ use caudal_proto::batch::{self, Codec, Header};
 use caudal_tests::api::Stage;
 use caudal_tests::import::{SOURCE, at};
 use caudal_tests::kafka::client::Client;
+use caudal_tests::sdk;
 
 use super::LISTEN;
 use super::admin::{TOPIC, configs};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn clients_read_an_imported_topic_to_its_end_and_cannot_change_it() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[SOURCE]).await;
-    let sdk = caudal_client::Client::connect(stage.broker.address()).await.unwrap();
+    let sdk = sdk::connect(&stage).await;
     let import = sdk.admin().import_into("t", SOURCE.1).await.unwrap();
     import.append(0, 0, &[at(&[5, 8], Codec::Gzip), at(&[12], Codec::None)]).await.unwrap();
     import.advance(0, 13, 20).await.unwrap();
@@ -44,6 +45,7 @@ async fn clients_read_an_imported_topic_to_its_end_and_cannot_change_it() {
             let header = Header::parse(&batch).unwrap();
             assert!(header.leader_epoch < 77 && !header.has_producer(), "{header:?}");
             offsets.extend(batch::records(&batch, 1 << 20).unwrap().map(|record| record.unwrap().offset));
+            assert!(header.last_offset() >= position, "a consumer would stay at offset {position}");
             position = header.last_offset() + 1;
         }
     }

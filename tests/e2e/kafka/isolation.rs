@@ -2,75 +2,40 @@
 //!
 //! The other brokers are paused: to the remaining one, that is the same as a network partition.
 
-use std::time::Duration;
-
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::PATIENCE;
+use caudal_harness::{Broker, Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{describe_cluster, find_coordinator};
 use caudal_proto::batch::Codec;
+use caudal_proto::v1::DescribeClusterRequest;
 use caudal_proto::v1::Reason;
+use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::fetch_stream_response::Message;
 use caudal_tests::api::Api;
 use caudal_tests::batches::batch;
 use caudal_tests::http::{get, window};
 use caudal_tests::kafka::client::Client;
 use caudal_tests::streams::{fetch_stream, subscribe};
-use tokio::time::{sleep, timeout};
 
-use super::LISTEN;
-
-pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let waiting = async {
-        while !holds().await {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, waiting).await.expect(what);
-}
-
-async fn is_closed(mut client: Client) -> bool {
-    timeout(PATIENCE, client.frame()).await == Ok(None)
-}
-
-/// Creates a topic for each broker with its only replica there. Returns the name of the one on `broker`.
-async fn local_topic(cluster: &Cluster, broker: &Broker) -> &'static str {
-    let names = ["a", "b", "c"];
-    for name in names {
-        let created = caudal(&cluster.addresses(), &["topic", "create", name, "-p", "1", "-r", "1"], b"");
-        assert!(created.unwrap().status.success());
-    }
-    let node: i32 = broker.ready("node").unwrap().parse().unwrap();
-    let mut local = None;
-    until("the broker leads one of the topics", async || {
-        let topics = Client::connect(broker).await.topics(&names, false).await.topics;
-        local = topics.iter().position(|topic| topic.partitions.iter().any(|one| one.leader_id == node));
-        local.is_some()
-    })
-    .await;
-    names[local.unwrap()]
-}
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    // Each broker gets the only replica of one of these topics.
+    let names = ["a", "b", "c"];
+    let fixture =
+        names.iter().fold(Fixture::new(), |fixture, name| fixture.topic(format!("{name} -p 1 -r 1")));
+    let cluster = fixture.listener("kafka").topic("t -p 1 -r 3").cluster(3);
     let (broker, others) = cluster.brokers.split_first().unwrap();
-    let local = local_topic(&cluster, broker).await;
-    let created = caudal(&cluster.addresses(), &["topic", "create", "t", "-p", "1", "-r", "3"], b"");
-    assert!(created.unwrap().status.success());
-    let metadata = async || Client::connect(broker).await.topics(&["t"], false).await;
-    until("the broker knows the topic and the others", async || {
-        let response = metadata().await;
-        response.brokers.len() == 3 && response.topics[0].error_code == ErrorCode::NONE
+    let metadata = async |names: &[&str]| Client::connect(broker).await.topics(names, false).await;
+    let local = wait::until_async("the broker leads one of the topics", async || {
+        let topics = metadata(&names).await.topics;
+        let local = topics.iter().position(|topic| topic.partitions[0].leader_id == broker.node());
+        Ok(names[local.ok_or(&topics)?])
     })
     .await;
 
     others.iter().for_each(|other| other.pause().unwrap());
-    until("the partition has no leader", async || {
-        let partition = metadata().await.topics.remove(0).partitions.remove(0);
-        partition.leader_id == -1 && partition.offline_replicas.len() == 2
+    wait::until_async("the partition has no leader", async || {
+        let partition = metadata(&["t"]).await.topics.remove(0).partitions.remove(0);
+        wait::equal((partition.leader_id, partition.offline_replicas.len()), (-1, 2))
     })
     .await;
     let mut stays = Client::connect(broker).await;
@@ -83,91 +48,76 @@ async fn an_isolated_broker_sends_clients_to_the_others_and_is_not_ready() {
     let response = admin.ask(1, &describe_cluster::Request { endpoint_type: 1, ..Default::default() }).await;
     assert_eq!((response.brokers.len(), response.controller_id), (3, -1));
     let find = find_coordinator::Request { key: "g".into(), ..Default::default() };
-    let mut member = Client::connect(broker).await;
-    until("the group has no coordinator", async || {
-        member = Client::connect(broker).await;
-        member.ask(3, &find).await.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE
+    let member = wait::until_async("the group has no coordinator", async || {
+        let mut member = Client::connect(broker).await;
+        wait::equal(member.ask(3, &find).await.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        Ok(member)
     })
     .await;
-    for (client, name) in [(producer, "producer"), (admin, "admin"), (member, "member")] {
-        assert!(is_closed(client).await, "the {name} would keep asking this broker");
+    for (mut client, name) in [(producer, "producer"), (admin, "admin"), (member, "member")] {
+        assert_eq!(client.frame().await, None, "the {name} would keep asking this broker");
     }
 
-    until("the broker is not ready", async || get(window(broker), "/readyz").0 == 503).await;
+    wait::until("the broker is not ready", || wait::equal(get(window(broker), "/readyz").0, 503));
     assert!(get(window(broker), "/readyz").1.contains("cannot reach a majority"));
     assert_eq!(get(window(broker), "/healthz").0, 200);
     let written = stays.produce(local, 0, batch(&[b"x"], Codec::None)).await;
     assert_eq!(written.error_code, ErrorCode::NONE, "a client of a local partition keeps its connection");
 
     others[0].go_on().unwrap();
-    until("two of three brokers are a majority", async || get(window(broker), "/readyz").0 == 200).await;
-    until("the paused broker is omitted", async || {
-        Client::connect(broker).await.topics(&[], false).await.brokers.len() == 2
+    wait::until("two of three brokers are a majority", || wait::equal(get(window(broker), "/readyz").0, 200));
+    wait::until_async("the paused broker is omitted", async || {
+        wait::equal(metadata(&[]).await.brokers.len(), 2)
     })
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_isolated_leader_ends_the_subscriptions_of_grpc_consumers() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    let created = caudal(&cluster.addresses(), &["topic", "create", "t", "-p", "1", "-r", "3"], b"");
-    assert!(created.unwrap().status.success());
-    let mut subscribed = None;
-    until("the leader serves a subscription", async || {
-        for broker in &cluster.brokers {
+    let cluster = Fixture::new().listener("kafka").topic("t -p 1 -r 3").cluster(3);
+    let mut turns = cluster.brokers.iter().cycle();
+    let (leader, _requests, mut responses) =
+        wait::until_async("the leader serves a subscription", async || {
+            let broker = turns.next().unwrap();
             let written = Client::connect(broker).await.produce("t", 0, batch(&[b"x"], Codec::None)).await;
-            if written.error_code == ErrorCode::NONE {
-                let (requests, mut responses) = fetch_stream(&Api::connect(broker).await, 1 << 20).await;
-                requests.send(subscribe(1, "t", 0)).await.unwrap();
-                let first = responses.message().await.unwrap().unwrap().message;
-                subscribed =
-                    matches!(first, Some(Message::Batches(_))).then(|| (broker.pid(), requests, responses));
-            }
-        }
-        subscribed.is_some()
-    })
-    .await;
-    let (leader, _requests, mut responses) = subscribed.unwrap();
+            wait::equal(written.error_code, ErrorCode::NONE)?;
+            let (requests, mut responses) = fetch_stream(&Api::connect(broker).await, 1 << 20).await;
+            requests.send(subscribe(1, "t", 0)).await.unwrap();
+            let first = responses.message().await.unwrap().unwrap().message;
+            wait::that(first, |first| matches!(first, Some(Message::Batches(_))))?;
+            Ok((broker.pid(), requests, responses))
+        })
+        .await;
     cluster.brokers.iter().filter(|broker| broker.pid() != leader).for_each(|other| other.pause().unwrap());
-    let ended = async {
-        loop {
-            if let Some(Message::Error(ended)) = responses.message().await.unwrap().unwrap().message {
-                break ended.error.unwrap().reason();
-            }
-        }
-    };
-    assert_eq!(
-        timeout(PATIENCE, ended).await,
-        Ok(Reason::NotLeader),
-        "heartbeats would keep the consumer here"
-    );
+    let reason = wait::until_async(
+        "the subscription ends, instead of heartbeats keeping the consumer here",
+        async || match responses.message().await.unwrap().unwrap().message {
+            Some(Message::Error(ended)) => Ok(ended.error.unwrap().reason()),
+            other => Err(other.into()),
+        },
+    )
+    .await;
+    assert_eq!(reason, Reason::NotLeader);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn brokers_stay_ready_while_they_elect_a_controller() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    let controller = async |broker: &Broker| {
-        let nodes = caudal(broker.address(), &["cluster", "nodes", "--output", "json"], b"").unwrap();
-        let nodes: serde_json::Value = serde_json::from_slice(&nodes.stdout).ok()?;
-        let leader = nodes["nodes"].as_array()?.iter().find(|node| node["control_leader"] == true)?;
-        Some(leader["node_id"].to_string())
+    let mut cluster = Fixture::new().listener("kafka").cluster(3);
+    let controller = async |broker: &Broker| -> Result<i32, wait::Seen> {
+        let response =
+            ClusterServiceClient::new(broker.channel()).describe_cluster(DescribeClusterRequest {}).await?;
+        Ok(response.get_ref().control_leader.ok_or("no controller")?)
     };
-    let mut first = None;
-    until("there is a controller", async || {
-        first = controller(&cluster.brokers[0]).await;
-        first.is_some()
-    })
-    .await;
+    let first =
+        wait::until_async("there is a controller", async || controller(&cluster.brokers[0]).await).await;
     // Dropping a broker kills it.
-    cluster.brokers.retain(|broker| broker.ready("node") != first.as_deref());
+    cluster.brokers.retain(|broker| broker.node() != first);
     assert_eq!(cluster.brokers.len(), 2);
-    until("there is another controller", async || {
+    wait::until_async("there is another controller", async || {
         for broker in &cluster.brokers {
             assert_eq!(get(window(broker), "/readyz"), (200, "ready\n".to_owned()));
         }
-        controller(&cluster.brokers[0]).await.is_some_and(|next| Some(next) != first)
+        wait::that(controller(&cluster.brokers[0]).await?, |next| *next != first)
     })
     .await;
 }

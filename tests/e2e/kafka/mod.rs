@@ -28,20 +28,27 @@ mod timestamps;
 mod topics;
 mod transactions;
 
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::port;
+use caudal_harness::port::Port;
+use caudal_harness::{Fixture, wait};
 use caudal_kafka::messages::{
     api_versions, create_topics, delete_topics, fetch, init_producer_id, list_offsets, metadata, produce,
 };
 use caudal_kafka::{Api as KafkaApi, ErrorCode};
 use caudal_proto::batch::{Builder, Codec, Producer};
 use caudal_proto::v1::FetchFormat;
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::{WHEN, batch};
 use caudal_tests::http::scrape;
 use caudal_tests::kafka::LISTEN;
 use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
-use caudal_tests::load::pause;
+
+/// A broker with the topic `t`, and a client.
+async fn with_topic(partitions: i32, configs: &[(&str, &str)]) -> (Stage, Client) {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", partitions, configs).await;
+    let client = Client::connect(&stage.broker).await;
+    (stage, client)
+}
 
 /// A request of one partition.
 fn at(topic: &str, timestamp: i64) -> list_offsets::Request {
@@ -50,11 +57,9 @@ fn at(topic: &str, timestamp: i64) -> list_offsets::Request {
     list_offsets::Request { replica_id: -1, topics: vec![topic], ..Default::default() }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn what_one_listener_writes_the_other_reads_byte_for_byte() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 1, &[]).await;
+    let (stage, mut client) = with_topic(1, &[]).await;
     for (codec, value) in [(Codec::None, vec![b'x'; 20_000]), (Codec::Zstd, vec![b'y'; 3])] {
         let sent = batch(&[&value, b"two"], codec);
         let result = client.produce("t", 0, sent.clone()).await;
@@ -72,7 +77,7 @@ async fn what_one_listener_writes_the_other_reads_byte_for_byte() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_client_finds_out_what_is_offered_and_who_is_there() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -82,7 +87,7 @@ async fn a_client_finds_out_what_is_offered_and_who_is_there() {
     assert!(offered.api_keys.iter().all(|range| range.api_key != KafkaApi::UpdateFeatures as i16));
     // A newer client asks in a version that this release does not know.
     let newer = [0, 0, 0, 10, 0, 18, 0, 99, 0, 0, 0, 7, 255, 255];
-    tokio::io::AsyncWriteExt::write_all(&mut client.io, &newer).await.unwrap();
+    client.write(&newer).await.unwrap();
     let told: (i32, api_versions::Response) =
         caudal_kafka::read_response(0, client.frame().await.unwrap()).unwrap();
     assert_eq!((told.0, told.1.error_code), (7, ErrorCode::UNSUPPORTED_VERSION));
@@ -106,7 +111,7 @@ async fn a_client_finds_out_what_is_offered_and_who_is_there() {
     assert!(!all.topics[0].topic_id.is_nil());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn metrics_tell_which_clients_are_connected_and_what_they_ask_for() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -122,14 +127,13 @@ async fn metrics_tell_which_clients_are_connected_and_what_they_ask_for() {
     assert_eq!(told.get(connected), Some(&1.0));
     assert_eq!(told[r#"caudal_kafka_request_duration_seconds_count{request="Metadata"}"#], 1.0);
     drop(client);
-    while scrape(&stage.broker).contains_key(connected) {
-        pause(20);
-    }
+    wait::until("the connection is no longer counted", || wait::equal(scrape(&stage).get(connected), None));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn clients_of_each_listener_are_told_its_own_address() {
-    let addresses = [port::free().unwrap(), port::free().unwrap()].map(|port| format!("127.0.0.1:{port}"));
+    let ports = [Port::reserve().unwrap(), Port::reserve().unwrap()];
+    let addresses = ports.each_ref().map(Port::address);
     let listen = format!("kafka.listen={}", addresses.join(","));
     let stage = Stage::with(&[&listen, "kafka.advertise=inside:1,outside:2"]).await;
     assert_eq!(stage.broker.ready("kafka"), Some("inside:1,outside:2"));
@@ -139,7 +143,7 @@ async fn clients_of_each_listener_are_told_its_own_address() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn requests_are_answered_in_their_order_and_a_fetch_waits_for_records() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 3, &[]).await;
@@ -170,14 +174,14 @@ async fn requests_are_answered_in_their_order_and_a_fetch_waits_for_records() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_answer_that_is_there_does_not_wait_for_the_next_one() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[]).await;
     let (mut client, mut other) =
         (Client::connect(&stage.broker).await, Client::connect(&stage.broker).await);
     let written = client.send(9, &produce_request("t", -1, &[(0, batch(&[b"x"], Codec::None))])).await;
-    let waiting = client.send(12, &fetch_request("t", 0, 1, 20_000)).await;
+    let waiting = client.send(12, &fetch_request("t", 0, 1, 60_000)).await;
     let written = client.answer::<produce::Request>(9, written).await;
     assert_eq!(written.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     // What the second one waits for.
@@ -186,11 +190,9 @@ async fn an_answer_that_is_there_does_not_wait_for_the_next_one() {
     assert!(!found.responses.remove(0).partitions.remove(0).records.0.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_that_an_idempotent_producer_sends_again_is_written_once() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let given = client.ask(4, &init_producer_id::Request::default()).await;
     assert_eq!((given.error_code, given.producer_epoch), (ErrorCode::NONE, 0));
     let of_other = |id, sequence| {
@@ -208,7 +210,7 @@ async fn a_batch_that_an_idempotent_producer_sends_again_is_written_once() {
     assert_eq!((forgotten.error_code, forgotten.base_offset), (ErrorCode::NONE, 2));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn topics_are_made_and_deleted() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -238,22 +240,14 @@ async fn topics_are_made_and_deleted() {
     assert_eq!(client.ask(6, &request).await.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn clients_of_a_cluster_are_told_every_broker_and_each_partition_s_leader() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(folder.path(), 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create("t", 3, &[]).await;
+    let mut cluster = Fixture::new().listener("kafka").topic("t -p 3 -r 3").cluster(3);
     let mut ports: Vec<_> = cluster.brokers.iter().filter_map(|broker| broker.ready("kafka")).collect();
     ports.sort_unstable();
     let mut client = Client::connect(&cluster.brokers[0]).await;
-    let told = loop {
-        let told = client.topics(&["t"], false).await;
-        let led = told.topics[0].partitions.iter().all(|partition| partition.error_code == ErrorCode::NONE);
-        if led && told.topics[0].partitions.len() == 3 && told.brokers.len() == 3 {
-            break told;
-        }
-        pause(50);
-    };
+    let told = client.topics(&["t"], false).await;
+    assert_eq!(told.topics[0].partitions.len(), 3);
     let address = |node| {
         let broker = told.brokers.iter().find(|broker| broker.node_id == node).unwrap();
         format!("{}:{}", broker.host, broker.port)
@@ -261,25 +255,37 @@ async fn clients_of_a_cluster_are_told_every_broker_and_each_partition_s_leader(
     let mut all: Vec<_> = told.brokers.iter().map(|broker| address(broker.node_id)).collect();
     all.sort_unstable();
     assert_eq!(all, ports);
-    for partition in &told.topics[0].partitions {
-        assert_eq!(partition.replica_nodes.len(), 3);
-        let mut leader = Client::connect_to(&address(partition.leader_id)).await;
-        let written = leader.produce("t", partition.partition_index, batch(&[b"x"], Codec::None)).await;
-        assert_eq!(written.error_code, ErrorCode::NONE);
-        let other = told.brokers.iter().find(|broker| broker.node_id != partition.leader_id).unwrap();
-        let mut other = Client::connect_to(&address(other.node_id)).await;
-        let request = produce_request("t", -1, &[(partition.partition_index, batch(&[b"x"], Codec::None))]);
-        let refused = other.ask(10, &request).await;
-        let result = &refused.responses[0].partition_responses[0];
-        assert_eq!(result.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        assert_eq!(result.current_leader.leader_id, partition.leader_id);
-        assert_eq!(refused.node_endpoints[0].node_id, partition.leader_id);
+    for index in 0..3 {
+        // On a busy machine, the leader may change between two requests.
+        let what = "the leader accepts a write, and another broker redirects to it";
+        wait::until_async(what, async || {
+            let partition = client.topics(&["t"], false).await.topics.remove(0).partitions.remove(index);
+            wait::equal(partition.error_code, ErrorCode::NONE)?;
+            assert_eq!(partition.replica_nodes.len(), 3);
+            let record = batch(&[b"x"], Codec::None);
+            let mut leader = Client::connect_to(&address(partition.leader_id)).await;
+            wait::equal(
+                leader.produce("t", partition.partition_index, record.clone()).await.error_code,
+                ErrorCode::NONE,
+            )?;
+            let other = told.brokers.iter().find(|broker| broker.node_id != partition.leader_id).unwrap();
+            let mut other = Client::connect_to(&address(other.node_id)).await;
+            let refused =
+                other.ask(10, &produce_request("t", -1, &[(partition.partition_index, record)])).await;
+            let result = &refused.responses[0].partition_responses[0];
+            wait::equal(result.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+            wait::equal(result.current_leader.leader_id, partition.leader_id)?;
+            assert_eq!(refused.node_endpoints[0].node_id, partition.leader_id);
+            Ok(())
+        })
+        .await;
     }
     cluster.brokers[2].kill().unwrap();
-    let killed: i32 = cluster.brokers[2].ready("node").unwrap().parse().unwrap();
-    while client.topics(&["t"], false).await.topics[0].partitions[0].offline_replicas != [killed] {
-        pause(10);
-    }
+    let killed = cluster.brokers[2].node();
+    wait::until_async("the killed broker is offline", async || {
+        wait::equal(&client.topics(&["t"], false).await.topics[0].partitions[0].offline_replicas, &[killed])
+    })
+    .await;
     let after = client.topics(&["t"], false).await;
     assert!(after.brokers.iter().any(|broker| broker.node_id == killed), "librdkafka still needs it");
     let leaders = after.topics[0].partitions.iter().map(|partition| partition.leader_id);

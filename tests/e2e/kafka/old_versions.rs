@@ -2,16 +2,12 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_commit, offset_fetch};
-use caudal_tests::api::Stage;
-use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
+use super::with_topic;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn offsets_can_be_committed_with_version_1() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 1, &[]).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let partitions = vec![offset_commit::Partition { committed_offset: 7, ..Default::default() }];
     let topics = vec![offset_commit::Topic { name: "t".into(), partitions, ..Default::default() }];
     let commit = offset_commit::Request { group_id: "g".into(), topics, ..Default::default() };

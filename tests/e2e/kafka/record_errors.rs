@@ -3,17 +3,14 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::produce;
 use caudal_proto::batch::Codec;
-use caudal_tests::api::Stage;
 use caudal_tests::batches::{ATTRIBUTES, COUNT, LAST_OFFSET_DELTA, PRODUCER_ID, WHEN, batch, forged};
-use caudal_tests::kafka::client::{Client, produce_request};
+use caudal_tests::kafka::client::produce_request;
 
-use super::{LISTEN, at};
+use super::{at, with_topic};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_malformed_batch_gets_a_code_that_clients_do_not_retry() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let two = batch(&[b"a", b"b"], Codec::None);
     let counted = |count: i32| {
         forged(&forged(&two, COUNT, &count.to_be_bytes()), LAST_OFFSET_DELTA, &(count - 1).to_be_bytes())
@@ -32,11 +29,9 @@ async fn a_malformed_batch_gets_a_code_that_clients_do_not_retry() {
     assert_eq!(client.produce("not valid", 0, two).await.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_timeout_of_a_produce_request_only_bounds_the_wait_for_other_replicas() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     for (offset, (acks, timeout_ms)) in (0..).zip([(1, 0), (1, -1), (-1, 0)]) {
         let request = produce_request("t", acks, &[(0, batch(&[b"x"], Codec::None))]);
         let response = client.ask(9, &produce::Request { timeout_ms, ..request }).await;
@@ -45,11 +40,9 @@ async fn the_timeout_of_a_produce_request_only_bounds_the_wait_for_other_replica
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn list_offsets_returns_no_epoch_without_an_offset() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let none = ErrorCode::NONE;
     for (timestamp, code) in
         [(WHEN, none), (-3, none), (-5, none), (-6, none), (-7, ErrorCode::UNSUPPORTED_VERSION)]

@@ -7,7 +7,7 @@ use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
+use super::{LISTEN, with_topic};
 
 /// Time for what must come.
 pub(super) const PATIENCE_MS: i32 = 60_000;
@@ -35,7 +35,7 @@ pub(super) fn told(response: &fetch::Response) -> Vec<(i32, bool)> {
     partitions.map(|told| (told.partition_index, !told.records.0.concat().is_empty())).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_tells_what_is_new_and_nothing_else() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 3, &[]).await;
@@ -63,11 +63,9 @@ async fn a_session_tells_what_is_new_and_nothing_else() {
     assert_eq!(told(&client.ask(12, &request((id, 5), &[], PATIENCE_MS)).await), [(0, true)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn partitions_take_turns_where_an_answer_has_no_room_for_all() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 3, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(3, &[]).await;
     for partition in 0..3 {
         client.produce("t", partition, batch(&[b"x"], Codec::None)).await;
     }
@@ -82,7 +80,7 @@ async fn partitions_take_turns_where_an_answer_has_no_room_for_all() {
     assert_eq!(read, [(0, true), (1, true), (2, true)], "the client has moved none of them");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_that_is_not_known_is_begun_anew() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[]).await;
@@ -106,7 +104,7 @@ async fn a_session_that_is_not_known_is_begun_anew() {
     assert_eq!(ended.error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_tells_that_its_topic_is_deleted() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[]).await;

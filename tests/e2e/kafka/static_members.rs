@@ -17,7 +17,7 @@ async fn all_requests(client: &mut Client, sender: &Identity) -> [ErrorCode; 5] 
     ]
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_request_of_a_replaced_member_is_fenced() {
     let (_stage, mut client) = start().await;
     let oldest = Identity::stable(&mut client, Some("i")).await;
@@ -32,7 +32,7 @@ async fn every_request_of_a_replaced_member_is_fenced() {
     assert_eq!(successor.leave(&mut client).await, ErrorCode::NONE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_instance_id_is_an_unknown_member() {
     let (_stage, mut client) = start().await;
     let member = Identity::stable(&mut client, Some("i")).await;
@@ -41,7 +41,7 @@ async fn an_unknown_instance_id_is_an_unknown_member() {
     assert_eq!(member.heartbeat(&mut client).await, ErrorCode::NONE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_keeps_its_instance_id_until_it_leaves() {
     let (stage, mut client) = start().await;
     let [old, new] = ["old", "new"].map(|id| Identity::new(id, Some("i")));
@@ -76,13 +76,17 @@ async fn a_consumer_keeps_its_instance_id_until_it_leaves() {
     assert_eq!(replaced.error_code, ErrorCode::FENCED_INSTANCE_ID);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_classic_static_member_can_restart_with_the_consumer_protocol() {
     let (_stage, mut client) = start().await;
     let classic = Identity::stable(&mut client, Some("i")).await;
     // This converts the group. The cluster first raises its format level.
     let other = Identity::new("other", None).consumer(0);
-    while client.ask(1, &other).await.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE {}
+    client
+        .ask_until("the coordinator is available", 1, &other, |response| {
+            response.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE
+        })
+        .await;
     assert_eq!(client.ask(1, &Identity::new("new", Some("i")).consumer(0)).await.error_code, ErrorCode::NONE);
     assert_eq!(all_requests(&mut client, &classic).await, [ErrorCode::FENCED_INSTANCE_ID; 5]);
 }

@@ -7,13 +7,11 @@ use caudal_tests::api::Stage;
 use caudal_tests::batches::{WHEN, batch};
 use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
+use super::{LISTEN, with_topic};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_have_the_time_of_their_leader_where_the_topic_says_so() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[("message.timestamp.type", "LogAppendTime")]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(1, &[("message.timestamp.type", "LogAppendTime")]).await;
     let mut builder = Builder::new();
     // Of a clock that is far ahead.
     builder.push(i64::MAX, None, Some(b"a"), []).unwrap();
@@ -33,7 +31,7 @@ async fn records_have_the_time_of_their_leader_where_the_topic_says_so() {
     assert!(header.is_append_time() && header.max_timestamp == first.log_append_time_ms);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_are_compressed_as_their_topic_says() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -55,11 +53,9 @@ async fn records_are_compressed_as_their_topic_says() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_lie_as_far_from_now_as_their_topic_says() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[("message.timestamp.before.max.ms", "3600000")]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (stage, mut client) = with_topic(1, &[("message.timestamp.before.max.ms", "3600000")]).await;
     for codec in [Codec::None, Codec::Lz4] {
         let old = batch(&[&[b'x'; 1000]], codec);
         assert_eq!(client.produce("t", 0, old.clone()).await.error_code, ErrorCode::INVALID_TIMESTAMP);

@@ -8,7 +8,7 @@ use caudal_tests::api::Stage;
 use caudal_tests::batches::{ATTRIBUTES, MAX_TIMESTAMP, WHEN, forged};
 use caudal_tests::kafka::client::Client;
 
-use super::{LISTEN, at};
+use super::{LISTEN, at, with_topic};
 
 /// Three records, of which the second has the largest timestamp.
 fn correct(codec: Codec, largest: i64) -> Bytes {
@@ -31,7 +31,7 @@ async fn stored(client: &mut Client, batch: Bytes) -> (i64, Vec<u8>) {
     (result.base_offset, read[16..].to_vec())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_max_timestamp_is_corrected_in_every_codec() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[]).await;
@@ -48,7 +48,7 @@ async fn a_wrong_max_timestamp_is_corrected_in_every_codec() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_was_trusted_is_verified_again_after_an_impossible_header() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[("durability", "memory")]).await;
@@ -61,11 +61,9 @@ async fn a_client_that_was_trusted_is_verified_again_after_an_impossible_header(
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_append_time_attribute_of_a_copied_batch_is_cleared() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     for codec in [Codec::None, Codec::Gzip] {
         let batch = correct(codec, WHEN + 9);
         let copied = forged(&batch, ATTRIBUTES, &[0, codec as u8 | 0x08]);
@@ -73,11 +71,9 @@ async fn the_append_time_attribute_of_a_copied_batch_is_cleared() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_correction_hides_no_fault() {
-    let stage = Stage::with(&[LISTEN]).await;
-    stage.api.create("t", 1, &[]).await;
-    let mut client = Client::connect(&stage.broker).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     for codec in [Codec::None, Codec::Gzip] {
         let future = with_max(&correct(codec, 10 * WHEN), WHEN);
         assert_eq!(client.produce("t", 0, future).await.error_code, ErrorCode::INVALID_TIMESTAMP, "{codec}");

@@ -1,16 +1,15 @@
 //! Requests about topics that Kafka accepts, or rejects in a certain way.
 
-use caudal_harness::broker_bin::caudal;
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::Fixture;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{create_partitions, create_topics, delete_topics, describe_configs};
 use caudal_proto::batch::Codec;
-use caudal_tests::api::{Api, Stage};
+use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
 
-use super::LISTEN;
 use super::admin::{BROKER, Change, TOPIC, alter_some, configs, value};
+use super::{LISTEN, with_topic};
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -44,7 +43,7 @@ async fn create(
     client.ask(7, &request).await.topics.remove(0)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -52,10 +51,8 @@ async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
     assert_eq!(create(&mut client, topic("kafka", 1, &small), false).await.error_code, ErrorCode::NONE);
     stage.api.create("grpc", 1, &small).await;
     stage.api.create("altered", 1, &[]).await;
-    for line in ["topic create cli -c segment.bytes=1MiB", "topic alter altered --set segment.bytes=1MiB"] {
-        let output = caudal(stage.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-    }
+    stage.ok("topic create cli -c segment.bytes=1MiB");
+    stage.ok("topic alter altered --set segment.bytes=1MiB");
     for name in ["kafka", "grpc", "cli", "altered"] {
         assert_eq!(value(&configs(&mut client, TOPIC, name).await, MESSAGE), DEFAULT, "{name}");
         let written = client.produce(name, 0, batch(&[&vec![7; 500_000][..]], Codec::None)).await;
@@ -65,11 +62,9 @@ async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
     assert_eq!(create(&mut client, both, false).await.error_code, ErrorCode::NONE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn batches_may_be_larger_than_a_segment() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 1, &[(MESSAGE, "4000000")]).await;
+    let (stage, mut client) = with_topic(1, &[(MESSAGE, "4000000")]).await;
     let small: Change = (SET, SEGMENT, Some("1048576"));
     assert_eq!(alter_some(&mut client, "t", &[small]).await, ErrorCode::NONE);
     let sizes = [10, 3_000_000, 1_500_000, 10];
@@ -77,25 +72,21 @@ async fn batches_may_be_larger_than_a_segment() {
         let written = client.produce("t", 0, batch(&[&vec![b'x'; size][..]], Codec::None)).await;
         assert_eq!(written.error_code, ErrorCode::NONE);
     }
-    let output = caudal(stage.broker.address(), &["consume", "t", "-e"], b"").unwrap();
-    assert_eq!(String::from_utf8(output.stdout).unwrap().lines().map(str::len).collect::<Vec<_>>(), sizes);
+    assert_eq!(stage.ok("consume t -e").lines().map(str::len).collect::<Vec<_>>(), sizes);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_whose_batches_may_be_larger_than_a_segment_survives_a_restart() {
     let mut stage = Stage::with(&[]).await;
     stage.api.create("t", 1, &[(SEGMENT, "1048576")]).await;
-    assert!(caudal(stage.broker.address(), &["produce", "t"], b"a\n").unwrap().status.success());
-    stage.broker.kill().unwrap();
-    stage.broker.restart().unwrap();
-    assert_eq!(caudal(stage.broker.address(), &["consume", "t", "-e"], b"").unwrap().stdout, b"a\n");
+    stage.input("a\n").ok("produce t");
+    stage.crash().await;
+    assert_eq!(stage.ok("consume t -e"), "a\n");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn unknown_settings_can_be_removed_and_equivalent_values_are_accepted() {
-    let stage = Stage::with(&[LISTEN]).await;
-    let mut client = Client::connect(&stage.broker).await;
-    stage.api.create("t", 1, &[]).await;
+    let (_stage, mut client) = with_topic(1, &[]).await;
     let unknown = (DELETE, "message.format.version", None);
     assert_eq!(alter_some(&mut client, "t", &[unknown]).await, ErrorCode::NONE);
     assert_eq!(alter_some(&mut client, "missing", &[unknown]).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -115,7 +106,7 @@ async fn unknown_settings_can_be_removed_and_equivalent_values_are_accepted() {
     assert_eq!(client.ask(4, &request).await.results[0].configs.len(), stored.len(), "no keys means all");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn create_topics_returns_the_settings_that_describe_configs_shows() {
     let stage = Stage::with(&[LISTEN, "topic.segment.ms=1000000"]).await;
     let mut client = Client::connect(&stage.broker).await;
@@ -131,12 +122,9 @@ async fn create_topics_returns_the_settings_that_describe_configs_shows() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn replication_factor_2_becomes_3_if_there_are_three_brokers() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    // The first broker knows all others when it has leaders for this topic.
-    Api::connect(&cluster.brokers[0]).await.create("ready", 3, &[]).await;
+    let cluster = Fixture::new().listener("kafka").cluster(3);
     let mut client = Client::connect(&cluster.brokers[0]).await;
     let created = create(&mut client, topic("t", 2, &[("min.insync.replicas", "2")]), false).await;
     assert_eq!((created.error_code, created.replication_factor), (ErrorCode::NONE, 3));
@@ -146,7 +134,7 @@ async fn replication_factor_2_becomes_3_if_there_are_three_brokers() {
     assert_eq!(value(&configs(&mut client, BROKER, node).await, "default.replication.factor").0, "3");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn ambiguous_requests_get_one_error_and_change_nothing() {
     let stage = Stage::with(&[LISTEN]).await;
     let mut client = Client::connect(&stage.broker).await;

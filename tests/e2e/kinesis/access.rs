@@ -1,12 +1,12 @@
 //! Signatures, ACLs and the audit trail on a secured broker, and web pages at an open one.
 
-use super::secured::{CREATE_TOPIC, Secured};
+use super::secured::{ORDERS, Secured};
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_operation_needs_its_permission() {
     let secured = Secured::start(1);
-    secured.run("access allow alice read --group app");
+    secured.ok("access allow alice read --group app");
     let mut request = json!({
         "StreamName": "orders", "ShardCount": 1, "TargetShardCount": 2, "ScalingType": "UNIFORM_SCALING",
         "RetentionPeriodHours": 24, "Tags": {}, "TagKeys": ["a"], "ConsumerName": "app", "ShardId": shard_id(0),
@@ -40,7 +40,7 @@ async fn each_operation_needs_its_permission() {
         ("delete", "create,read,write,alter,alter-configs", "DeleteStream"),
     ] {
         for granted in [others, permission] {
-            secured.run(&format!("access allow alice {granted} orders"));
+            secured.ok(format!("access allow alice {granted} orders"));
             for operation in operations.split(' ') {
                 let outcome =
                     secured.alice.exchange(secured.alice.request(operation, request.to_string())).await;
@@ -49,7 +49,7 @@ async fn each_operation_needs_its_permission() {
                     false => assert_fails(outcome, "AccessDenied", "alice"),
                 }
             }
-            secured.run(&format!("access revoke alice {granted} orders"));
+            secured.ok(format!("access revoke alice {granted} orders"));
         }
         if permission == "create" {
             request["ShardIterator"] = secured.root.iterator(0, "TRIM_HORIZON").await;
@@ -58,23 +58,23 @@ async fn each_operation_needs_its_permission() {
         }
     }
     let audited = ["created topic", "set tags of topic", "deregistered Kinesis consumer", "write"];
-    eventually("the audit trail", async || {
-        let trail = secured.run("consume __audit -e");
-        audited.iter().all(|what| {
+    wait::until("the changes are audited", || {
+        let trail = secured.ok("consume __audit -e");
+        let is_audited = |what: &&str| {
             trail.lines().any(|line| ["\"alice\"", "\"kinesis\"", what].iter().all(|it| line.contains(it)))
-        })
-    })
-    .await;
+        };
+        wait::that(&trail, |_| audited.iter().all(is_audited)).map(drop)
+    });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_reader_needs_only_read_and_loses_its_subscription_with_that_or_its_key() {
     let secured = Secured::start(1);
     let Secured { alice, root, .. } = &secured;
-    secured.run(CREATE_TOPIC);
-    secured.run("access allow alice read orders");
+    secured.create_topic(ORDERS);
+    secured.ok("access allow alice read orders");
     assert!(alice.read(0).await.is_empty());
-    secured.run("topic add-partitions orders -n 1");
+    secured.ok("topic add-partitions orders -n 1");
     assert!(alice.read(2).await.is_empty());
     let consumer = alice.register("app").await;
     assert_fails(
@@ -86,21 +86,21 @@ async fn a_reader_needs_only_read_and_loses_its_subscription_with_that_or_its_ke
     for (revocation, kind) in
         [("access revoke alice read orders", "AccessDenied"), (&revoke_key, "UnrecognizedClient")]
     {
-        secured.run("access allow alice read orders");
+        secured.ok("access allow alice read orders");
         let mut events = alice.subscribe(&consumer, 1, json!({"Type": "LATEST"})).await.unwrap();
         root.put_texts(&["public"]).await;
         assert_eq!(texts(&events.news().await.unwrap()), ["public"]);
-        secured.run(revocation);
+        secured.ok(revocation);
         root.put_texts(&["secret"]).await;
         assert_fails(events.news().await, kind, "");
         assert_eq!(events.next().await, None);
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_an_unchanged_current_request_with_the_right_key_is_served() {
     let secured = Secured::start(1);
-    secured.run(CREATE_TOPIC);
+    secured.create_topic(ORDERS);
     for is_http2 in [false, true] {
         let root = Client { is_http2, ..secured.root.clone() };
         let body = |text| json!({"StreamName": "orders", "Records": [entry("k", text)]}).to_string();
@@ -127,7 +127,7 @@ async fn only_an_unchanged_current_request_with_the_right_key_is_served() {
     assert_eq!(secured.root.read(0).await, ["signed"; 2]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_web_page_cannot_use_an_open_broker() {
     let stage = Stage::with(&[LISTEN, "http.hosts=kinesis.example.org"]).await;
     let client = Client::to(&stage.broker);

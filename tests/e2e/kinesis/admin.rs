@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_keeps_its_settings_tags_and_consumers_through_a_crash() {
     let (mut stage, client) = start(2).await;
     assert_fails(client.call("CreateStream", json!({})).await, "ResourceInUse", "orders");
@@ -51,7 +51,7 @@ async fn a_stream_keeps_its_settings_tags_and_consumers_through_a_crash() {
     assert_eq!(calls.map(|(_, count)| *count as u64).sum::<u64>(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn shards_are_listed_with_their_parents_by_every_filter() {
     let (_stage, client) = start(2).await;
     let last = client.put_texts(&["a"]).await[0]["SequenceNumber"].take();
@@ -80,7 +80,7 @@ async fn shards_are_listed_with_their_parents_by_every_filter() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn iterators_tokens_and_subscriptions_do_not_reach_a_recreated_stream() {
     let (_stage, client) = start(2).await;
     let (iterator, consumer) = (client.iterator(0, "LATEST").await, client.register("app").await);

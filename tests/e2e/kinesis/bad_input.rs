@@ -4,7 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn malformed_and_oversized_bodies_are_rejected() {
     let (_stage, client) = start(1).await;
     for is_http2 in [false, true] {
@@ -34,7 +34,7 @@ async fn malformed_and_oversized_bodies_are_rejected() {
     assert_fails(client.send(chunked).await, "Validation", "262144");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_body_does_not_keep_its_connection() {
     let stage = Stage::with(&[LISTEN, "stall_timeout_ms=1000"]).await;
     let response = async |length: u64| {
@@ -49,10 +49,10 @@ async fn an_unfinished_body_does_not_keep_its_connection() {
     assert!(huge.contains("limit of 16777216 bytes") && !stalled.contains("200 OK"), "{huge} {stalled}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_request_changes_nothing() {
     let (stage, client) = start(2).await;
-    caudal(&stage.broker, "topic alter orders --set max.message.bytes=2000");
+    stage.ok("topic alter orders --set max.message.bytes=2000");
     for (bad, kind, text) in [
         (entry("", ""), "Validation", "Records[1]: PartitionKey must have 1 to 256"),
         (entry(&"k".repeat(257), ""), "Validation", "1 to 256"),

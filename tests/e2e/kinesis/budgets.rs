@@ -4,7 +4,7 @@ use caudal_proto::v1;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_grows_although_other_topics_have_filled_the_annotations() {
     let mut stage = Stage::with(&[LISTEN, "max_annotation_bytes=1MiB"]).await;
     let client = Client::to(&stage.broker);
@@ -29,7 +29,7 @@ async fn a_stream_grows_although_other_topics_have_filled_the_annotations() {
     client.register("reader").await;
     client.put_texts(&["b"]).await;
     assert_eq!([client.read(0).await, client.read(1).await], [["a"], ["b"]]);
-    let health = || broker_bin::caudal(stage.broker.address(), &["cluster", "health"], b"").unwrap().stderr;
-    wait::until("health warns", || String::from_utf8_lossy(&health()).contains("annotation_bytes on node"))
-        .await;
+    wait::until("health warns", || {
+        wait::contains(stage.run("cluster health").stderr, "annotation_bytes on node")
+    });
 }

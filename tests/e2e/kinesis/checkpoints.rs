@@ -13,14 +13,14 @@ impl Client {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_recreated_stream_rejects_the_sequence_numbers_of_its_predecessors() {
     let (stage, client) = start(1).await;
     let mut old = client.put_texts(&["old"; 100]).await[99]["SequenceNumber"].take();
     for is_native in [false, true] {
         client.ok("DeleteStream", json!({"EnforceConsumerDeletion": true})).await;
         match is_native {
-            true => caudal(&stage.broker, "topic create orders"),
+            true => drop(stage.ok("topic create orders")),
             false => drop(client.ok("CreateStream", json!({"ShardCount": 1})).await),
         }
         let new = client.put_texts(&["new"; 120]).await[99]["SequenceNumber"].take();
@@ -35,18 +35,18 @@ async fn a_recreated_stream_rejects_the_sequence_numbers_of_its_predecessors() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_keeps_its_numbers_and_rejects_those_of_lost_shards() {
     let (stage, client) = start(1).await;
     let kept = client.checkpoint("a").await;
     client.put_texts(&["b"]).await;
-    let backup = stage.broker.data().with_file_name("backup");
-    caudal(&stage.broker, &format!("backup create {}", backup.display()));
+    let backup = stage.path("backup");
+    stage.ok(format!("backup create {}", backup.display()));
     client.grow(2).await.unwrap();
     let mut lost = client.checkpoint("lost").await;
     for _ in 0..2 {
         client.ok("DeleteStream", json!({})).await;
-        caudal(&stage.broker, &format!("backup restore {} --topic orders", backup.display()));
+        stage.ok(format!("backup restore {} --topic orders", backup.display()));
         let new = client.checkpoint("c").await;
         assert!(new.as_str() > kept.as_str());
         assert_eq!(client.resume(0, &kept).await.unwrap(), ["b"]);
@@ -55,7 +55,7 @@ async fn a_restore_keeps_its_numbers_and_rejects_those_of_lost_shards() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
     for is_planned in [true, false] {
         let ((source, original), target) = (start(1).await, Stage::with(&[LISTEN]).await);
@@ -65,7 +65,7 @@ async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
             source.broker.ready("kafka").unwrap(),
             source.broker.address()
         );
-        let migrate = |arguments: &str| caudal(&target.broker, &format!("migrate {arguments} {from}"));
+        let migrate = |arguments: &str| target.ok(format!("migrate {arguments} {from}"));
         let parent = original.checkpoint("a").await;
         original.put_texts(&["b"]).await;
         original.ok("AddTagsToStream", json!({"Tags": {"team": "web"}})).await;
@@ -85,7 +85,7 @@ async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
             migrate("finish --quiet-period 1s");
         } else {
             assert_fails(copy.resume(1, &last).await, "InternalFailure", "migrated");
-            caudal(&target.broker, "migrate finish --force --yes");
+            target.ok("migrate finish --force --yes");
         }
         copy.put_texts(&["e"]).await;
         assert_eq!(copy.resume(0, &parent).await.unwrap(), ["b"]);
@@ -98,12 +98,12 @@ async fn consumers_resume_at_their_checkpoints_after_a_cutover_or_a_failover() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn checkpoints_survive_a_migration_that_does_not_copy_the_shards() {
     let ((source, original), target) = (start(1).await, Stage::with(&[LISTEN]).await);
     let (first, second) = (original.checkpoint("a").await, original.checkpoint("b").await);
     for step in ["--once", "finish --quiet-period 1s"] {
-        caudal(&target.broker, &format!("migrate {step} --from {}", source.broker.ready("kafka").unwrap()));
+        target.ok(format!("migrate {step} --from {}", source.broker.ready("kafka").unwrap()));
     }
     let copy = Client::to(&target.broker);
     let without_epoch = |next: u64| json!(format!("1{next:031}"));

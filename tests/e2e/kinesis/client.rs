@@ -127,7 +127,7 @@ impl Client {
 
 async fn decoded(response: Response<Incoming>) -> Value {
     let is_cbor = response.headers()["content-type"] == CBOR;
-    let body = response.collect().await.unwrap().to_bytes();
+    let body = wait::done("the body of a response", response.collect()).await.unwrap().to_bytes();
     if is_cbor { ciborium::from_reader(&body[..]).unwrap() } else { serde_json::from_slice(&body).unwrap() }
 }
 
@@ -149,12 +149,15 @@ impl Events {
 
     /// The next event with records or child shards.
     pub(super) async fn news(&mut self) -> Outcome {
-        loop {
-            let event = self.next().await.unwrap()?;
-            if !texts(&event).is_empty() || event["ContinuationSequenceNumber"].is_null() {
-                return Ok(event);
+        let reading = async {
+            loop {
+                let event = self.next().await.unwrap()?;
+                if !texts(&event).is_empty() || event["ContinuationSequenceNumber"].is_null() {
+                    return Ok(event);
+                }
             }
-        }
+        };
+        wait::done("an event with records or child shards", reading).await
     }
 
     async fn message(&mut self) -> Option<(BTreeMap<String, String>, Value)> {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_mode_the_record_size_and_the_metrics_are_stored() {
     let (_stage, client) = start(3).await;
     for (mode, count) in [("ON_DEMAND", 1), ("PROVISIONED", 0)] {
@@ -27,7 +27,7 @@ async fn the_mode_the_record_size_and_the_metrics_are_stored() {
     assert_eq!(summary["MaxRecordSizeInKiB"], 2048);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_has_its_own_tags_until_it_is_deregistered() {
     let (_stage, client) = start(1).await;
     let request = json!({"ConsumerName": "app", "Tags": {"a": "1", "b": "2"}});
@@ -46,7 +46,7 @@ async fn a_consumer_has_its_own_tags_until_it_is_deregistered() {
     assert_eq!(keys(&client.register("app").await).await, "");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consumers_and_tags_warn_before_their_limits_and_leave_half_of_the_annotations_to_shards() {
     let (stage, client) = start(1).await;
     let tags =
@@ -61,8 +61,7 @@ async fn consumers_and_tags_warn_before_their_limits_and_leave_half_of_the_annot
     for number in 0..19 {
         register(number, if number < 4 { 5 } else { 0 }).await.unwrap();
     }
-    let health = broker_bin::caudal(stage.broker.address(), &["cluster", "health", "--json"], b"").unwrap();
-    let health = String::from_utf8(health.stdout).unwrap();
+    let health = stage.run("cluster health --json").stdout;
     assert!(health.contains("19 of 20 consumers") && health.contains("tags of a Kinesis stream"), "{health}");
     assert_fails(register(19, 2).await, "InvalidArgument", "28672 bytes");
     register(19, 1).await.unwrap();
@@ -70,7 +69,7 @@ async fn consumers_and_tags_warn_before_their_limits_and_leave_half_of_the_annot
     client.ok("DeregisterStreamConsumer", json!({"ConsumerName": name(0)})).await;
     register(20, 5).await.unwrap();
 
-    let sdk = caudal_client::Client::connect(stage.broker.address()).await.unwrap();
+    let sdk = caudal_tests::sdk::connect(&stage).await;
     let longest_history = [("kinesis.shards".to_owned(), "0".repeat(32 * 1024))].into();
     sdk.admin().annotate_topic("orders", &longest_history).await.unwrap();
 }

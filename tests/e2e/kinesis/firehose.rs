@@ -1,6 +1,6 @@
 //! Firehose producers.
 
-use super::secured::{CREATE_TOPIC, Secured, large};
+use super::secured::{ORDERS, Secured, large};
 use super::*;
 
 fn firehose(client: &Client) -> Client {
@@ -11,7 +11,7 @@ fn record(text: &str) -> Value {
     json!({"Data": BASE64_STANDARD.encode(text)})
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn requests_are_spread_over_the_partitions_and_each_record_has_its_own_id() {
     let (stage, kinesis) = start(2).await;
     let (client, mut ids) = (firehose(&kinesis), std::collections::BTreeSet::new());
@@ -29,12 +29,12 @@ async fn requests_are_spread_over_the_partitions_and_each_record_has_its_own_id(
     assert_eq!((ids.len(), stored), (80, "ab\n".repeat(40)));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn topics_are_listed_and_invalid_puts_write_nothing() {
     let (stage, kinesis) = start(1).await;
     let client = firehose(&kinesis);
-    caudal(&stage.broker, "topic alter orders --set max.message.bytes=2000");
-    caudal(&stage.broker, "topic create keyed -c cleanup.policy=compact");
+    stage.ok("topic alter orders --set max.message.bytes=2000");
+    stage.ok("topic create keyed -c cleanup.policy=compact");
     for (request, names, has_more) in [
         (json!({"Limit": 1}), json!(["keyed"]), true),
         (json!({"ExclusiveStartDeliveryStreamName": "keyed"}), json!(["orders"]), false),
@@ -60,19 +60,19 @@ async fn topics_are_listed_and_invalid_puts_write_nothing() {
     assert!(kinesis.read(0).await.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_producer_needs_a_signature_for_firehose_and_its_permission() {
     let secured = Secured::start(1);
-    secured.run(CREATE_TOPIC);
+    secured.create_topic(ORDERS);
     let (alice, put) = (firehose(&secured.alice), json!({"Record": record("a"), "Records": [record("b")]}));
     assert_fails(alice.call("DescribeDeliveryStream", json!({})).await, "AccessDenied", "alice");
     assert_eq!(alice.ok("ListDeliveryStreams", json!({})).await["DeliveryStreamNames"], json!([]));
-    secured.run("access allow alice read,create,alter,alter-configs,delete orders");
+    secured.ok("access allow alice read,create,alter,alter-configs,delete orders");
     for operation in ["PutRecord", "PutRecordBatch"] {
         assert_fails(alice.call(operation, put.clone()).await, "AccessDenied", "alice");
     }
-    secured.run("access revoke alice read,create,alter,alter-configs,delete orders");
-    secured.run("access allow alice write orders");
+    secured.ok("access revoke alice read,create,alter,alter-configs,delete orders");
+    secured.ok("access allow alice write orders");
     let wrong = Client { secret: secured.root.secret.clone(), ..alice.clone() };
     assert_fails(wrong.call("PutRecord", put.clone()).await, "InvalidSignature", "");
     let for_kinesis =
@@ -84,12 +84,12 @@ async fn a_producer_needs_a_signature_for_firehose_and_its_permission() {
     assert_eq!(secured.root.read(0).await, ["a", "b"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_that_fails_midway_names_the_records_that_are_not_stored() {
     let secured = Secured::start(1);
-    secured.run(CREATE_TOPIC);
+    secured.create_topic(ORDERS);
     let (alice, records) = (firehose(&secured.alice), ["a", "b", "c"].map(|text| record(&large(text))));
-    let shrink = async { secured.run("topic alter orders --set max.message.bytes=2000") };
+    let shrink = async { secured.ok("topic alter orders --set max.message.bytes=2000") };
     let response =
         secured.interrupt(alice.ok("PutRecordBatch", json!({"Records": records})), 0, shrink).await;
     assert_eq!(

@@ -3,15 +3,13 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use caudal_harness::cluster_bin::Cluster;
-
-use super::secured::{CREATE_TOPIC, Secured, large};
+use super::secured::{ORDERS, Secured, large};
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_put_that_a_growth_overtakes_on_any_broker_continues_in_the_new_shard() {
     let secured = Secured::start(3);
-    secured.run(CREATE_TOPIC);
+    secured.create_topic(ORDERS);
     for (broker, (parent, child)) in [(0, 2), (1, 4), (3, 7)].into_iter().enumerate() {
         // This hash key moves from partition 0 to partition 1.
         let entries = ["a", "b", "c"].map(|text| routed(u128::MAX / (broker as u128 + 1) - 1, &large(text)));
@@ -23,12 +21,10 @@ async fn a_put_that_a_growth_overtakes_on_any_broker_continues_in_the_new_shard(
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_order_of_its_key() {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    let cluster = Fixture::new().setting(LISTEN).topic("orders --partitions 2").cluster(3);
     let clients: Vec<_> = cluster.brokers.iter().map(Client::to).collect();
-    caudal(&cluster.brokers[0], "topic create orders --partitions 2");
     let (written, rounds) = (RefCell::new(BTreeMap::<_, Vec<_>>::new()), Cell::new(0));
     let (is_grown, writers) = (Cell::new(false), Cell::new(3));
     let write = async |writer: usize| {
@@ -46,7 +42,8 @@ async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_ord
     let grow = async {
         for step in 0..4 {
             rounds.set(0);
-            wait::until("more puts", || rounds.get() >= 12).await;
+            wait::until_async("more puts succeed", async || wait::that(rounds.get(), |rounds| *rounds >= 12))
+                .await;
             let request = caudal_proto::v1::AddPartitionsRequest {
                 name: "orders".into(),
                 count: 1,
@@ -81,28 +78,29 @@ async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_ord
         }
         read
     };
-    let (read, ..) = tokio::join!(read, grow, write(0), write(1), write(2));
+    let all = async { tokio::join!(read, grow, write(0), write(1), write(2)) };
+    let (read, ..) = wait::done("the reader and the writers", all).await;
     assert_eq!(read, written.take());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_closes_the_shards_so_that_later_checkpoints_skip_nothing() {
     let (stage, client) = start(1).await;
     client.put_texts(&["old"]).await;
     // The next record must get a later timestamp.
-    tokio::time::sleep(Duration::from_millis(5)).await;
+    wait::pause_async(Duration::from_millis(5)).await;
     client.put_texts(&["parent"]).await;
     let page = client.get(&client.iterator(0, "TRIM_HORIZON").await).await.unwrap();
     let seconds = page["Records"][1]["ApproximateArrivalTimestamp"].as_f64().unwrap();
     let until = format!(" --until {:.0}", seconds * 1000.0 - 1.0);
     client.grow(2).await.unwrap();
     client.put_texts(&["child"]).await;
-    let backup = stage.broker.data().with_file_name("backup");
-    caudal(&stage.broker, &format!("backup create {}", backup.display()));
+    let backup = stage.path("backup");
+    stage.ok(format!("backup create {}", backup.display()));
     let checkpoint = &client.put_texts(&["lost", "too"]).await[1]["SequenceNumber"];
     for (flags, expected) in [("", ["old parent", "child"]), (&until, ["old", ""])] {
         client.ok("DeleteStream", json!({})).await;
-        caudal(&stage.broker, &format!("backup restore {} --topic orders{flags}", backup.display()));
+        stage.ok(format!("backup restore {} --topic orders{flags}", backup.display()));
         client.put_texts(&["new"]).await;
         assert_eq!([client.read(0).await.join(" "), client.read(1).await.join(" ")], expected);
         let resumed = client.iterator_at(1, "AFTER_SEQUENCE_NUMBER", checkpoint).await.unwrap();
@@ -111,21 +109,21 @@ async fn a_restore_closes_the_shards_so_that_later_checkpoints_skip_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_grown_stream_is_updating_until_every_old_partition_has_a_leader() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    let mut cluster = Fixture::new().setting(LISTEN).topic("orders --partitions 3 --replicas 1").cluster(3);
     let client = Client::to(&cluster.brokers[0]);
-    caudal(&cluster.brokers[0], "topic create orders --partitions 3 --replicas 1");
     client.put(&[0, 1 << 127, u128::MAX].map(|hash| routed(hash, "old"))).await;
-    caudal(&cluster.brokers[0], "topic add-partitions orders -n 1");
+    cluster.brokers[0].ok("topic add-partitions orders -n 1");
     cluster.brokers[2].kill().unwrap();
-    let status =
-        async || client.ok("DescribeStream", json!({})).await["StreamDescription"]["StreamStatus"].take();
-    eventually("the growth", async || status().await == "UPDATING").await;
+    let status = async || -> Outcome {
+        Ok(client.call("DescribeStream", json!({})).await?["StreamDescription"]["StreamStatus"].take())
+    };
+    wait::until_async("the stream is updating", async || wait::equal(status().await?, "UPDATING")).await;
     cluster.brokers[2].restart().unwrap();
+    cluster.wait_until_usable();
     assert_eq!(client.put_texts(&["new"]).await[0]["ShardId"], shard_id(3));
-    assert_eq!(status().await, "ACTIVE");
+    assert_eq!(status().await.unwrap(), "ACTIVE");
     for shard in 0..3 {
         assert_eq!(client.read(shard).await, ["old"]);
     }

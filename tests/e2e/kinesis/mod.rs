@@ -18,8 +18,7 @@ mod validation;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use caudal_harness::broker_bin::{self, Broker};
-use caudal_harness::wait;
+use caudal_harness::{Broker, Fixture, wait};
 use caudal_tests::api::Stage;
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
@@ -36,11 +35,6 @@ async fn start(shards: usize) -> (Stage, Client) {
     let client = Client::to(&stage.broker);
     client.ok("CreateStream", json!({"ShardCount": shards})).await;
     (stage, client)
-}
-
-fn caudal(broker: &Broker, line: &str) {
-    let output = broker_bin::caudal(broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
-    assert!(output.status.success(), "{line}: {output:?}");
 }
 
 impl Client {
@@ -145,15 +139,6 @@ fn texts(page: &Value) -> Vec<String> {
 fn with_header<T>(mut request: hyper::Request<T>, name: &'static str, value: &str) -> hyper::Request<T> {
     request.headers_mut().insert(name, value.parse().unwrap());
     request
-}
-
-async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let polling = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    wait::done(what, polling).await;
 }
 
 #[track_caller]

@@ -5,7 +5,7 @@ use caudal_proto::batch::{Builder, Codec, records};
 use ciborium::{Value as Cbor, cbor};
 use http_body_util::BodyExt;
 
-use super::secured::{CREATE_TOPIC, Secured, large};
+use super::secured::{ORDERS, Secured, large};
 use super::*;
 
 /// Writes through Kafka's protocol: the records 0, 1, 2…, one second apart from 1,700,000,000.123.
@@ -18,7 +18,7 @@ async fn produce(stage: &Stage, keys: &[Option<&[u8]>]) {
     kafka.produce("orders", 0, batch.finish(Codec::Lz4, None).unwrap()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_and_aggregates_are_shared_with_kafka_and_grpc_clients() {
     let (stage, client) = start(2).await;
     // The MD5 digests of "a" and "b" begin with 0x0c and 0x92.
@@ -45,7 +45,7 @@ async fn records_and_aggregates_are_shared_with_kafka_and_grpc_clients() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_iterator_type_starts_at_its_record() {
     let (stage, client) = start(1).await;
     produce(&stage, &[None; 3]).await;
@@ -70,11 +70,11 @@ async fn every_iterator_type_starts_at_its_record() {
     }
     client.put_texts(&["3"]).await;
     assert_eq!(client.drain(&mut latest).await, ["3"]);
-    caudal(&stage.broker, "topic trim orders --before-offset 2 --yes");
+    stage.ok("topic trim orders --before-offset 2 --yes");
     assert_eq!(client.drain(&mut oldest).await, ["2", "3"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn cbor_over_http2_has_binary_data_up_to_ten_mebibytes_and_times_in_milliseconds() {
     let (stage, client) = start(1).await;
     let client = Client { is_http2: true, ..client };
@@ -105,10 +105,10 @@ async fn cbor_over_http2_has_binary_data_up_to_ten_mebibytes_and_times_in_millis
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_committed_records_are_read_and_a_closed_shard_waits_for_its_transactions() {
     let (stage, client) = start(1).await;
-    let sdk = caudal_client::Client::connect(stage.broker.address()).await.unwrap();
+    let sdk = caudal_tests::sdk::connect(&stage).await;
     let mut producer = sdk.transactional_producer("t").build().await.unwrap();
     for text in ["aborted", "committed"] {
         producer.begin().unwrap();
@@ -125,9 +125,9 @@ async fn only_committed_records_are_read_and_a_closed_shard_waits_for_its_transa
     producer.commit().await.unwrap();
     for mut iterator in iterators {
         let mut read = Vec::new();
-        eventually("the end of the shard", async || {
+        wait::until_async("the shard ends", async || {
             read.extend(client.drain(&mut iterator).await);
-            iterator.is_null()
+            wait::equal(&iterator, &Value::Null)
         })
         .await;
         assert_eq!(read, ["committed", "plain"]);
@@ -138,10 +138,10 @@ async fn only_committed_records_are_read_and_a_closed_shard_waits_for_its_transa
     assert!(texts(&page).is_empty() && page["ChildShards"].is_array(), "{page}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_put_that_fails_midway_stores_nothing_later_in_that_shard() {
     let secured = Secured::start(1);
-    secured.run(&format!("{CREATE_TOPIC} --partitions 2"));
+    secured.create_topic(&format!("{ORDERS} --partitions 2"));
     let (first, second, third) = (large("1"), large("2"), format!("{:200}", 3));
     let entries = [
         routed(0, "0"),
@@ -149,7 +149,7 @@ async fn a_put_that_fails_midway_stores_nothing_later_in_that_shard() {
         routed(0, &third),
         routed(u128::MAX, "other"),
     ];
-    let shrink = async { secured.run("topic alter orders --set max.message.bytes=2000") };
+    let shrink = async { secured.ok("topic alter orders --set max.message.bytes=2000") };
     let response = secured.put_around(0, 0, &entries, shrink).await;
     assert_eq!(column(&response["Records"], "ErrorCode"), ["", "InternalFailure", "InternalFailure", ""]);
     assert_eq!(response["FailedRecordCount"], 2);
@@ -158,7 +158,7 @@ async fn a_put_that_fails_midway_stores_nothing_later_in_that_shard() {
 }
 
 /// After a restart no records are in memory, and only the reader threads read files.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_empty_get_records_reads_no_file() {
     let (mut stage, client) = start(1).await;
     client.put_texts(&["a"]).await;
@@ -181,7 +181,7 @@ async fn an_empty_get_records_reads_no_file() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_aggregate_is_stored_in_several_batches() {
     let (stage, client) = start(1).await;
     client.put(&[aggregate(&["a"], &vec![(0, "x"); 5000])]).await;
@@ -191,7 +191,7 @@ async fn a_large_aggregate_is_stored_in_several_batches() {
     assert_eq!(client.read(0).await.len(), 5000);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn get_records_fills_its_limit_or_its_response() {
     let (stage, client) = start(1).await;
     // The small records make the first estimate of the size too low.
@@ -209,7 +209,7 @@ async fn get_records_fills_its_limit_or_its_response() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_iterator_may_be_quoted() {
     let (_stage, client) = start(1).await;
     client.put_texts(&["a"]).await;
@@ -217,10 +217,10 @@ async fn an_iterator_may_be_quoted() {
     assert_eq!(client.drain(&mut json!(quoted)).await, ["a"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_iterator_passes_large_aborted_ranges() {
     let (stage, client) = start(1).await;
-    let sdk = caudal_client::Client::connect(stage.broker.address()).await.unwrap();
+    let sdk = caudal_tests::sdk::connect(&stage).await;
     let mut producer = sdk.transactional_producer("t").build().await.unwrap();
     for text in ["a", "b"] {
         client.put_texts(&[text]).await;
@@ -233,10 +233,10 @@ async fn an_iterator_passes_large_aborted_ranges() {
     }
     client.grow(2).await.unwrap();
     let (mut iterator, mut read) = (client.iterator(0, "TRIM_HORIZON").await, Vec::new());
-    eventually("the end of the shard", async || {
+    wait::until_async("the shard ends", async || {
         read.extend(client.drain(&mut iterator).await);
         assert_eq!(read, ["a", "b"], "MillisBehindLatest is 0 only after the last record");
-        iterator.is_null()
+        wait::equal(&iterator, &Value::Null)
     })
     .await;
 }

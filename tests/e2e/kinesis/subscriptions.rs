@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscription_continues_from_any_event_and_ends_with_its_shard() {
     let (stage, client) = start(1).await;
     let (consumer, mut position) = (client.register("app").await, json!({"Type": "LATEST"}));
@@ -18,7 +18,7 @@ async fn a_subscription_continues_from_any_event_and_ends_with_its_shard() {
     }
     // Its long poll begins before the growth, and is woken by a record of the child shard.
     let mut events = client.subscribe(&consumer, 0, json!({"Type": "LATEST"})).await.unwrap();
-    caudal(&stage.broker, "topic add-partitions orders -n 1");
+    stage.ok("topic add-partitions orders -n 1");
     client.put_texts(&["child"]).await;
     let last = events.news().await.unwrap();
     assert!(texts(&last).is_empty(), "{last}");
@@ -27,7 +27,7 @@ async fn a_subscription_continues_from_any_event_and_ends_with_its_shard() {
     assert_eq!(events.next().await, None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_idle_subscription_gets_events_until_its_consumer_or_broker_is_gone() {
     let stage = Stage::with(&[LISTEN, "stall_timeout_ms=2000"]).await;
     let client = Client::to(&stage.broker);
@@ -41,12 +41,15 @@ async fn an_idle_subscription_gets_events_until_its_consumer_or_broker_is_gone()
     let first = kept.next().await.unwrap().unwrap();
     assert_eq!(kept.next().await, Some(Ok(first.clone())));
     stage.broker.terminate().unwrap();
-    while let Some(event) = kept.next().await {
-        assert_eq!(event.unwrap(), first);
-    }
+    let reading = async {
+        while let Some(event) = kept.next().await {
+            assert_eq!(event.unwrap(), first);
+        }
+    };
+    wait::done("the end of the subscription", reading).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_that_does_not_read_loses_its_connection() {
     let stage = Stage::with(&[LISTEN, "stall_timeout_ms=2000"]).await;
     let client = Client { is_http2: true, ..Client::to(&stage.broker) };
@@ -54,8 +57,6 @@ async fn a_subscriber_that_does_not_read_loses_its_connection() {
     let _unread =
         client.subscribe(&client.register("app").await, 0, json!({"Type": "LATEST"})).await.unwrap();
     stage.api.send_values("orders", 0, &[&"x".repeat(3 << 20)]).await;
-    eventually("the stall", async || {
-        caudal_tests::http::scrape(&stage.broker)["caudal_stalled_total{at=\"response\"}"] > 0.0
-    })
-    .await;
+    let stalls = || caudal_tests::http::scrape(&stage)["caudal_stalled_total{at=\"response\"}"];
+    wait::until("the stall is counted", || wait::that(stalls(), |count| *count > 0.0));
 }

@@ -4,7 +4,7 @@ use caudal_tests::tiered::{COLD, Tiered};
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_first_request_returns_cold_records() {
     let setup = Tiered::start(&[LISTEN]).await;
     setup.stage.api.create("orders", 1, COLD).await;

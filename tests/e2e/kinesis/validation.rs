@@ -4,7 +4,7 @@ use caudal_tests::validation::{INVALID, REASON, require_json};
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_invalid_entries_fail_and_an_aggregate_fails_whole() {
     let (stage, client) = start(1).await;
     require_json(&stage.broker, "orders").await;

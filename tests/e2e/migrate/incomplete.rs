@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn recreated_deleted_and_missing_topics_are_named_even_after_the_source_is_lost() {
     let mut sites = Sites::start();
     let (source, target) = (&sites.source, &sites.target);
-    run(source, "topic create again also gone intact");
+    source.ok("topic create again also gone intact");
     write(source, "intact", 0, "a=0");
     let follower = sites.spawn("--metrics 127.0.0.1:0");
     follower.wait_for("caught up");
-    run(source, "topic delete again also gone --yes");
+    source.ok("topic delete again also gone --yes");
     follower.wait_for("topic again was deleted");
-    run(target, "topic create taken");
-    run(source, "topic create again also taken");
+    target.ok("topic create taken");
+    source.ok("topic create again also taken");
     write(source, "again", 0, "a=output");
-    run(source, "consume intact -g g -n 1");
+    source.ok("consume intact -g g -n 1");
 
     follower.wait_for(
         "incomplete: again, also, gone, taken; group and queue positions are held back until topic again",
@@ -26,58 +26,58 @@ async fn recreated_deleted_and_missing_topics_are_named_even_after_the_source_is
         follower.wait_for_metric(&format!("topic_incomplete{{topic=\"{topic}\"}} {value}"));
     }
     drop(follower);
-    let question = attempt(target, "migrate finish --force", "");
+    let question = target.run("migrate finish --force");
     let cutover = sites.finish("");
     for text in ["topic again was recreated", "topic also was recreated", "topic gone", "topic taken"] {
         question.assert_fails(2, text);
         cutover.assert_fails(1, text);
     }
     sites.source.kill().unwrap();
-    let failover = attempt(&sites.target, "migrate finish --force --yes --json", "").json();
+    let failover = sites.target.run("migrate finish --force --yes --json").json();
     let topics = failover["topics"].as_array().unwrap().iter();
     assert_eq!(
         topics.map(|topic| topic["incomplete"] == true).collect::<Vec<_>>(),
         [true, true, true, false]
     );
     assert_eq!(committed(&sites.target, "g"), Some(0));
-    assert!(connect(&sites.target).await.admin().topic_annotations().await.unwrap().is_empty());
+    assert!(sdk::connect(&sites.target).await.admin().topic_annotations().await.unwrap().is_empty());
 }
 
 #[test]
 fn a_topic_that_is_copied_again_is_no_longer_incomplete() {
     let sites = Sites::start();
-    run(&sites.source, "topic create t");
-    sites.migrate("--once").success();
-    run(&sites.source, "topic delete t --yes");
-    run(&sites.source, "topic create t");
+    sites.source.ok("topic create t");
+    sites.migrate("--once").success().unwrap();
+    sites.source.ok("topic delete t --yes");
+    sites.source.ok("topic create t");
     sites.migrate("").assert_fails(1, "topic t was recreated");
-    attempt(&sites.target, "migrate finish --force", "").assert_fails(2, "topic t was recreated");
+    sites.target.run("migrate finish --force").assert_fails(2, "topic t was recreated");
 
     let follower = sites.spawn("--metrics 127.0.0.1:0");
     follower.wait_for_metric("failures{kind=\"topic\"} 1");
-    run(&sites.target, "topic delete t --yes");
+    sites.target.ok("topic delete t --yes");
     follower.wait_for("caught up");
-    let failover = attempt(&sites.target, "migrate finish --force --yes", "");
-    assert!(failover.code == Some(0) && !failover.stderr.contains("warning"), "{failover:?}");
+    let failover = sites.target.run("migrate finish --force --yes");
+    assert!(failover.code == 0 && !failover.stderr.contains("warning"), "{failover:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_copy_without_a_saved_status_is_suspect_until_it_is_continued() {
     let sites = Sites::start();
-    run(&sites.source, "topic create t");
-    sites.migrate("--once").success();
+    sites.source.ok("topic create t");
+    sites.migrate("--once").success().unwrap();
     // Release 0.3.0 saved none.
     let removal = [("caudal.migrate.status".to_owned(), String::new())].into();
-    connect(&sites.target).await.admin().annotate_topic("t", &removal).await.unwrap();
-    attempt(&sites.target, "migrate finish --force", "").assert_fails(2, "topic t may be incomplete");
-    sites.migrate("--once").success();
-    assert!(!run(&sites.target, "migrate finish --force --yes").contains("incomplete"));
+    sdk::connect(&sites.target).await.admin().annotate_topic("t", &removal).await.unwrap();
+    sites.target.run("migrate finish --force").assert_fails(2, "topic t may be incomplete");
+    sites.migrate("--once").success().unwrap();
+    assert!(!sites.target.ok("migrate finish --force --yes").contains("incomplete"));
 }
 
 #[test]
 fn the_guide_names_exactly_the_exported_metrics_and_an_outage_shows_in_them() {
     let mut sites = Sites::start();
-    run(&sites.source, "topic create t");
+    sites.source.ok("topic create t");
     sites.migrate("--metrics nowhere").assert_fails(1, "cannot serve metrics at nowhere");
     let follower = sites.spawn("--metrics 127.0.0.1:0");
     follower.wait_for("caught up");

@@ -1,42 +1,31 @@
 //! `--users`, between two clusters with different keys.
 
+use std::ops::Deref;
+
 use caudal_client::{Admin, Operation, Quota, Resource, Rule};
-use caudal_harness::broker_bin::caudal_with;
-use caudal_harness::cluster_key::KeyFile;
+use caudal_tests::login::as_user;
 
 use super::*;
 
 const PASSWORD: &str = "the-standby-password";
 
+/// A secured broker, and its operator's client.
 struct Secured {
     broker: Broker,
-    key: KeyFile,
     admin: Admin,
-    directory: TempDir,
+}
+
+impl Deref for Secured {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
 }
 
 impl Secured {
-    async fn start(settings: &[&str]) -> Secured {
-        let directory = tempfile::tempdir().unwrap();
-        let key = KeyFile::create(directory.path()).unwrap();
-        let broker =
-            Broker::start(&directory.path().join("data"), &[settings, &[key.setting().as_str()]].concat())
-                .unwrap();
-        let client = Client::builder(broker.address()).cluster_key_file(&key.path).request_timeout(PATIENCE);
-        Secured { admin: client.connect().await.unwrap().admin(), broker, key, directory }
-    }
-
-    /// Runs a command as the operator, in the site's directory.
-    fn run(&self, line: &str) -> String {
-        let mut command = Command::new(binary());
-        command.args(line.split(' ')).args([
-            "-b",
-            self.broker.address(),
-            "--timeout",
-            "100s",
-            "--cluster-key",
-        ]);
-        Outcome::from(command.arg(&self.key.path).current_dir(&self.directory).output().unwrap()).success()
+    async fn of(broker: Broker) -> Secured {
+        Secured { admin: sdk::connect(&broker).await.admin(), broker }
     }
 
     /// Everything about the users with these names.
@@ -57,34 +46,26 @@ impl Secured {
 }
 
 /// A source, a target, and a function that runs `caudal migrate ARGUMENTS --users` as a user of the target.
-async fn start() -> (Secured, Secured, impl Fn(&str, &str) -> Outcome) {
-    let kafka = Port::reserve().unwrap();
-    let source = Secured::start(&[&format!("kafka.listen={}", kafka.address())]).await;
-    let (target, home) = (Secured::start(&[]).await, source.directory.path().to_owned());
-    source.run("topic create t");
-    fs::write(home.join("properties"), source.run("user create reader --admin --for kafka")).unwrap();
-    fs::create_dir(home.join("caudal")).unwrap();
+async fn start() -> (Secured, Secured, impl Fn(&str, &str) -> Output) {
+    let source = Secured::of(Fixture::new().secured().listener("kafka").topic("t").broker()).await;
+    let target = Secured::of(Fixture::new().secured().broker()).await;
+    let home = source.path("home");
+    fs::create_dir_all(home.join("caudal")).unwrap();
+    let properties = source.in_directory(&home).ok("user create reader --admin --for kafka");
+    fs::write(home.join("properties"), properties).unwrap();
     let profile = format!(
         "[profile.main]\nbrokers = {:?}\ncluster_key_file = {:?}\n",
-        source.broker.address(),
-        source.key.path
+        source.address(),
+        source.key().path
     );
     fs::write(home.join("caudal/config.toml"), profile).unwrap();
     target.admin.user("standby").admin(true).password(PASSWORD).create().await.unwrap();
-    let (brokers, authority) = (target.broker.address().to_owned(), target.run("security authority"));
+    let cli = as_user(&target, "standby", PASSWORD).env("XDG_CONFIG_HOME", &home);
+    let from = source.ready("kafka").unwrap();
+    let flags =
+        format!("--users --source-profile main --from {from} --source-config {}/properties", home.display());
     let migrate = move |user: &str, arguments: &str| {
-        let (home, from) = (home.to_str().unwrap(), kafka.address());
-        let variables = [
-            ("XDG_CONFIG_HOME", home),
-            ("CAUDAL_BROKERS", brokers.as_str()),
-            ("CAUDAL_AUTHORITY", authority.trim()),
-            ("CAUDAL_USER", user),
-            ("CAUDAL_PASSWORD", PASSWORD),
-        ];
-        let line = format!(
-            "migrate {arguments} --users --source-profile main --from {from} --source-config {home}/properties --timeout 100s"
-        );
-        Outcome::from(caudal_with(&variables, &line.split(' ').collect::<Vec<_>>(), b"").unwrap())
+        cli.env("CAUDAL_USER", user).run(format!("migrate {arguments} {flags}"))
     };
     (source, target, migrate)
 }
@@ -93,7 +74,7 @@ fn read(user: &str, topic: &str) -> Rule {
     Rule::allow(user, Operation::Read, Resource::Topic, topic)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn deletions_and_revocations_reach_the_standby_even_if_no_copy_was_running() {
     let (source, target, migrate) = start().await;
     let (admin, names) = (&source.admin, ["*", "app", "boss", "former", "service"]);
@@ -105,8 +86,10 @@ async fn deletions_and_revocations_reach_the_standby_even_if_no_copy_was_running
     admin.user("service").password("a-removed-password").create().await.unwrap();
     let (key, _) = admin.create_kinesis_key("app").await.unwrap();
     admin.alter_rules(&[], &[read("app", "t"), read("*", "u"), read("service", "t")]).await.unwrap();
-    assert!(migrate("standby", "--dry-run").success().contains("app, boss, former, reader, service"));
-    migrate("standby", "--once").success();
+    assert!(
+        migrate("standby", "--dry-run").success().unwrap().contains("app, boss, former, reader, service")
+    );
+    migrate("standby", "--once").success().unwrap();
     assert_eq!(target.access(&names).await, source.access(&names).await);
 
     admin.delete_user("former").await.unwrap();
@@ -118,24 +101,24 @@ async fn deletions_and_revocations_reach_the_standby_even_if_no_copy_was_running
     admin.user("boss").certificate_subjects(subject("a")).alter().await.unwrap();
     admin.revoke_user_key("app", &key.id).await.unwrap();
     admin.alter_rules(&[read("app", "t"), read("*", "u")], &[read("service", "t")]).await.unwrap();
-    migrate("standby", "finish --quiet-period 0s").success();
+    migrate("standby", "finish --quiet-period 0s").success().unwrap();
     assert_eq!(target.access(&names).await, source.access(&names).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_standby_keeps_its_own_users_and_administrators() {
     let (source, target, migrate) = start().await;
     let names = ["monitor", "root", "standby"];
     target.admin.user("root").admin(true).password(PASSWORD).create().await.unwrap();
     target.admin.user("monitor").password(PASSWORD).create().await.unwrap();
-    target.run("access allow monitor all --cluster");
+    target.ok("access allow monitor all --cluster");
     let before = target.access(&names).await;
     for name in ["root", "standby"] {
         source.admin.user(name).password("another-password").create().await.unwrap();
     }
     source.admin.user("copied").admin(true).password(PASSWORD).create().await.unwrap();
-    source.run("access deny * all * --cluster");
-    assert_eq!(migrate("monitor", "--once").code, Some(1));
+    source.ok("access deny * all * --cluster");
+    assert_eq!(migrate("monitor", "--once").code, 1);
     let outcome = migrate("standby", "--once");
     outcome.assert_fails(0, "user \"root\" is not copied");
     outcome.assert_fails(0, "user \"monitor\" exists only on the standby");

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use caudal_harness::cluster_key::{self, KeyFile};
+use caudal_harness::cluster_key;
 use caudal_proto::authority::Role;
 use caudal_proto::v1::Operation::{AlterConfigs, Create, Delete, Read, Write};
 use caudal_proto::v1::ResourceType::{Group, Topic};
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::{self, UserChange};
 use caudal_tests::api::Api;
+use serde_json::Value;
 
-use super::cluster::retried;
 use super::*;
 
 /// A broker with [`TOPIC`], [`SUBSCRIPTION`], and the user alice, who has no ACLs.
@@ -18,23 +18,19 @@ struct Secured {
     operator: Client,
     alice: Client,
     broker: Broker,
-    key: KeyFile,
-    _directory: tempfile::TempDir,
 }
 
 impl Secured {
     async fn start(change: UserChange) -> Secured {
-        let directory = tempfile::tempdir().unwrap();
-        let key = KeyFile::create(directory.path()).unwrap();
-        let broker = caudal_tests::api::start(&directory.path().join("data"), &[&key.setting()]);
-        let operator = Client::over(key.operator(broker.address()));
-        retried(async || operator.create_topic(TOPIC).await).await;
+        let broker = Fixture::new().secured().broker();
+        let operator = Client::to(&broker);
+        operator.create_topic(TOPIC).await.unwrap();
         operator.subscribe(subscription()).await.unwrap();
         let request = v1::CreateUserRequest { name: "alice".into(), change: Some(change) };
         let created = AccessServiceClient::new(operator.channel.clone()).create_user(request).await.unwrap();
-        let certificate = key.client(Role::User(created.into_inner().user.unwrap().id));
+        let certificate = broker.key().client(Role::User(created.into_inner().user.unwrap().id));
         let alice = Client::over(cluster_key::channel(broker.address(), certificate));
-        Secured { operator, alice, broker, key, _directory: directory }
+        Secured { operator, alice, broker }
     }
 
     fn access(&self) -> AccessServiceClient<Channel> {
@@ -82,13 +78,15 @@ impl Secured {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_call_needs_its_permissions_and_is_audited() {
     let secured = Secured::start(UserChange::default()).await;
     let (alice, consume) = (&secured.alice, [(Group, Read), (Topic, Read)]);
-    let anonymous = Client::over(cluster_key::channel(secured.broker.address(), secured.key.anonymous()));
+    let anonymous =
+        Client::over(cluster_key::channel(secured.broker.address(), secured.broker.key().anonymous()));
     assert_fails(anonymous.pull(1).await, Code::Unauthenticated, "");
-    assert_fails(Client::to(&secured.broker).get_topic().await, Code::Unauthenticated, "TLS");
+    let plain = Client::over(Channel::from_shared(secured.broker.uri()).unwrap().connect_lazy());
+    assert_fails(plain.get_topic().await, Code::Unauthenticated, "TLS");
     let list = pb::ListTopicsRequest { project: PROJECT.into(), ..Default::default() };
     assert_eq!(alice.publisher().list_topics(list).await.unwrap().get_ref().topics, []);
     let list = pb::ListSubscriptionsRequest { project: PROJECT.into(), ..Default::default() };
@@ -127,20 +125,20 @@ async fn each_call_needs_its_permissions_and_is_audited() {
     for (event, resource) in
         [("refused", "shop.orders"), ("changed", "shop.orders"), ("changed", "shop.billing")]
     {
-        retried(async || {
+        wait::until_async(&format!("the event {event:?} of {resource} is audited"), async || {
             let fetched = api.fetch_now("__audit", 0, 0, v1::FetchFormat::Records).await.records;
             let lines = fetched.into_iter().filter_map(|it| it.record?.value);
-            let mut events = lines.map(|line| serde_json::from_slice::<serde_json::Value>(&line).unwrap());
-            let found = events.find(|it| {
+            let events: Vec<Value> = lines.map(|line| serde_json::from_slice(&line).unwrap()).collect();
+            let is_expected = |it: &Value| {
                 it["user"] == "alice" && it["event"] == event && it.to_string().contains(resource)
-            });
-            found.ok_or(Status::unavailable("not audited yet"))
+            };
+            wait::that(events, |events| events.iter().any(is_expected))
         })
         .await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_ends_with_its_permission_or_its_login() {
     let secured = Secured::start(UserChange::default()).await;
     secured.allow(Group, Read).await;
@@ -159,7 +157,7 @@ async fn a_stream_ends_with_its_permission_or_its_login() {
     assert_fails(secured.alice.stream(Default::default()).await, Code::Unauthenticated, "");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_user_over_its_quotas_waits_until_they_are_raised() {
     let quotas = |rate| UserChange {
         admin: Some(true),
@@ -176,10 +174,10 @@ async fn a_user_over_its_quotas_waits_until_they_are_raised() {
     tokio::select! {
         _ = &mut publish => panic!("the produce quota does not apply"),
         _ = &mut pull => panic!("the fetch quota does not apply"),
-        () = tokio::time::sleep(Duration::from_millis(500)) => {}
+        () = wait::pause_async(Duration::from_millis(500)) => {}
     }
     let request = v1::AlterUserRequest { name: "alice".into(), change: Some(quotas(1 << 30)) };
     secured.access().alter_user(request).await.unwrap();
-    assert_eq!(publish.await, ["3"]);
+    assert_eq!(wait::done("the publication", publish).await, ["3"]);
     assert_eq!(texts(&pull.await), ["next"]);
 }

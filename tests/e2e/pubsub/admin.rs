@@ -5,7 +5,7 @@ use super::*;
 const DAY: i64 = 86_400;
 const DEAD: &str = "projects/other/topics/dead.letters";
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn topics_keep_their_labels_and_their_retention_is_never_shortened() {
     let stage = Stage::new().await;
     let client = Client::to(&stage.broker);
@@ -38,7 +38,7 @@ async fn topics_keep_their_labels_and_their_retention_is_never_shortened() {
     assert_fails(client.snapshot().await, Code::FailedPrecondition, "deleted");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_subscription_keeps_its_fields_and_an_update_changes_only_those_it_names() {
     let stage = Stage::new().await;
     let client = Client::to(&stage.broker);
@@ -77,7 +77,7 @@ async fn a_subscription_keeps_its_fields_and_an_update_changes_only_those_it_nam
     assert!(unnamed.name.starts_with("projects/shop/subscriptions/") && unnamed.ack_deadline_seconds == 10);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn lists_have_pages_and_separate_projects_and_kinds() {
     let (_stage, client) = start(subscription()).await;
     let (first, foreign) = ("projects/shop/topics/a.b", "projects/other/subscriptions/copy");
@@ -120,7 +120,7 @@ async fn lists_have_pages_and_separate_projects_and_kinds() {
     assert_fails(subscriber.get_snapshot(get).await, Code::NotFound, "shop.before");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn fields_without_an_effect_are_stored_and_returned() {
     let stage = Stage::new().await;
     let (client, tags) = (Client::to(&stage.broker), map(&[("123/environment", "test")]));
@@ -155,7 +155,7 @@ async fn fields_without_an_effect_are_stored_and_returned() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_topic_retains_messages_for_its_longest_subscription() {
     let (_stage, client) = start(subscription()).await;
     // A subscription without a retention of its own shows the topic's setting.

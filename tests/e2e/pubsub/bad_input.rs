@@ -63,7 +63,7 @@ fn changed<T>(mut valid: T, change: &fn(&mut T)) -> T {
     valid
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_and_unsupported_fields_are_rejected_by_name() {
     let stage = Stage::new().await;
     let client = Client::to(&stage.broker);
@@ -104,7 +104,7 @@ async fn invalid_and_unsupported_fields_are_rejected_by_name() {
     assert_fails(internal.publish(vec![message("x")]).await, Code::PermissionDenied, "__groups");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn malformed_and_foreign_ack_ids_acknowledge_nothing() {
     let (_stage, client) = start(subscription()).await;
     let other = Client { subscription: "projects/shop/subscriptions/other", ..client.clone() };

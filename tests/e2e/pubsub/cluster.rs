@@ -2,28 +2,22 @@
 
 use std::time::Duration;
 
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::Cluster;
 
 use super::*;
 
 /// Repeats a call as the official clients do: only after `UNAVAILABLE`.
-pub(super) async fn retried<T>(mut call: impl AsyncFnMut() -> Result<T, Status>) -> T {
-    let repeating = async {
-        loop {
-            match call().await {
-                Ok(response) => return response,
-                Err(status) => assert_eq!(status.code(), Code::Unavailable, "{status}"),
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    wait::done("a successful call", repeating).await
+async fn retried<T>(mut call: impl AsyncFnMut() -> Result<T, Status>) -> T {
+    wait::until_async("a call succeeds", async || match call().await {
+        Err(status) if status.code() == Code::Unavailable => Err(status.into()),
+        result => Ok(result.unwrap()),
+    })
+    .await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn ack_ids_are_valid_on_every_broker_and_survive_the_loss_of_any() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
+    let mut cluster = Fixture::new().cluster(3);
     let client = |cluster: &Cluster, at: usize| Client::to(&cluster.brokers[at % 3]);
     retried(async || client(&cluster, 1).create_topic(TOPIC).await).await;
     let exactly_once = Subscription { enable_exactly_once_delivery: true, ..subscription() };

@@ -1,13 +1,11 @@
 //! Many subscriptions cost no more than the work that they need.
 
-use caudal_harness::cluster_bin::Cluster;
 use caudal_tests::http::scrape;
 use tokio::task::JoinSet;
 
-use super::cluster::retried;
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn pages_of_any_size_merge_the_subscriptions_of_all_coordinators() {
     let (_stage, client) = start(subscription()).await;
     let (mut expected, mut creating) = (vec![SUBSCRIPTION.to_owned()], JoinSet::new());
@@ -36,13 +34,13 @@ async fn pages_of_any_size_merge_the_subscriptions_of_all_coordinators() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn filtered_subscriptions_share_their_fetches() {
     const BYTES: usize = 200_000;
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(directory.path(), 3).unwrap();
+    let cluster = Fixture::new().cluster(3);
     let client = Client::to(&cluster.brokers[0]);
-    retried(async || client.create_topic(TOPIC).await).await;
+    client.create_topic(TOPIC).await.unwrap();
+    cluster.wait_until_usable();
     let mut opening = JoinSet::new();
     for number in 0..60 {
         let client = Client { subscription: format!("{SUBSCRIPTION}{number}").leak(), ..client.clone() };

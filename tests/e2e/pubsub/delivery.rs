@@ -7,7 +7,7 @@ use tonic_types::StatusExt;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_unacknowledged_messages_return_after_their_deadline() {
     let (_stage, client) = start(subscription()).await;
     let ids = client.send(&["a", "b", "c"]).await;
@@ -28,7 +28,7 @@ async fn only_unacknowledged_messages_return_after_their_deadline() {
     assert_eq!(client.subscriber().pull(pull).await.unwrap().get_ref().received_messages, []);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_subscription_starts_at_the_end_and_applies_its_filter_and_backoff() {
     let (_stage, client) = start(subscription()).await;
     client.send(&["old"]).await;
@@ -46,7 +46,7 @@ async fn a_new_subscription_starts_at_the_end_and_applies_its_filter_and_backoff
     client.assert_nothing_ready().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn exactly_once_delivery_reports_each_failed_ack_id_and_applies_the_others() {
     let (_stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
     client.send(&["a", "b", "c"]).await;
@@ -65,7 +65,7 @@ async fn exactly_once_delivery_reports_each_failed_ack_id_and_applies_the_others
     client.assert_nothing_ready().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_nack_redelivers_the_later_messages_of_its_ordering_key() {
     let strict =
         Subscription { enable_message_ordering: true, enable_exactly_once_delivery: true, ..subscription() };
@@ -84,7 +84,7 @@ async fn a_nack_redelivers_the_later_messages_of_its_ordering_key() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_names_its_source_and_removing_the_policy_removes_the_limit() {
     let (_stage, client) = start(subscription()).await;
     let dead = Client {
@@ -133,7 +133,7 @@ async fn a_dead_letter_names_its_source_and_removing_the_policy_removes_the_limi
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn seek_restores_a_snapshot_or_a_time() {
     let (_stage, client) = start(subscription()).await;
     client.send(&["a", "b", "c"]).await;
@@ -163,7 +163,7 @@ async fn seek_restores_a_snapshot_or_a_time() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_python_without_tls_gets_a_shortened_list_of_failed_ack_ids() {
     let (stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
     client.send(&["x"; 80]).await;
@@ -176,7 +176,7 @@ async fn only_python_without_tls_gets_a_shortened_list_of_failed_ack_ids() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_keeps_the_acknowledgements_after_a_blocked_ordering_key() {
     let (_stage, client) = start(Subscription { enable_message_ordering: true, ..subscription() }).await;
     let waiting: Vec<String> = (0..250).map(|number| number.to_string()).collect();
@@ -187,18 +187,21 @@ async fn a_snapshot_keeps_the_acknowledgements_after_a_blocked_ordering_key() {
     client.snapshot().await.unwrap();
     client.seek(Target::Snapshot(SNAPSHOT.into())).await.unwrap();
     let mut received = Vec::new();
-    while received.len() < waiting.len() {
-        let messages = client.pull(1000).await.unwrap();
-        if !messages.is_empty() {
-            client.ack(&messages).await.unwrap();
+    let pulling = async {
+        while received.len() < waiting.len() {
+            let messages = client.pull(1000).await.unwrap();
+            if !messages.is_empty() {
+                client.ack(&messages).await.unwrap();
+            }
+            received.extend(messages);
         }
-        received.extend(messages);
-    }
+    };
+    wait::done("the waiting messages", pulling).await;
     assert_eq!(texts(&received), waiting);
     client.assert_nothing_ready().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_seek_replays_messages_older_than_the_subscription_only_with_topic_retention() {
     let (stage, older) = start(subscription()).await;
     older.send(&["before"]).await;

@@ -28,7 +28,7 @@ async fn publish_raw(client: &Client, is_compressed: bool, message: &[u8]) -> Re
     Status::from_header_map(channel.call(request.unwrap()).await.unwrap().headers()).map_or(Ok(()), Err)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn gzip_is_accepted_within_the_limits_of_a_request() {
     let (stage, client) = start(subscription()).await;
     let text: String = (0..50_000).map(|n| n.to_string()).collect();
@@ -54,7 +54,7 @@ async fn gzip_is_accepted_within_the_limits_of_a_request() {
     assert_eq!((counts.values().sum::<f64>(), rejected), (7.0, Some(5.0)), "{counts:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_response_has_one_mebibyte_or_one_message_and_the_rest_follows_in_order() {
     let (stage, client) = start(subscription()).await;
     // These fit in one lease, but not in one response when their keys are in base64.
@@ -72,7 +72,7 @@ async fn a_response_has_one_mebibyte_or_one_message_and_the_rest_follows_in_orde
     assert_eq!(ids, Vec::from_iter(1..=1001));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_that_is_not_read_stops_leasing_and_is_closed() {
     let stage = Stage::with(&["stall_timeout_ms=2000"]).await;
     let client = Client::to(&stage.broker);
@@ -84,13 +84,14 @@ async fn a_stream_that_is_not_read_stops_leasing_and_is_closed() {
     let mut frames = Said::hello();
     frames.begin("/google.pubsub.v1.Subscriber/StreamingPull", first.len(), &first);
     let _unread = frames.to(stage.broker.address());
-    let is_closed =
-        || scrape(&stage.broker).iter().any(|(name, count)| name.contains("stalled") && *count > 0.0);
-    wait::until("the connection is closed", is_closed).await;
+    wait::until("the connection is closed", || {
+        let stalls = scrape(&stage).into_iter().filter(|(name, _)| name.contains("stalled"));
+        wait::that(stalls.map(|(_, count)| count).sum::<f64>(), |count| *count > 0.0)
+    });
     assert_eq!(client.take(15).await.len(), 15);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn responses_that_exceed_the_budget_of_their_client_together_all_arrive() {
     let (_stage, client) = start(subscription()).await;
     let mut reading = tokio::task::JoinSet::new();

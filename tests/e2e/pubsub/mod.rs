@@ -14,8 +14,7 @@ mod streaming;
 mod tiered;
 mod validation;
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::wait;
+use caudal_harness::{Broker, Fixture, wait};
 pub(crate) use googleapis_tonic_google_pubsub_v1::google::pubsub::v1 as pb;
 use pb::publisher_client::PublisherClient;
 use pb::subscriber_client::SubscriberClient;
@@ -61,7 +60,7 @@ fn subscription() -> Subscription {
 
 impl Client {
     fn to(broker: &Broker) -> Client {
-        Client::over(Channel::from_shared(broker.uri()).unwrap().connect_lazy())
+        Client::over(broker.channel())
     }
 
     fn over(channel: Channel) -> Client {
@@ -197,9 +196,12 @@ impl Stream {
     /// Reads at least `count` messages.
     async fn take(&mut self, count: usize) -> Vec<ReceivedMessage> {
         let mut all = Vec::new();
-        while all.len() < count {
-            all.extend(self.next().await.unwrap().received_messages);
-        }
+        let reading = async {
+            while all.len() < count {
+                all.extend(self.next().await.unwrap().received_messages);
+            }
+        };
+        wait::done("the messages", reading).await;
         all
     }
 }

@@ -5,7 +5,7 @@ use caudal_proto::partitioner::by_key;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_and_kafka_records_map_to_each_other() {
     let (stage, client) = start(subscription()).await;
     client.publish(vec![PubsubMessage { attributes: map(&[("h", "1")]), ..keyed("k", "v") }]).await.unwrap();
@@ -29,7 +29,7 @@ async fn messages_and_kafka_records_map_to_each_other() {
     assert_eq!(inner(&client.take(2).await[1]), &expected);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_is_split_to_fit_an_existing_topic_in_the_order_of_each_key() {
     let stage = Stage::new().await;
     stage.api.create("t", 3, &[("max.message.bytes", "2000")]).await;

@@ -1,8 +1,6 @@
 //! The REST API's guards, with requests that no client library sends. `tests/pubsub/` uses curl and an official client.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-
+use caudal_tests::http::raw;
 use prost::Message;
 use serde_json::{Value, json};
 use tonic::codegen::{Service, http};
@@ -14,26 +12,18 @@ const JSON: &str = "host: localhost\r\ncontent-type: application/json";
 const PUBLISH: &str = "POST /v1/projects/shop/topics/orders:publish";
 const MESSAGE: &[u8] = br#"{"messages": [{"data": "YQ=="}]}"#;
 
-/// Returns all that arrives until the broker closes the connection.
-fn exchange(stage: &Stage, request: &[u8]) -> String {
-    let (mut socket, mut response) = (TcpStream::connect(stage.broker.address()).unwrap(), String::new());
-    socket.write_all(request).unwrap();
-    let _closed = socket.read_to_string(&mut response);
-    response
-}
-
 fn call(stage: &Stage, line: &str, headers: &str, body: &[u8]) -> (u16, Value) {
     let head = format!(
         "{line} HTTP/1.1\r\n{headers}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
         body.len()
     );
-    let response = exchange(stage, &[head.as_bytes(), body].concat());
+    let response = raw(stage.address(), &[head.as_bytes(), body].concat());
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     assert!(head.contains("nosniff") && !head.contains("access-control"), "{head}");
     (head[9..12].parse().unwrap(), serde_json::from_str(body).unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_web_page_can_neither_write_nor_read() {
     let stage = Stage::with(&["http.hosts=pubsub.example"]).await;
     let client = Client::to(&stage.broker);
@@ -67,7 +57,7 @@ async fn a_web_page_can_neither_write_nor_read() {
     client.assert_nothing_ready().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_and_oversized_requests_are_rejected_and_counted() {
     let (stage, client) = start(subscription()).await;
     let (create, compressed) =
@@ -100,16 +90,16 @@ async fn invalid_and_oversized_requests_are_rejected_and_counted() {
     assert_eq!(counts.values().sum::<f64>(), 8.0, "{counts:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn stalled_requests_and_kafka_clients_lose_their_connections() {
     let stage = Stage::with(&["stall_timeout_ms=1000"]).await;
     let announce = |bytes: u64| {
-        exchange(
-            &stage,
+        raw(
+            stage.address(),
             format!("{PUBLISH} HTTP/1.1\r\n{JSON}\r\ncontent-length: {bytes}\r\n\r\n{{").as_bytes(),
         )
     };
     assert!(announce(1 << 40).contains("limit of 20971520"));
     assert!(!announce(100).contains("200 OK"));
-    assert_eq!(exchange(&stage, b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\0\0"), "");
+    assert_eq!(raw(stage.address(), b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\0\0"), "");
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn flow_control_applies_to_each_stream_and_closing_one_releases_nothing() {
     let (_stage, client) = start(subscription()).await;
     client.send(&["a", "b", "c", "d", "e"]).await;
@@ -15,7 +15,7 @@ async fn flow_control_applies_to_each_stream_and_closing_one_releases_nothing() 
     client.ack(&held[..1]).await.unwrap();
     assert_eq!(texts(&stream.take(1).await), ["e"]);
     drop(stream.requests);
-    assert_eq!(stream.responses.message().await.unwrap(), None);
+    assert_eq!(wait::done("the end of the stream", stream.responses.message()).await.unwrap(), None);
     client.assert_nothing_ready().await;
 
     client.send(&["f"]).await;
@@ -25,7 +25,7 @@ async fn flow_control_applies_to_each_stream_and_closing_one_releases_nothing() 
     client.assert_nothing_ready().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_responds_to_keepalives_and_confirms_acknowledgements() {
     let (_stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
     let first =
@@ -54,7 +54,7 @@ async fn a_stream_responds_to_keepalives_and_confirms_acknowledgements() {
     assert_fails(stream.next().await, Code::NotFound, "shop.billing");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn python_without_tls_gets_no_more_messages_in_a_response_than_an_error_can_list() {
     let (stage, client) = start(Subscription { enable_exactly_once_delivery: true, ..subscription() }).await;
     let sent: Vec<String> = (0..120).map(|number| number.to_string()).collect();
@@ -70,7 +70,7 @@ async fn python_without_tls_gets_no_more_messages_in_a_response_than_an_error_ca
     assert_eq!(texts(&received), sent);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_has_its_own_deadline_and_a_shutdown_is_unavailable() {
     let (stage, client) = start(subscription()).await;
     client.send(&["a"]).await;
@@ -78,9 +78,7 @@ async fn a_stream_has_its_own_deadline_and_a_shutdown_is_unavailable() {
     let mut stream = client.stream(first).await.unwrap();
     assert_eq!(texts(&stream.take(2).await), ["a", "a"]);
     stage.broker.terminate().unwrap();
-    let mut next = stream.next().await;
-    while next.is_ok() {
-        next = stream.next().await;
-    }
-    assert_fails(next, Code::Unavailable, "");
+    let status =
+        wait::until_async("the stream ends", async || wait::that(stream.next().await, Result::is_err)).await;
+    assert_fails(status, Code::Unavailable, "");
 }

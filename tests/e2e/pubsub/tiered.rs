@@ -4,7 +4,7 @@ use caudal_tests::tiered::{COLD, Tiered};
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_seek_replays_cold_messages() {
     let setup = Tiered::start(&[]).await;
     setup.stage.api.create("shop.orders", 1, COLD).await;

@@ -4,7 +4,7 @@ use caudal_tests::validation::{INVALID, REASON, require_json};
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn one_invalid_message_keeps_the_request_out_of_every_partition() {
     let stage = Stage::new().await;
     stage.api.create("t", 3, &[]).await;

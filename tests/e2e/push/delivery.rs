@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use caudal_harness::cluster_bin::Cluster;
 use serde_json::json;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_message_is_retried_until_it_is_acknowledged_or_dead_lettered() {
     let mut webhook = Webhook::start(None).await;
     let (_stage, client) = start(&webhook.setting()).await;
@@ -41,11 +40,13 @@ async fn a_message_is_retried_until_it_is_acknowledged_or_dead_lettered() {
     for _ in 0..5 {
         webhook.next().await.respond(400);
     }
-    client.wait_for("both outcomes", |totals, _| (totals.accepted, totals.dead_lettered) == (1, 1)).await;
+    client
+        .wait_for("both outcomes are counted", |totals, _| (totals.accepted, totals.dead_lettered) == (1, 1))
+        .await;
     assert!(webhook.requests.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_ends_at_the_ack_deadline_and_its_message_backs_off() {
     let mut webhook = Webhook::start(None).await;
     let (_stage, client) = start(&webhook.setting()).await;
@@ -54,11 +55,13 @@ async fn a_request_ends_at_the_ack_deadline_and_its_message_backs_off() {
         .await
         .unwrap();
     client.publish([message("", "a")]).await;
-    client.wait_for("the backoff", |totals, counts| totals.released > 0 && counts.delayed == 1).await;
+    client
+        .wait_for("the message backs off", |totals, counts| totals.released > 0 && counts.delayed == 1)
+        .await;
     assert_eq!([webhook.next().await.data(), webhook.next().await.data()], ["a", "a"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_key_waits_for_its_unacknowledged_message_while_other_keys_continue() {
     let mut webhook = Webhook::start(None).await;
     let (_stage, client) = start(&webhook.setting()).await;
@@ -83,10 +86,10 @@ async fn a_key_waits_for_its_unacknowledged_message_while_other_keys_continue() 
     for n in 0..12 {
         expect(format!("a{n}")).await.respond(200);
     }
-    client.wait_for("all acknowledgements", |totals, _| totals.accepted == 24).await;
+    client.wait_for("all messages are acknowledged", |totals, _| totals.accepted == 24).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_the_endpoint_applies_to_messages_that_are_already_leased() {
     let mut webhook = Webhook::start(None).await;
     let (_stage, client) = start(&webhook.setting()).await;
@@ -102,44 +105,44 @@ async fn a_change_of_the_endpoint_applies_to_messages_that_are_already_leased() 
     client.configure(push_config("")).await;
     second.respond(202);
     let pull = pb::PullRequest { subscription: SUBSCRIPTION.into(), max_messages: 9, ..Default::default() };
-    let pulling = async {
-        loop {
-            let pulled = SubscriberClient::new(client.0.clone()).pull(pull.clone()).await.unwrap();
-            if let Some(received) = pulled.into_inner().received_messages.into_iter().next() {
-                return received.message.unwrap().data;
-            }
-        }
-    };
-    assert_eq!(wait::done("the last message", pulling).await, b"3");
+    let mut pulled = wait::until_async("the last message can be pulled", async || {
+        let response = SubscriberClient::new(client.0.clone()).pull(pull.clone()).await.unwrap();
+        wait::that(response.into_inner().received_messages, |messages| !messages.is_empty())
+    })
+    .await;
+    assert_eq!(pulled.remove(0).message.unwrap().data, b"3");
     assert!(webhook.requests.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn another_broker_continues_in_key_order_after_the_coordinator_is_killed() {
-    let (directory, mut webhook) = (tempfile::tempdir().unwrap(), Webhook::start(None).await);
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[&webhook.setting()]).unwrap();
+    let mut webhook = Webhook::start(None).await;
+    let mut cluster = Fixture::new().setting(webhook.setting()).cluster(3);
     let client = Client::to(&cluster.brokers[0]);
     client.create_topic(TOPIC).await;
     let ordered = pb::Subscription { enable_message_ordering: true, ..subscription(&webhook.url("/")) };
     client.subscribe(pb::Subscription { ack_deadline_seconds: 1, ..ordered }).await.unwrap();
     client.publish((0..60).map(|n| message(&(n % 3).to_string(), &n.to_string()))).await;
-    let mut coordinator = Some(client.describe().await.coordinator.to_string());
+    let mut coordinator = Some(client.describe().await.coordinator);
     let mut acknowledged = BTreeSet::new();
-    while acknowledged.len() < 60 {
-        let post = webhook.next().await;
-        let n: u32 = post.data().parse().unwrap();
-        assert!((n < 3 || acknowledged.contains(&(n - 3))) && !acknowledged.contains(&(n + 3)), "{n}");
-        if let Some(node) = coordinator.take_if(|_| acknowledged.len() == 20) {
-            let broker = cluster.brokers.iter_mut().find(|broker| broker.ready("node") == Some(&node));
-            broker.unwrap().kill().unwrap();
-        } else {
-            acknowledged.insert(n);
-            post.respond(200);
+    let delivering = async {
+        while acknowledged.len() < 60 {
+            let post = webhook.next().await;
+            let n: u32 = post.data().parse().unwrap();
+            assert!((n < 3 || acknowledged.contains(&(n - 3))) && !acknowledged.contains(&(n + 3)), "{n}");
+            if let Some(node) = coordinator.take_if(|_| acknowledged.len() == 20) {
+                let broker = cluster.brokers.iter_mut().find(|broker| broker.node() == node);
+                broker.unwrap().kill().unwrap();
+            } else {
+                acknowledged.insert(n);
+                post.respond(200);
+            }
         }
-    }
+    };
+    wait::done("all messages", delivering).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn messages_that_always_fail_do_not_keep_out_later_ones() {
     let mut webhook = Webhook::start(None).await;
     let (_stage, client) = start(&webhook.setting()).await;

@@ -5,8 +5,8 @@ mod owners;
 mod restrictions;
 mod webhook;
 
-use caudal_harness::broker_bin::Broker;
-use caudal_harness::wait;
+use caudal_harness::{Broker, Fixture, cluster_key, wait};
+use caudal_proto::authority::Role;
 use caudal_proto::v1;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_tests::api::Stage;
@@ -47,7 +47,14 @@ fn message(key: &str, data: &str) -> pb::PubsubMessage {
 
 impl Client {
     fn to(broker: &Broker) -> Client {
-        Client(Channel::from_shared(broker.uri()).unwrap().connect_lazy())
+        Client(broker.channel())
+    }
+
+    /// Creates a user who has all permissions in the project `shop`.
+    fn of_new_user(broker: &Broker, name: &str) -> Client {
+        let id = broker.json(format!("user create {name} --no-password"))["user"]["id"].as_u64().unwrap();
+        broker.ok(format!("access allow {name} all shop.* --group shop.*"));
+        Client(cluster_key::channel(broker.address(), broker.key().client(Role::User(id))))
     }
 
     async fn create_topic(&self, name: &str) {
@@ -76,12 +83,7 @@ impl Client {
     }
 
     async fn wait_for(&self, what: &str, condition: impl Fn(v1::QueueTotals, v1::QueueCounts) -> bool) {
-        let holds = |queue: v1::QueueDescription| condition(queue.totals.unwrap(), queue.counts.unwrap());
-        let polling = async {
-            while !holds(self.describe().await) {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
-        };
-        wait::done(what, polling).await;
+        let holds = |queue: &v1::QueueDescription| condition(queue.totals.unwrap(), queue.counts.unwrap());
+        wait::until_async(what, async || wait::that(self.describe().await, holds)).await;
     }
 }

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use caudal_harness::cluster_key::{self, KeyFile};
-use caudal_proto::authority::Role;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::*;
@@ -12,12 +10,14 @@ use super::*;
 async fn assert_undelivered(client: &Client, broker: &Broker, webhook: &Webhook, why: &str) {
     client.publish([message("", "secret")]).await;
     let is_logged =
-        || broker.log().lines().any(|line| line.contains("push delivery failed") && line.contains(why));
-    wait::until(why, || is_logged() || !webhook.requests.is_empty()).await;
+        |log: &str| log.lines().any(|line| line.contains("push delivery failed") && line.contains(why));
+    wait::until(&format!("the broker logs {why:?}"), || {
+        wait::that(broker.log(), |log| is_logged(log) || !webhook.requests.is_empty())
+    });
     assert!(webhook.requests.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn push_is_off_by_default() {
     let (webhook, (_stage, client)) = (Webhook::start(None).await, start("shards=1").await);
     let status = client.subscribe(subscription(&webhook.url("/"))).await.unwrap_err();
@@ -27,7 +27,7 @@ async fn push_is_off_by_default() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unlisted_endpoint_gets_nothing_even_if_it_is_set_through_the_queue_service() {
     let (listed, unlisted) = (Webhook::start(None).await, Webhook::start(None).await);
     let ((stage, client), url) = (start(&listed.setting()).await, unlisted.url("/?token=planted"));
@@ -40,7 +40,7 @@ async fn an_unlisted_endpoint_gets_nothing_even_if_it_is_set_through_the_queue_s
     assert!(!stage.broker.log().contains("planted"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_from_an_unknown_ca_is_rejected() {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
@@ -53,29 +53,18 @@ async fn a_certificate_from_an_unknown_ca_is_rejected() {
     assert_undelivered(&client, &stage.broker, &webhook, "TLS handshake").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn delivery_pauses_while_the_owner_may_not_read_the_topic() {
-    let (directory, mut webhook) = (tempfile::tempdir().unwrap(), Webhook::start(None).await);
-    let key = KeyFile::create(directory.path()).unwrap();
-    let broker =
-        Broker::start(&directory.path().join("data"), &[&key.setting(), &webhook.setting()]).unwrap();
-    let run = |line: &str| {
-        let output = key.caudal(broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
-        assert!(output.status.success(), "{output:?}");
-        output.stdout
-    };
-    let created: serde_json::Value =
-        serde_json::from_slice(&run("user create ann --no-password --json")).unwrap();
-    run("access allow ann all shop.* --group shop.*");
-    let ann = key.client(Role::User(created["user"]["id"].as_u64().unwrap()));
-    let client = Client(cluster_key::channel(broker.address(), ann));
+    let mut webhook = Webhook::start(None).await;
+    let broker = Fixture::new().secured().setting(webhook.setting()).broker();
+    let client = Client::of_new_user(&broker, "ann");
     client.create_topic(TOPIC).await;
     client.subscribe(subscription(&webhook.url("/"))).await.unwrap();
     client.publish([message("", "first")]).await;
     webhook.next().await.respond(200);
-    client.wait_for("the acknowledgement", |totals, _| totals.accepted == 1).await;
-    run("access deny ann read shop.orders");
+    client.wait_for("the message is acknowledged", |totals, _| totals.accepted == 1).await;
+    broker.ok("access deny ann read shop.orders");
     assert_undelivered(&client, &broker, &webhook, "permission denied").await;
-    run("access revoke ann read shop.orders --deny");
+    broker.ok("access revoke ann read shop.orders --deny");
     assert_eq!(webhook.next().await.data(), "secret");
 }

@@ -1,22 +1,21 @@
 //! `caudal queue`, `caudal consume --queue` and `caudal bench queue`.
 
 use std::fs::File;
-use std::process::Command;
 use std::time::Duration;
 
-use caudal_harness::broker_bin::{binary, caudal};
-use caudal_harness::wait::done;
+use caudal_harness::Process;
+use caudal_harness::wait::{self, done};
 use serde_json::json;
 
-use super::{DEAD_LETTERS, Fixture, LEASE_MS};
+use super::{DEAD_LETTERS, Jobs, LEASE_MS, wait_for};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn flags_become_settings_and_dry_runs_change_nothing() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     fixture.produce("abc").await;
     let create = "queue create q --topic tasks --from end --order key --filter headers:a --dead-letter-topic failed \
                   --max-attempts 7 --lease 1m --backoff 2s:3s";
-    fixture.run(&format!("{create} --dry-run"), 0);
+    fixture.ok(format!("{create} --dry-run"));
     assert_eq!(fixture.json(create)["existed"], false);
     assert_eq!(fixture.json("queue create q --topic tasks --if-not-exists")["existed"], true);
     let queue = fixture.json("queue describe q");
@@ -40,56 +39,53 @@ async fn flags_become_settings_and_dry_runs_change_nothing() {
             json!([{"key": LEASE_MS, "before": "60000", "after": "5000"}])
         );
     }
-    assert_eq!(fixture.json(&format!("queue alter q --unset {LEASE_MS}"))["changes"][0]["after"], "30000");
+    assert_eq!(fixture.json(format!("queue alter q --unset {LEASE_MS}"))["changes"][0]["after"], "30000");
     assert_eq!(fixture.json("queue list j*")["queues"][0]["lag"], 3);
     assert_eq!(fixture.json("queue explain jobs")["findings"][0]["kind"], "no_receivers");
     assert_eq!(
         fixture.json("queue alter jobs --add-topic failed --remove-topic tasks --yes")["changes"][0]["after"],
         "failed"
     );
-    fixture.run("queue delete q jobs --dry-run", 0);
-    fixture.run("queue delete q missing jobs --yes", 4);
+    fixture.ok("queue delete q jobs --dry-run");
+    fixture.fails("queue delete q missing jobs --yes", 4);
     assert_eq!(fixture.json("queue list"), json!({"queues": [], "errors": []}));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consume_accepts_exactly_what_it_has_written_and_a_seek_replays_it() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     fixture.produce("abcdefghijklmnop").await;
-    let mut unwritable = Command::new(binary());
-    unwritable.args(["consume", "--queue", "jobs", "-b", fixture.broker.address()]);
-    let output = unwritable.stdout(File::options().write(true).open("/dev/full").unwrap()).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let unwritable = File::options().write(true).open("/dev/full").unwrap();
+    let output = Process::spawn(fixture.command("consume --queue jobs").stdout(unwritable)).finish();
+    assert_eq!(output.code, 1, "{output:?}");
     assert_eq!(fixture.describe().await.lag, Some(16));
 
-    assert_eq!(fixture.run("consume --queue jobs -n 5 -f %v", 0).0, "abcde");
+    assert_eq!(fixture.ok("consume --queue jobs -n 5 -f %v"), "abcde");
     assert_eq!(fixture.json("queue seek jobs --to start")["partitions"][0]["before"], 5);
-    assert_eq!(fixture.run("consume --queue jobs -e -f %v", 0).0, "fghijklmnop");
-    fixture.run("queue seek jobs --to-offset tasks:0=14 --execute", 0);
-    assert_eq!(fixture.run("consume --queue jobs -n 2 -f %v", 0).0, "op");
+    assert_eq!(fixture.ok("consume --queue jobs -e -f %v"), "fghijklmnop");
+    fixture.ok("queue seek jobs --to-offset tasks:0=14 --execute");
+    assert_eq!(fixture.ok("consume --queue jobs -n 2 -f %v"), "op");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consume_to_the_end_continues_after_a_broker_is_killed() {
-    let mut fixture = Fixture::start(&[]).await;
+    let mut fixture = Jobs::start(&[]).await;
     fixture.produce("ab").await;
     let holder = fixture.client.queue_receiver("jobs").prefetch(0).build().await.unwrap();
     let held = done("a record", holder.next()).await.unwrap();
-    let address = fixture.broker.address().to_owned();
-    let consuming = std::thread::spawn(move || caudal(&address, &["consume", "--queue", "jobs", "-e"], b""));
-    done("the other record", async { while fixture.describe().await.lag != Some(1) {} }).await;
+    let consuming = fixture.spawn("consume --queue jobs -e");
+    wait_for(&fixture.client, |queue| queue.lag == Some(1)).await;
     fixture.broker.kill().unwrap();
     // Several checks of the end fall into the outage.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait::pause_async(Duration::from_secs(1)).await;
     fixture.broker.restart().unwrap();
     held.release().await.unwrap();
-    let output = consuming.join().unwrap().unwrap();
-    assert_eq!((output.status.code(), &output.stdout[..]), (Some(0), &b"b\na\n"[..]), "{output:?}");
+    assert_eq!(consuming.finish().success().unwrap(), "b\na\n");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn bad_input_is_named_in_one_line() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     for (line, code, expected) in [
         ("queue create q", 2, "--topic"),
         ("queue create jobs --topic tasks", 1, "exists"),
@@ -114,18 +110,18 @@ async fn bad_input_is_named_in_one_line() {
         ("consume --queue jobs -o end", 2, "--offset"),
         ("bench queue --topic tasks", 1, "--records"),
     ] {
-        let (_, error) = fixture.run(line, code);
+        let error = fixture.fails(line, code);
         assert!(error.contains(expected) && error.lines().count() == 1, "{line}: {error}");
     }
     assert_eq!(fixture.json("queue list")["queues"].as_array().unwrap().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_benchmark_verifies_every_record_and_cleans_up() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     for (flags, records) in [("--hold", 5000), ("--keys 10 --workers 3 -p 2", 1000), ("--one-at-a-time", 20)]
     {
-        assert_eq!(fixture.json(&format!("bench queue --records {records} {flags}"))["verified"], records);
+        assert_eq!(fixture.json(format!("bench queue --records {records} {flags}"))["verified"], records);
     }
-    assert!(!(fixture.run("queue list", 0).0 + &fixture.run("topic list", 0).0).contains("bench"));
+    assert!(!(fixture.ok("queue list") + &fixture.ok("topic list")).contains("bench"));
 }

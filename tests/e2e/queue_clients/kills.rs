@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use caudal_client::{Client, ErrorKind, NewRecord, QueueReceiver, Record};
-use caudal_harness::cluster_bin::Cluster;
+use caudal_client::{ErrorKind, NewRecord, QueueReceiver, Record};
+use caudal_harness::Fixture;
 use caudal_harness::suite::size;
 use caudal_harness::wait::done;
+use caudal_tests::sdk;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -100,9 +101,8 @@ async fn survive_kills(order: &str) {
     let (confirmations, kills) = size((12_000, 3), (1_000_000, 10));
     // The surplus covers the poison messages.
     let per_kill = confirmations / kills * 101 / 100;
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
-    let client = Client::connect(&cluster.addresses()).await.unwrap();
+    let mut cluster = Fixture::new().cluster(3);
+    let client = sdk::connect(&cluster).await;
     create(
         &client,
         3,
@@ -119,9 +119,8 @@ async fn survive_kills(order: &str) {
     }
     let producer = client.producer().linger(Duration::from_millis(20)).build().await.unwrap();
     for round in 0..kills {
-        let coordinator = wait_for(&client, |_| true).await.coordinator.to_string();
-        let index =
-            cluster.brokers.iter().position(|broker| broker.ready("node") == Some(&coordinator)).unwrap();
+        let coordinator = wait_for(&client, |_| true).await.coordinator;
+        let index = cluster.brokers.iter().position(|broker| broker.node() == coordinator).unwrap();
         let victim = &mut cluster.brokers[(index + usize::from(round % 3 == 1)) % 3];
         let first = round * per_kill;
         for number in first..first + per_kill {

@@ -7,31 +7,37 @@ mod receiver;
 mod redrive;
 mod stalls;
 
+use std::ops::Deref;
 use std::time::Duration;
 
 use caudal_client::{Client, NewRecord, QueueDescription, QueueMessage, QueueReceiver, Record, Start};
-use caudal_harness::broker_bin::{Broker, caudal};
-use caudal_harness::wait::done;
-use serde_json::Value;
-use tempfile::TempDir;
+use caudal_harness::wait::{self, done};
+use caudal_harness::{Broker, Fixture};
+use caudal_tests::sdk;
 
 const DEAD_LETTERS: (&str, &str) = ("errors.deadletterqueue.topic.name", "failed");
 const LEASE_MS: &str = "share.record.lock.duration.ms";
 
 /// A broker with the topics `tasks` and `failed`, and the queue `jobs`.
-struct Fixture {
+struct Jobs {
     client: Client,
     broker: Broker,
-    _directory: TempDir,
 }
 
-impl Fixture {
-    async fn start(settings: &[(&str, &str)]) -> Fixture {
-        let directory = tempfile::tempdir().unwrap();
-        let broker = Broker::start(directory.path(), &[]).unwrap();
-        let client = Client::connect(broker.address()).await.unwrap();
+impl Deref for Jobs {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
+}
+
+impl Jobs {
+    async fn start(settings: &[(&str, &str)]) -> Jobs {
+        let broker = Fixture::new().broker();
+        let client = sdk::connect(&broker).await;
         create(&client, 1, settings).await;
-        Fixture { client, broker, _directory: directory }
+        Jobs { client, broker }
     }
 
     /// One record for each letter, which is its key and its value.
@@ -49,19 +55,6 @@ impl Fixture {
 
     async fn describe(&self) -> QueueDescription {
         self.client.admin().describe_queue("jobs").await.unwrap()
-    }
-
-    /// Runs a command that must exit with `code`, and returns stdout and stderr.
-    #[track_caller]
-    fn run(&self, line: &str, code: i32) -> (String, String) {
-        let output = caudal(self.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
-        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
-        (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
-    }
-
-    #[track_caller]
-    fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.run(&format!("{line} --json"), 0).0).unwrap()
     }
 }
 
@@ -84,15 +77,10 @@ async fn next(receiver: &QueueReceiver) -> QueueMessage {
 }
 
 async fn wait_for(client: &Client, condition: impl Fn(&QueueDescription) -> bool) -> QueueDescription {
-    let poll = async {
-        loop {
-            match client.admin().describe_queue("jobs").await {
-                Ok(description) if condition(&description) => return description,
-                _ => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
-    };
-    done("a state of the queue", poll).await
+    wait::until_async("the queue has the expected state", async || {
+        wait::that(client.admin().describe_queue("jobs").await?, &condition)
+    })
+    .await
 }
 
 async fn drained(client: &Client) -> QueueDescription {

@@ -4,10 +4,10 @@ use caudal_client::QueuePosition;
 
 use super::*;
 
-impl Fixture {
+impl Jobs {
     /// Delays the key `a` for an hour, and accepts the records of the key `b`.
-    async fn with_blocked_key(letters: &str) -> Fixture {
-        let fixture = Fixture::start(&[("order", "key")]).await;
+    async fn with_blocked_key(letters: &str) -> Jobs {
+        let fixture = Jobs::start(&[("order", "key")]).await;
         let receiver = fixture.receiver().await;
         fixture.produce(&letters[..1]).await;
         next(&receiver).await.release_after(Duration::from_secs(3600)).await.unwrap();
@@ -36,27 +36,27 @@ fn is_inexact(description: &QueueDescription) -> bool {
     description.findings.iter().any(|finding| finding.kind == "inexact_position")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn records_that_were_acknowledged_after_a_blocked_key_are_not_restored() {
     for letters in ["a".repeat(250) + &"b".repeat(1000), "abbbb".repeat(250)] {
-        let fixture = Fixture::with_blocked_key(&letters).await;
+        let fixture = Jobs::with_blocked_key(&letters).await;
         let admin = fixture.client.admin();
         assert_eq!(wait_for(&fixture.client, |queue| !is_inexact(queue)).await.lag, Some(250));
         assert_eq!(admin.list_queues(true).await.unwrap().queues[0].lag, Some(250));
 
-        let backup = tempfile::tempdir().unwrap();
-        fixture.run(&format!("backup create {}", backup.path().display()), 0);
+        let backup = fixture.path("backup");
+        fixture.ok(format!("backup create {}", backup.display()));
         admin.delete_queue("jobs", false).await.unwrap();
-        fixture.run("topic delete tasks failed --yes", 0);
-        fixture.run(&format!("backup restore {}", backup.path().display()), 0);
+        fixture.ok("topic delete tasks failed --yes");
+        fixture.ok(format!("backup restore {}", backup.display()));
         let waiting: Vec<i64> = letters.match_indices('a').map(|(offset, _)| offset as i64).collect();
         fixture.assert_delivers_only(&waiting).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_position_with_too_many_spans_is_reported_and_skips_nothing() {
-    let fixture = Fixture::with_blocked_key(&"ab".repeat(10_010)).await;
+    let fixture = Jobs::with_blocked_key(&"ab".repeat(10_010)).await;
     let admin = fixture.client.admin();
     assert_eq!(wait_for(&fixture.client, |queue| !is_inexact(queue)).await.lag, Some(10_010));
     let description = admin.describe_queue_with_finished("jobs").await.unwrap();

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use caudal_client::{ErrorKind, QueueMessage, QueueOffset, QueuePosition, QueueReceiver};
-use caudal_harness::wait::{done, polls};
+use caudal_harness::wait::{self, done};
 use caudal_proto::v1::ReceiveRequest;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use tokio::task::JoinSet;
 
-use super::{DEAD_LETTERS, Fixture, dead_letters, drained, next, wait_for};
+use super::{DEAD_LETTERS, Jobs, dead_letters, drained, next, wait_for};
 
 async fn expect(receiver: &QueueReceiver, offset: i64, delivery_count: u32) -> QueueMessage {
     let message = next(receiver).await;
@@ -26,9 +26,9 @@ async fn accept_many(receiver: &QueueReceiver, count: usize) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_outcome_has_its_effect_and_a_dropped_message_is_released() {
-    let fixture = Fixture::start(&[DEAD_LETTERS, ("share.delivery.count.limit", "3")]).await;
+    let fixture = Jobs::start(&[DEAD_LETTERS, ("share.delivery.count.limit", "3")]).await;
     let receiver = fixture.client.queue_receiver("jobs").prefetch(0).build().await.unwrap();
     fixture.produce("a").await;
     drop(expect(&receiver, 0, 1).await);
@@ -45,9 +45,10 @@ async fn every_outcome_has_its_effect_and_a_dropped_message_is_released() {
     assert_eq!(values, ["a", "c"]);
 }
 
-#[tokio::test]
+/// The runtime has one thread, which the wait blocks.
+#[tokio::test(flavor = "current_thread")]
 async fn a_lease_is_extended_while_the_handler_blocks_its_runtime() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     fixture.produce("ab").await;
     let receiver = fixture.client.queue_receiver("jobs").lease(Duration::from_secs(3)).build().await.unwrap();
     let message = expect(&receiver, 0, 1).await;
@@ -60,14 +61,16 @@ async fn a_lease_is_extended_while_the_handler_blocks_its_runtime() {
     };
     let mut service = QueueServiceClient::connect(fixture.broker.uri()).await.unwrap();
     assert_eq!(service.receive(request).await.unwrap().into_inner().leased.len(), 1);
-    assert!(polls().any(|()| fixture.json("queue describe jobs")["totals"]["expired"] != 0));
+    wait::until("the other lease expires", || {
+        wait::that(fixture.json("queue describe jobs"), |queue| queue["totals"]["expired"] != 0)
+    });
     message.accept().await.unwrap();
     expect(&receiver, 1, 2).await.accept().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn closed_dropped_and_stuck_receivers_return_their_prefetch_without_using_an_attempt() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     fixture.produce(&"x".repeat(1001)).await;
     let closed = fixture.receiver().await;
     let held = next(&closed).await;
@@ -83,9 +86,9 @@ async fn closed_dropped_and_stuck_receivers_return_their_prefetch_without_using_
     assert_eq!(drained(&fixture.client).await.totals.accepted, 1001);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_hundred_workers_on_one_partition_all_get_work() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     let mut workers = JoinSet::new();
     for _ in 0..100 {
         let receiver = fixture.receiver().await;
@@ -98,9 +101,9 @@ async fn a_hundred_workers_on_one_partition_all_get_work() {
     assert_eq!((queue.receivers.len(), queue.totals.delivered), (100, 100));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn later_records_of_a_key_wait_for_a_released_one() {
-    let fixture = Fixture::start(&[("order", "key")]).await;
+    let fixture = Jobs::start(&[("order", "key")]).await;
     fixture.produce(&"k".repeat(100)).await;
     let receiver = fixture.receiver().await;
     for offset in 0..100 {
@@ -116,9 +119,9 @@ async fn later_records_of_a_key_wait_for_a_released_one() {
     assert_eq!(fixture.describe().await.lag, Some(0));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_seek_fails_the_outcomes_of_earlier_leases_and_skips_finished_spans() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     fixture.produce("abcde").await;
     let receiver = fixture.client.queue_receiver("jobs").prefetch(0).build().await.unwrap();
     let (first, second, admin) = (next(&receiver).await, next(&receiver).await, fixture.client.admin());
@@ -135,9 +138,9 @@ async fn a_seek_fails_the_outcomes_of_earlier_leases_and_skips_finished_spans() 
     assert_eq!((partition.start_offset, partition.finished), (1, vec![2..=4]));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_settings_and_a_deleted_queue_are_errors() {
-    let fixture = Fixture::start(&[]).await;
+    let fixture = Jobs::start(&[]).await;
     let (jobs, admin) = (|| fixture.client.queue_receiver("jobs"), fixture.client.admin());
     for builder in [jobs().lease(Duration::ZERO), jobs().lease(Duration::MAX), jobs().name("n".repeat(101))] {
         assert_eq!(builder.build().await.unwrap_err().kind(), ErrorKind::Invalid);

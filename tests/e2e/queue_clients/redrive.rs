@@ -2,27 +2,27 @@
 
 use caudal_client::{Codec, Header, NewHeader, NewRecord};
 
-use super::{DEAD_LETTERS, Fixture, drained, next};
+use super::{DEAD_LETTERS, Jobs, drained, next};
 use crate::queues::noise;
 
-async fn produce(fixture: &Fixture, record: NewRecord<'_>, headers: &[(&str, &str)]) {
+async fn produce(fixture: &Jobs, record: NewRecord<'_>, headers: &[(&str, &str)]) {
     let headers: Vec<_> =
         headers.iter().map(|(key, value)| NewHeader { key, value: Some(value.as_bytes()) }).collect();
     let producer = fixture.client.producer().build().await.unwrap();
     producer.send(record.headers(&headers)).await.unwrap().await.unwrap();
 }
 
-async fn write_letter(fixture: &Fixture, [queue, topic, partition]: [&str; 3], value: &str) {
+async fn write_letter(fixture: &Jobs, [queue, topic, partition]: [&str; 3], value: &str) {
     let headers =
         [("__dlq.errors.group", queue), ("__dlq.errors.topic", topic), ("__dlq.errors.partition", partition)];
     produce(fixture, NewRecord::to("failed").value(value), &headers).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
-    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     fixture.client.admin().add_partitions("tasks", 2, false).await.unwrap();
-    fixture.run("queue create other --topic tasks", 0);
+    fixture.ok("queue create other --topic tasks");
     produce(&fixture, NewRecord::to("tasks").partition(1).key("k").value("v"), &[("trace", "7")]).await;
     let receiver = fixture.receiver().await;
     let mut message = next(&receiver).await;
@@ -46,45 +46,45 @@ async fn a_dead_letter_returns_once_to_its_partition_and_only_to_its_queue() {
             headers.map(|(key, value)| Header { key: key.into(), value: Some(value.into()) })
         );
     }
-    assert_eq!(fixture.run("consume --queue other -e", 0).0, "v\n");
+    assert_eq!(fixture.ok("consume --queue other -e"), "v\n");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn foreign_and_forged_letters_are_not_produced() {
-    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
-    fixture.run("topic create payroll", 0);
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.ok("topic create payroll");
     for origin in
         [["other", "tasks", "0"], ["jobs", "payroll", "0"], ["jobs", "tasks", "1"], ["jobs", "tasks", "-1"]]
     {
         write_letter(&fixture, origin, "bad").await;
     }
     write_letter(&fixture, ["jobs", "tasks", "0"], "good").await;
-    assert!(fixture.run("queue redrive jobs", 4).1.contains("skipped 3 dead letters"));
-    assert_eq!(fixture.run("consume tasks payroll -e", 0).0, "good\n");
+    assert!(fixture.fails("queue redrive jobs", 4).contains("skipped 3 dead letters"));
+    assert_eq!(fixture.ok("consume tasks payroll -e"), "good\n");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failed_redrive_resumes_at_the_record_that_was_not_written() {
-    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     for size in [1, 2, 5000, 3] {
         write_letter(&fixture, ["jobs", "tasks", "0"], &noise(size)).await;
     }
-    fixture.run("topic trim failed --before-offset 1 --yes", 0);
-    fixture.run("topic alter tasks --set max.message.bytes=2048", 0);
-    let (_, error) = fixture.run("queue redrive jobs", 1);
+    fixture.ok("topic trim failed --before-offset 1 --yes");
+    fixture.ok("topic alter tasks --set max.message.bytes=2048");
+    let error = fixture.fails("queue redrive jobs", 1);
     assert!(error.contains("cannot redrive offset 2 of failed:0"), "{error}");
-    fixture.run("topic alter tasks --unset max.message.bytes", 0);
+    fixture.ok("topic alter tasks --unset max.message.bytes");
     assert_eq!(fixture.json("queue redrive jobs")["records"], 2);
-    assert_eq!(fixture.run("consume tasks -e -f %V,", 0).0, "2,5000,3,");
+    assert_eq!(fixture.ok("consume tasks -e -f %V,"), "2,5000,3,");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn copied_redrive_headers_hide_no_record() {
-    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
-    fixture.run("topic create next", 0);
-    fixture.run("queue create other --topic tasks,next", 0);
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
+    fixture.ok("topic create next");
+    fixture.ok("queue create other --topic tasks,next");
     write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
-    fixture.run("queue redrive jobs", 0);
+    fixture.ok("queue redrive jobs");
     let record = next(&fixture.receiver().await).await.record().clone();
     let headers: Vec<_> = record
         .headers
@@ -103,27 +103,27 @@ async fn copied_redrive_headers_hide_no_record() {
         produce(&fixture, NewRecord::to(topic).value("old"), &[("__redrive.queue", queue)]).await;
     }
     // The broker's timestamp does not invalidate a real mark.
-    fixture.run("topic alter tasks --set message.timestamp.type=LogAppendTime", 0);
+    fixture.ok("topic alter tasks --set message.timestamp.type=LogAppendTime");
     write_letter(&fixture, ["jobs", "tasks", "0"], "v").await;
-    fixture.run("queue redrive jobs", 0);
-    let output = fixture.run("consume --queue other -e -f %t%o,", 0).0;
+    fixture.ok("queue redrive jobs");
+    let output = fixture.ok("consume --queue other -e -f %t%o,");
     let mut delivered: Vec<_> = output.split_terminator(',').collect();
     delivered.sort_unstable();
     assert_eq!(delivered, ["next0", "next1", "tasks1", "tasks2", "tasks3", "tasks5"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_copied_hop_count_does_not_block_a_dead_letter() {
-    let fixture = Fixture::start(&[DEAD_LETTERS]).await;
+    let fixture = Jobs::start(&[DEAD_LETTERS]).await;
     let headers = [("__dlq.errors.hops", "8"), ("__dlq.errors.target", "failed")];
     produce(&fixture, NewRecord::to("tasks").value("v"), &headers).await;
     next(&fixture.receiver().await).await.reject().await.unwrap();
     assert_eq!(drained(&fixture.client).await.totals.dead_lettered, 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_fits_only_compressed_becomes_a_dead_letter_and_is_redriven() {
-    let fixture = Fixture::start(&[DEAD_LETTERS, ("order", "key")]).await;
+    let fixture = Jobs::start(&[DEAD_LETTERS, ("order", "key")]).await;
     let producer = fixture.client.producer().codec(Codec::Zstd).build().await.unwrap();
     let receiver = fixture.receiver().await;
     for size in [1, 2_000_000, 3] {
@@ -132,5 +132,5 @@ async fn a_record_that_fits_only_compressed_becomes_a_dead_letter_and_is_redrive
     }
     drained(&fixture.client).await;
     assert_eq!([(); 2].map(|()| fixture.json("queue redrive jobs")["records"].take()), [3, 0]);
-    assert_eq!(fixture.run("consume tasks -e -f %V,", 0).0, "1,2000000,3,".repeat(2));
+    assert_eq!(fixture.ok("consume tasks -e -f %V,"), "1,2000000,3,".repeat(2));
 }

@@ -18,7 +18,7 @@ async fn blocked(setup: &Setup, queue: &str, why: &str) -> v1::QueueDescription 
     setup.until(queue, |queue| queue.findings.iter().any(says)).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_poison_record_and_a_malformed_batch_become_dead_letters_without_their_neighbours() {
     let setup = Setup::start(&[(TARGET, "dead"), ("share.delivery.count.limit", "2")]).await;
     setup.create("letters", "dead", &[]).await.unwrap();
@@ -47,25 +47,25 @@ async fn a_poison_record_and_a_malformed_batch_become_dead_letters_without_their
     assert!(header(&setup.receive("letters", 9).await, "message").contains("malformed"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_record_stays_in_the_queue_until_its_dead_letter_is_written() {
     let setup = Setup::start(&[(TARGET, "dead")]).await;
     let large = noise(5000);
     setup.stage.api.send_values("t", 0, &[&large, "small"]).await;
-    setup.command("topic delete dead --yes");
+    setup.stage.ok("topic delete dead --yes");
     setup.settle("q", &setup.receive("q", 2).await, 0..=1, Outcome::Reject).await;
     assert_eq!(blocked(&setup, "q", "does not exist").await.lag, Some(2));
     setup.stage.api.create("dead", 1, &[("max.message.bytes", "2000")]).await;
     setup.until("q", |queue| queue.totals.unwrap().dead_lettered > 0).await;
     assert_eq!(setup.describe("q").await.lag, Some(1));
     blocked(&setup, "q", "2000").await;
-    setup.command("topic alter dead --set max.message.bytes=9000");
+    setup.stage.ok("topic alter dead --set max.message.bytes=9000");
     setup.until("q", |queue| queue.lag == Some(0)).await;
     setup.create("letters", "dead", &[]).await.unwrap();
     assert_eq!(values(&setup.receive("letters", 9).await), ["small", &large]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_loop_of_dead_letter_topics_ends_and_keeps_the_record() {
     let setup = Setup::start(&[(TARGET, "dead")]).await;
     for (target, why) in [("t", "would loop"), ("missing", "does not exist")] {

@@ -1,12 +1,12 @@
 //! Which records a queue delivers, and to whom.
 
-use caudal_client::{Client, NewRecord};
+use caudal_client::NewRecord;
 use caudal_proto::batch::{self, Codec};
 use caudal_tests::batches::batch;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn leases_and_acknowledgements_survive_a_crash_and_one_acknowledgement_wins() {
     let mut setup = Setup::start(&[]).await;
     setup.stage.api.send_values("t", 0, &["a", "b", "c"]).await;
@@ -24,13 +24,13 @@ async fn leases_and_acknowledgements_survive_a_crash_and_one_acknowledgement_win
     assert_eq!(setup.settle("q", &held, 2..=2, Outcome::Accept).await, []);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn forged_foreign_and_old_tokens_settle_nothing() {
     let setup = Setup::start(&[]).await;
     setup.create("other", "t", &[]).await.unwrap();
     setup.stage.api.send_values("t", 0, &["a"]).await;
     let (old, foreign) = (setup.receive("q", 1).await, setup.receive("other", 1).await);
-    setup.command("queue delete q --yes");
+    setup.stage.ok("queue delete q --yes");
     setup.create("q", "t", &[]).await.unwrap();
     let held = setup.receive("q", 1).await;
     let forged = v1::LeasedRecords { token: vec![7; 32].into(), ..held.clone() };
@@ -43,11 +43,11 @@ async fn forged_foreign_and_old_tokens_settle_nothing() {
     assert_eq!(setup.settle("q", &old, 0..=0, Outcome::Accept).await, [SettleError::Stale]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn unfinished_and_aborted_transactions_are_not_delivered() {
     let setup = Setup::start(&[]).await;
     setup.create("all", "t", &[("share.isolation.level", "read_uncommitted")]).await.unwrap();
-    let client = Client::builder(setup.stage.broker.address()).connect().await.unwrap();
+    let client = caudal_tests::sdk::connect(&setup.stage).await;
     let mut producer = client.transactional_producer("p").build().await.unwrap();
     setup.stage.api.send_values("t", 0, &["before"]).await;
     producer.begin().unwrap();
@@ -60,26 +60,26 @@ async fn unfinished_and_aborted_transactions_are_not_delivered() {
     assert_eq!(values(&setup.receive("q", 9).await), ["after"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn deleted_records_are_counted_and_new_partitions_are_read_from_their_start() {
     let setup = Setup::start(&[("share.auto.offset.reset", "latest")]).await;
     setup.create("idle", "t", &[]).await.unwrap();
     setup.stage.api.send_values("t", 0, &["a", "b", "c"]).await;
     let held = setup.receive("q", 3).await;
-    setup.command("topic trim t --before-offset 2 --yes");
+    setup.stage.ok("topic trim t --before-offset 2 --yes");
     setup.settle("q", &held, 0..=2, Outcome::Release).await;
     for queue in ["q", "idle"] {
         assert_eq!(values(&setup.receive(queue, 9).await), ["c"]);
         assert_eq!(setup.describe(queue).await.totals.unwrap().removed, 2);
     }
-    setup.command("topic add-partitions t -n 1");
+    setup.stage.ok("topic add-partitions t -n 1");
     setup.stage.api.send_values("t", 1, &["new"]).await;
     assert_eq!(values(&setup.receive("q", 9).await), ["new"]);
-    setup.command("topic delete t --yes");
+    setup.stage.ok("topic delete t --yes");
     assert_eq!(setup.describe("q").await.findings[0].kind, "topic_deleted");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_held_key_delays_no_other_and_its_backlog_follows_in_order() {
     let setup = Setup::start(&[("order", "key")]).await;
     let record = |key: &'static str| v1::Record { key: Some(key.into()), ..Default::default() };
@@ -101,7 +101,7 @@ async fn a_held_key_delays_no_other_and_its_backlog_follows_in_order() {
     assert_eq!(handled, Vec::from_iter(0..700));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_lease_gets_only_its_part_of_a_compressed_batch() {
     let setup = Setup::start(&[]).await;
     setup.stage.api.send_batch("t", 0, batch(&[&[b'x'; 100][..]; 100], Codec::Zstd)).await.unwrap();
@@ -111,13 +111,14 @@ async fn a_lease_gets_only_its_part_of_a_compressed_batch() {
     assert_eq!(records.map(|record| record.unwrap().offset).collect::<Vec<_>>(), [40, 41]);
 }
 
-#[tokio::test]
+/// On one thread, the client sends a cancellation before the next request.
+#[tokio::test(flavor = "current_thread")]
 async fn a_receiver_that_has_gone_away_keeps_no_record() {
     let setup = Setup::start(&[]).await;
     let mut service = setup.service();
     let has_no_receivers = |queue: &v1::QueueDescription| queue.findings[0].kind == "no_receivers";
     // The record makes the lag visible, and is in a partition that the request does not name.
-    setup.command("topic add-partitions t -n 1");
+    setup.stage.ok("topic add-partitions t -n 1");
     setup.stage.api.send_values("t", 1, &["other"]).await;
     let partitions =
         vec![v1::TopicPartitions { topic: "t".into(), partitions: vec![0], ..Default::default() }];

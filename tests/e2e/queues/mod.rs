@@ -5,10 +5,8 @@ mod delivery;
 mod slow_leader;
 
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
-use caudal_harness::broker_bin::caudal;
-use caudal_harness::wait::done;
+use caudal_harness::wait;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, Outcome, SettleError};
 use caudal_tests::api::Stage;
@@ -22,7 +20,7 @@ struct Setup {
 
 impl Setup {
     async fn start(settings: &[(&str, &str)]) -> Setup {
-        let setup = Setup { stage: Stage::with(&[]).await };
+        let setup = Setup { stage: Stage::new().await };
         setup.stage.api.create("t", 1, &[]).await;
         setup.stage.api.create("dead", 1, &[]).await;
         setup.create("q", "t", settings).await.unwrap();
@@ -30,12 +28,7 @@ impl Setup {
     }
 
     fn service(&self) -> QueueServiceClient<Channel> {
-        QueueServiceClient::new(Channel::from_shared(self.stage.broker.uri()).unwrap().connect_lazy())
-    }
-
-    fn command(&self, line: &str) {
-        let output = caudal(self.stage.broker.address(), &line.split(' ').collect::<Vec<_>>(), b"").unwrap();
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        QueueServiceClient::new(self.stage.channel())
     }
 
     /// The queue has no backoff, and its leases do not expire during a test.
@@ -91,15 +84,8 @@ impl Setup {
         queue: &str,
         condition: impl Fn(&v1::QueueDescription) -> bool,
     ) -> v1::QueueDescription {
-        done("the queue's state", async {
-            loop {
-                match self.describe(queue).await {
-                    description if condition(&description) => return description,
-                    _ => tokio::time::sleep(Duration::from_millis(50)).await,
-                }
-            }
-        })
-        .await
+        let what = format!("the queue {queue} has the expected state");
+        wait::until_async(&what, async || wait::that(self.describe(queue).await, &condition)).await
     }
 }
 

@@ -5,32 +5,35 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use caudal_client::PartitionState;
-use caudal_harness::broker_bin::caudal;
+use caudal_harness::wait::Seen;
 use tokio::task::JoinSet;
 
 use super::*;
 
-async fn log_state(client: &Client) -> Option<PartitionState> {
-    Some(client.admin().partition_placements(Some(TOPIC), true).await.ok()?.pop()?.state)
+async fn log_state(client: &Client) -> Result<PartitionState, Seen> {
+    Ok(client.admin().partition_placements(Some(TOPIC), true).await?.pop().ok_or("no partition")?.state)
 }
 
 /// The leader's position among the brokers.
 async fn leader(cluster: &Cluster) -> usize {
-    let client = Client::connect(&cluster.addresses()).await.unwrap();
-    let node =
-        until("the registry has a leader", async || log_state(&client).await?.leader_node).await.to_string();
-    cluster.brokers.iter().position(|broker| broker.ready("node") == Some(&node)).unwrap()
+    let client = connect(cluster).await;
+    let node = wait::until_async("the registry has a leader", async || {
+        Ok(log_state(&client).await?.leader_node.ok_or("none")?)
+    })
+    .await;
+    cluster.brokers.iter().position(|broker| broker.node() == node).unwrap()
 }
 
 async fn register(broker: &Broker, number: usize) -> i32 {
     let registry = connect(broker).await.schemas();
-    until("a schema is registered", async || registry.register("s", &schema(number)).await.ok()).await.id
+    wait::until_async("a schema is registered", async || Ok(registry.register("s", &schema(number)).await?))
+        .await
+        .id
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn concurrent_registrations_under_kills_give_no_id_two_meanings() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(directory.path(), 3).unwrap();
+    let mut cluster = Fixture::new().cluster(3);
     let (next, acknowledged) = (Arc::new(AtomicUsize::new(0)), Arc::new(Mutex::new(Vec::new())));
     let subject = |number: usize| format!("s{}", number % 3);
     for _ in 0..size(1, 20) {
@@ -46,14 +49,16 @@ async fn concurrent_registrations_under_kills_give_no_id_two_meanings() {
                 }
             });
         }
-        let progress = async || {
+        let progress = || {
             let target = acknowledged.lock().unwrap().len() + 40;
-            wait::until("registrations succeed", || acknowledged.lock().unwrap().len() >= target).await;
+            wait::until("registrations succeed", || {
+                wait::that(acknowledged.lock().unwrap().len(), |count| *count >= target)
+            });
         };
-        progress().await;
+        progress();
         let victim = leader(&cluster).await;
         cluster.brokers[victim].kill().unwrap();
-        progress().await;
+        progress();
         cluster.brokers[victim].restart().unwrap();
     }
     let acknowledged = acknowledged.lock().unwrap().clone();
@@ -69,14 +74,13 @@ async fn concurrent_registrations_under_kills_give_no_id_two_meanings() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_isolated_leader_serves_known_ids_and_denies_no_others() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
+    let mut cluster = Fixture::new().listener("registry").cluster(3);
     register(&cluster.brokers[0], 1).await;
     for broker in &cluster.brokers {
-        let served = until("the broker responds", async || {
-            Some(get(broker, "/schemas/ids/1").await).filter(|it| *it != Err(50301))
+        let served = wait::until_async("the broker responds", async || {
+            wait::that(get(broker, "/schemas/ids/1").await, |it| *it != Err(50301))
         });
         served.await.unwrap();
     }
@@ -88,37 +92,31 @@ async fn an_isolated_leader_serves_known_ids_and_denies_no_others() {
     assert_eq!((unknown, known.map(drop)), (Err(50301), Ok(())));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_log_gains_replicas_and_its_loss_reuses_no_id() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 1, &[LISTEN]).unwrap();
+    let mut cluster = Fixture::new().listener("registry").cluster(1);
     let client = connect(&cluster.brokers[0]).await;
     let reserved = SchemaExport { highest_id: 500_000, ..Default::default() };
     client.schemas().import(&reserved).run().await.unwrap();
     let lost = register(&cluster.brokers[0], 1).await;
-    cluster.join(directory.path(), 2).unwrap();
+    cluster.join(2);
     let has_replicas = async |count| {
-        log_state(&client).await.filter(|it| it.replicas.len() == count && it.moving_to.is_empty())
+        wait::that(log_state(&client).await?, |it| it.replicas.len() == count && it.moving_to.is_empty())
     };
-    until("the log has three replicas", async || has_replicas(3).await).await;
-    let run = |broker: &Broker, words: &[&str]| {
-        caudal(broker.address(), words, b"").unwrap().status.success().then_some(())
-    };
-    until("the cluster is healthy", async || run(&cluster.brokers[0], &["cluster", "health"])).await;
+    wait::until_async("the log has three replicas", async || has_replicas(3).await).await;
+    cluster.wait_until_healthy();
 
-    assert!(run(&cluster.brokers[0], &["cluster", "balancer", "pause", "--yes"]).is_some());
-    client
-        .admin()
-        .move_partition(TOPIC, 0, &[cluster.brokers[2].ready("node").unwrap().parse().unwrap()], false)
-        .await
-        .unwrap();
-    until("the log has one replica", async || has_replicas(1).await).await;
+    cluster.ok("cluster balancer pause --yes");
+    client.admin().move_partition(TOPIC, 0, &[cluster.brokers[2].node()], false).await.unwrap();
+    wait::until_async("the log has one replica", async || has_replicas(1).await).await;
     cluster.brokers[2].kill().unwrap();
-    until("the log is recovered", async || client.admin().recover_partition(TOPIC, 0, false).await.ok())
-        .await;
+    wait::until_async("the log is recovered", async || {
+        Ok(client.admin().recover_partition(TOPIC, 0, false).await?)
+    })
+    .await;
     assert!(register(&cluster.brokers[0], 2).await > lost);
     for broker in &cluster.brokers[..2] {
-        until("the broker has caught up", async || get(broker, "/subjects").await.ok()).await;
+        wait::until_async("the broker has caught up", async || Ok(get(broker, "/subjects").await?)).await;
         assert!(get(broker, &format!("/schemas/ids/{lost}")).await.is_err(), "its copy is reloaded");
     }
 }

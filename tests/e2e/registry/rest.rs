@@ -94,10 +94,9 @@ fn contains(found: &Value, wanted: &Value) -> bool {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn endpoints_have_confluents_responses_and_error_codes() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(&directory.path().join("data"), &[LISTEN]).unwrap();
+    let broker = Fixture::new().listener("registry").broker();
     for (sent, expected) in
         SCRIPT.lines().filter(|it| !it.is_empty()).map(|it| it.split_once(" => ").unwrap())
     {
@@ -113,10 +112,9 @@ async fn endpoints_have_confluents_responses_and_error_codes() {
     assert_eq!(get(&broker, &format!("/schemas/guids/{}", first["guid"].as_str().unwrap())).await, Ok(first));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn web_pages_and_oversized_bodies_change_nothing() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(&directory.path().join("data"), &[LISTEN]).unwrap();
+    let broker = Fixture::new().listener("registry").broker();
     let post = |headers, body: &str| request("POST /subjects/s/versions", headers, body);
     let valid = r#"{"schema": "\"int\""}"#;
     for (request, code) in [

@@ -1,36 +1,28 @@
 //! The registry's topic, and imports of many schemas.
 
-use caudal_harness::broker_bin::caudal;
-
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_users_topic_is_not_taken_over_and_the_registrys_is_protected() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(&directory.path().join("data"), &["topic.durability=memory"]).unwrap();
-    let (client, run) =
-        (connect(&broker).await, |words: &[&str]| caudal(broker.address(), words, b"x\n").unwrap());
-    assert!(run(&["topic", "create", TOPIC]).status.success());
+    let broker = Fixture::new().setting("topic.durability=memory").broker();
+    let client = connect(&broker).await;
+    broker.ok(("topic create", TOPIC));
     let error = client.schemas().register("s", &schema(1)).await.unwrap_err();
     assert!(error.reason() == Some(Reason::SchemaConflict) && error.message().contains(TOPIC), "{error}");
-    assert!(run(&["topic", "delete", TOPIC, "--yes"]).status.success());
+    broker.ok(("topic delete --yes", TOPIC));
     client.schemas().register("s", &schema(1)).await.unwrap();
-    for words in [&["produce", TOPIC][..], &["consume", TOPIC, "-e"], &["topic", "delete", TOPIC, "--yes"]] {
-        let output = run(words);
-        assert!(
-            !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("internal"),
-            "{output:?}"
-        );
+    for command in ["produce", "consume -e", "topic delete --yes"] {
+        let output = broker.input("x\n").run((command, TOPIC));
+        assert!(output.code != 0 && output.stderr.contains("internal"), "{output:?}");
     }
     assert!(client.admin().list_topics(false).await.unwrap().is_empty());
-    let described = String::from_utf8(run(&["topic", "describe", TOPIC, "--output", "json"]).stdout).unwrap();
+    let described = broker.ok(("topic describe --output json", TOPIC));
     assert!(described.contains(r#""synced""#) && described.contains(r#""compact""#), "{described}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_import_is_checked_first_and_survives_a_restart() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut broker = Broker::start(&directory.path().join("data"), &[]).unwrap();
+    let mut broker = Fixture::new().broker();
     let (registry, count) = (connect(&broker).await.schemas(), size(2_000, 10_000));
     let mut source = SchemaExport::default();
     for id in 2..count {

@@ -1,51 +1,54 @@
 //! Deleted topics leave the store.
 
-use super::*;
+use std::fs;
+
+use caudal_harness::wait;
+use caudal_tests::disk::lines;
+use caudal_tests::remote::{RECOVER_ALL, Site, TIERED, assert_stderr, create, upload, wait_for_stdout};
+use caudal_tests::tiered::files;
 
 #[test]
 fn a_deletion_outlasts_an_outage_and_a_restart_and_spares_the_recreated_topic() {
-    let site = Site::new();
-    let mut cluster = site.start("data", 1);
+    let site = Site::create();
+    let mut cluster = site.start(1);
     cluster.ok("topic create plain");
     cluster.ok("remote list");
     assert_eq!(fs::read_dir(site.path("store")).unwrap().count(), 0);
-    let deleted = site.path(&format!("store/topics/{}", cluster.create("orders", 0..5)));
+    let deleted = site.path(&format!("store/topics/{}", create(&cluster, "orders", 0..5)));
 
     // An empty mount point takes the place of the store.
-    cluster.0.brokers[0].kill().unwrap();
+    cluster.brokers[0].kill().unwrap();
     fs::rename(site.path("store"), site.path("unmounted")).unwrap();
     fs::create_dir(site.path("store")).unwrap();
-    cluster.0.brokers[0].restart().unwrap();
+    cluster.brokers[0].restart().unwrap();
     cluster.ok("topic delete orders --yes");
-    cluster.ok(&format!("topic create orders {TIERED}"));
-    cluster.run("produce orders", &lines(5..8));
-    cluster.until("cluster health", "is not the cluster's remote store");
-    cluster.0.brokers[0].kill().unwrap();
+    cluster.ok(format!("topic create orders {TIERED}"));
+    cluster.input(lines(5..8)).ok("produce orders");
+    wait_for_stdout(&cluster, "cluster health", "is not the cluster's remote store");
+    cluster.brokers[0].kill().unwrap();
     fs::remove_dir(site.path("store")).expect("nothing is written to the wrong store");
     fs::rename(site.path("unmounted"), site.path("store")).unwrap();
-    cluster.0.brokers[0].restart().unwrap();
+    cluster.brokers[0].restart().unwrap();
 
-    assert!(
-        polls().any(|()| files(&deleted).iter().all(|file| file.ends_with("tombstone"))),
-        "{:?}",
-        files(&deleted)
-    );
-    cluster.upload("orders", 8..9);
+    wait::until("only tombstones are left", || {
+        wait::that(files(&deleted), |files| files.iter().all(|file| file.ends_with("tombstone")))
+    });
+    upload(&cluster, "orders", 8..9);
     drop(cluster);
-    let new = site.start("new", 1);
+    let new = site.start(1);
     assert_eq!(new.json(RECOVER_ALL)["topics"].as_array().unwrap().len(), 1);
     assert_eq!(new.ok("consume orders -e"), lines(5..9));
 }
 
 #[test]
 fn the_sweep_deletes_late_uploads_and_spares_those_of_a_later_epoch() {
-    let site = Site::new();
-    let mut cluster = site.start("data", 1);
-    cluster.create("orders", 0..1);
+    let site = Site::create();
+    let mut cluster = site.start(1);
+    create(&cluster, "orders", 0..1);
     // The catalog records it like a tiered topic whose deletion has finished, which would take a minute.
     let created = cluster.json("topic create gone");
     cluster.ok("topic delete gone --yes");
-    cluster.0.brokers[0].kill().unwrap();
+    cluster.brokers[0].kill().unwrap();
     let id = created["topics"][0]["topic_id"].as_str().unwrap();
     let write = |partition: u32, epoch: u32, name: &str| {
         let path = site.path(&format!("store/topics/{id}/{partition}/{epoch:032x}/{name}"));
@@ -55,27 +58,29 @@ fn the_sweep_deletes_late_uploads_and_spares_those_of_a_later_epoch() {
     };
     let [adopted, late] = [0, 1].map(|partition| write(partition, 0, "0000000000000/001-0000000000000007"));
     let kept = [adopted, write(0, 1, "tombstone"), write(0, 2, "0-claim"), write(1, 1, "tombstone")];
-    cluster.0.brokers[0].restart().unwrap();
+    cluster.brokers[0].restart().unwrap();
 
-    assert!(polls().any(|()| !late.exists()));
-    cluster.upload("orders", 1..2);
+    wait::until("the late upload is deleted", || wait::that(&late, |late| !late.exists()));
+    upload(&cluster, "orders", 1..2);
     assert!(kept.iter().all(|path| path.exists()));
 }
 
 #[test]
 fn a_restore_says_that_a_topic_was_recreated_after_the_backup() {
-    let site = Site::new();
-    let (old, backup) = (site.start("old", 1), site.path("backup").display().to_string());
-    let deleted = old.create("orders", 0..5);
+    let site = Site::create();
+    let (old, backup) = (site.start(1), site.path("backup").display().to_string());
+    let deleted = create(&old, "orders", 0..5);
     old.ok("topic create plain");
-    old.ok(&format!("backup create {backup} --no-records"));
+    old.ok(format!("backup create {backup} --no-records"));
     old.ok("topic delete orders --yes");
-    old.create("orders", 5..8);
-    assert!(polls().any(|()| !old.ok("remote list --json").contains(&deleted)));
+    create(&old, "orders", 5..8);
+    wait::until("the deleted topic has left the store", || {
+        wait::that(old.ok("remote list --json"), |list| !list.contains(&deleted))
+    });
     drop(old);
 
-    let new = site.start("new", 1);
+    let new = site.start(1);
     new.ok(RECOVER_ALL);
-    new.fails(&format!("backup restore {backup}"), 1, "recreated after this backup");
-    new.ok(&format!("backup restore {backup} --exclude orders"));
+    assert_stderr(&new, &format!("backup restore {backup}"), 1, "recreated after this backup");
+    new.ok(format!("backup restore {backup} --exclude orders"));
 }

@@ -4,39 +4,38 @@ use super::*;
 
 #[test]
 fn an_incompatible_change_is_explained_by_field_and_not_registered() {
-    let (broker, _directory) = start();
+    let broker = Fixture::new().broker();
     let id = register(&broker, "s", ORDER);
-    assert!(attempt(&broker, "schema register s -", ORDER).success().starts_with("already"));
+    assert!(broker.input(ORDER).run("schema register s -").success().unwrap().starts_with("already"));
     let required = order_with("count").replace(r#","default":7"#, "");
     for command in ["check", "register"] {
-        let outcome = attempt(&broker, &format!("schema {command} s - --json"), &required);
+        let outcome = broker.input(&required).run(format!("schema {command} s - --json"));
         outcome.assert_fails(1, "not BACKWARD compatible with version 1 of s");
         assert_eq!(outcome.json()["problems"][0]["field"], "count");
     }
-    assert_eq!(run(&broker, "schema compatibility s --set forward-transitive"), "FORWARD_TRANSITIVE\n");
-    assert_eq!(run(&broker, "schema compatibility"), "BACKWARD\n");
-    attempt(&broker, "schema check s -", &required).success();
-    let versions = |flags| {
-        attempt(&broker, &format!("schema list --json {flags}"), "").json()["subjects"][0]["versions"].clone()
-    };
+    assert_eq!(broker.ok("schema compatibility s --set forward-transitive"), "FORWARD_TRANSITIVE\n");
+    assert_eq!(broker.ok("schema compatibility"), "BACKWARD\n");
+    broker.input(&required).ok("schema check s -");
+    let versions =
+        |flags| broker.run(format!("schema list --json {flags}")).json()["subjects"][0]["versions"].clone();
     assert_eq!(versions(""), json!([1]));
     register(&broker, "s", &required);
 
-    attempt(&broker, "schema delete s@1", "").assert_fails(2, "--yes");
-    run(&broker, "schema delete s@1 --yes");
+    broker.run("schema delete s@1").assert_fails(2, "--yes");
+    broker.ok("schema delete s@1 --yes");
     assert_eq!([versions(""), versions("--deleted")], [json!([2]), json!([1, 2])]);
-    assert_eq!(run(&broker, "schema show s@1"), run(&broker, &format!("schema show --id {id}")));
-    run(&broker, "schema delete s@1 --yes --permanent");
-    attempt(&broker, &format!("schema show --id {id}"), "").assert_fails(1, "schema");
+    assert_eq!(broker.ok("schema show s@1"), broker.ok(format!("schema show --id {id}")));
+    broker.ok("schema delete s@1 --yes --permanent");
+    broker.run(format!("schema show --id {id}")).assert_fails(1, "schema");
 }
 
 #[test]
 fn schema_files_are_read_as_editors_save_them() {
-    let (broker, directory) = start();
+    let broker = Fixture::new().broker();
     let from_file = |name: &str, bytes: &[u8]| {
-        let path = directory.path().join(name);
+        let path = broker.path(name);
         std::fs::write(&path, bytes).unwrap();
-        attempt(&broker, &format!("schema register s {} --json", path.display()), "")
+        broker.run(format!("schema register s {} --json", path.display()))
     };
     let (id, windows) = (register(&broker, "s", ORDER), format!("\u{feff}{}", ORDER.replace(',', ",\r\n")));
     let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -50,7 +49,7 @@ fn schema_files_are_read_as_editors_save_them() {
 
 #[test]
 fn a_subject_cannot_be_named_like_a_version() {
-    let (broker, _directory) = start();
-    attempt(&broker, "schema register x@1 -", "").assert_fails(2, "without @VERSION");
+    let broker = Fixture::new().broker();
+    broker.run("schema register x@1 -").assert_fails(2, "without @VERSION");
     register(&broker, "x@home", ORDER);
 }

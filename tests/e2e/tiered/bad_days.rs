@@ -2,17 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use caudal_harness::broker_bin::{binary, caudal};
-use caudal_harness::wait::polls;
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_proto::v1::queue_service_client::QueueServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
 use caudal_tests::api::reason;
 use caudal_tests::batches::WHEN;
 use caudal_tests::kafka::client::{Client, fetch_request};
-use caudal_tests::tiered::{COLD, Tiered, eventually, lines, offset_at};
+use caudal_tests::tiered::{COLD, Tiered, lines, offset_at};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 /// The topic `t` with this many objects of three records each.
@@ -37,7 +35,13 @@ async fn assert_fails(setup: &Tiered, offset: i64, expected: Reason, named: &Pat
     error
 }
 
-#[tokio::test]
+fn wait_until_health_names(setup: &Tiered, object: &Path) {
+    wait::until("health names the object", || {
+        wait::contains(setup.run("cluster health --json").stdout, object.to_str().unwrap())
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_missing_or_damaged_object_is_named_and_costs_only_its_own_records() {
     let setup = with_objects(3).await;
     let (damaged, head) = (setup.object_with("value-0"), setup.object_with("value-8"));
@@ -55,26 +59,19 @@ async fn a_missing_or_damaged_object_is_named_and_costs_only_its_own_records() {
         let by_time = offset_at(&setup.stage.broker, "t", 0, WHEN + offset).await;
         assert_eq!(by_time.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    eventually("a health problem that names the object", async || {
-        let health = caudal(setup.stage.broker.address(), &["cluster", "health", "--json"], b"").unwrap();
-        String::from_utf8_lossy(&health.stdout).contains(head.to_str().unwrap())
-    })
-    .await;
+    wait_until_health_names(&setup, &head);
     setup.write_cold("t", 9..12).await;
-    assert_eq!(
-        setup.run("consume t -o 3 -n 3") + &setup.run("consume t -o 9 -e"),
-        lines(3..6) + &lines(9..12)
-    );
+    assert_eq!(setup.ok("consume t -o 3 -n 3") + &setup.ok("consume t -o 9 -e"), lines(3..6) + &lines(9..12));
 
     saved.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
-    eventually("the restored objects", async || {
-        fetch(&setup, 0).await.error.or(fetch(&setup, 6).await.error).is_none()
+    wait::until_async("the restored objects are read", async || {
+        wait::equal(fetch(&setup, 0).await.error.or(fetch(&setup, 6).await.error), None)
     })
     .await;
-    assert_eq!(setup.run("consume t -e"), lines(0..12));
+    assert_eq!(setup.ok("consume t -e"), lines(0..12));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unmounted_store_is_an_outage_and_not_a_loss() {
     let setup = with_objects(1).await;
     let (broker, aside) = (&setup.stage.broker, setup.scratch.path().join("aside"));
@@ -85,29 +82,28 @@ async fn an_unmounted_store_is_an_outage_and_not_a_loss() {
     let by_kafka = Client::connect(broker).await.fetch("t", 0, 0, 0).await;
     assert_eq!((by_kafka.error_code, by_kafka.log_start_offset), (ErrorCode::KAFKA_STORAGE_ERROR, 0));
     setup.write("t", 3..6).await;
-    assert_eq!(setup.run("consume t -o 3 -e"), lines(3..6));
+    assert_eq!(setup.ok("consume t -o 3 -e"), lines(3..6));
     assert_eq!(offset_at(broker, "t", 0, WHEN).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     assert_eq!(offset_at(broker, "t", 0, WHEN + 4).await.offset, 4);
 
     fs::rename(&setup.store, setup.scratch.path().join("empty")).unwrap();
     fs::rename(&aside, &setup.store).unwrap();
-    assert_eq!(setup.run("consume t -e"), lines(0..6));
+    assert_eq!(setup.ok("consume t -e"), lines(0..6));
 }
 
 async fn receive(setup: &Tiered, lease_ms: u32, max_wait_ms: u32) -> Vec<(i64, u32)> {
     let (queue, receiver) = ("q".into(), "worker".into());
     let request =
         v1::ReceiveRequest { queue, receiver, max_records: 1, lease_ms, max_wait_ms, ..Default::default() };
-    let channel = tonic::transport::Channel::from_shared(setup.stage.broker.uri()).unwrap().connect_lazy();
-    let leased = QueueServiceClient::new(channel).receive(request).await.unwrap().into_inner().leased;
+    let leased = QueueServiceClient::new(setup.channel()).receive(request).await.unwrap().into_inner().leased;
     leased.iter().flat_map(|it| &it.spans).map(|span| (span.first_offset, span.delivery_count)).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_hanging_store_delays_no_local_partition_and_uses_no_delivery_attempt() {
     let mut setup = with_objects(1).await;
     setup.stage.api.create("hot", 1, &[]).await;
-    setup.run("queue create q --topic t");
+    setup.ok("queue create q --topic t");
     assert_eq!(receive(&setup, 3_600_000, 60_000).await, [(0, 1)]);
     let object = setup.object_with("value-0");
     setup.write("hot", 7..8).await;
@@ -117,8 +113,9 @@ async fn a_hanging_store_delays_no_local_partition_and_uses_no_delivery_attempt(
     fs::rename(&object, &aside).unwrap();
     mknodat(CWD, &object, FileType::Fifo, Mode::RWXU, 0).unwrap();
     setup.stage.restart().await;
-    eventually("the leaders", async || offset_at(&setup.stage.broker, "t", 0, -1).await.offset == 3).await;
-    assert_eq!(setup.run("consume hot -e"), lines(7..8));
+    setup.wait_until_usable();
+    assert_eq!(offset_at(&setup, "t", 0, -1).await.offset, 3);
+    assert_eq!(setup.ok("consume hot -e"), lines(7..8));
 
     let mut request = fetch_request("t", 0, 0, 20_000);
     request.topics.extend(fetch_request("hot", 0, 0, 0).topics);
@@ -129,7 +126,7 @@ async fn a_hanging_store_delays_no_local_partition_and_uses_no_delivery_attempt(
     // If the fetch had waited for the store, it would have an error.
     assert_eq!(Vec::from_iter(results), [(ErrorCode::NONE, true), (ErrorCode::NONE, false)]);
     assert_eq!(receive(&setup, 2_000, 500).await, []);
-    assert_eq!(setup.run("consume t hot -n 1"), lines(7..8));
+    assert_eq!(setup.ok("consume t hot -n 1"), lines(7..8));
     assert_fails(&setup, 0, Reason::RemoteUnavailable, &setup.store).await;
 
     let pipe = fs::File::options().read(true).write(true).open(&object).unwrap();
@@ -143,30 +140,17 @@ async fn a_hanging_store_delays_no_local_partition_and_uses_no_delivery_attempt(
     assert_eq!(delivered, [(1, 1)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_group_warns_of_a_missing_object_and_a_queue_reports_it_in_health() {
     let setup = with_objects(2).await;
-    let (object, address) = (setup.object_with("value-0"), setup.stage.broker.address());
-    let name = object.to_str().unwrap();
+    let object = setup.object_with("value-0");
     fs::remove_file(&object).unwrap();
-    setup.run("queue create q --topic t");
+    setup.ok("queue create q --topic t");
     assert_eq!(receive(&setup, 2_000, 500).await, []);
-    eventually("a health problem that names the object", async || {
-        let health = caudal(address, &["cluster", "health", "--json"], b"").unwrap();
-        String::from_utf8_lossy(&health.stdout).contains(name)
-    })
-    .await;
+    wait_until_health_names(&setup, &object);
 
-    let log = setup.scratch.path().join("stderr");
-    let mut member = Command::new(binary())
-        .args(["consume", "t", "-g", "g", "-e"])
-        .env("CAUDAL_BROKERS", address)
-        .stderr(fs::File::create(&log).unwrap())
-        .spawn()
-        .unwrap();
-    let printed = || fs::read_to_string(&log).unwrap();
-    let has_warned = polls().any(|()| printed().contains("the group skips them"));
-    member.kill().unwrap();
-    member.wait().unwrap();
-    assert!(has_warned && printed().contains(name), "{}", printed());
+    let member = setup.spawn("consume t -g g -e");
+    wait::until("the member warns", || wait::contains(member.stderr(), "the group skips them"));
+    let output = member.kill();
+    assert!(output.stderr.contains(object.to_str().unwrap()), "{output:?}");
 }

@@ -1,14 +1,15 @@
 //! The gRPC methods, without the SDK.
 
+use caudal_client::{Isolation, NewRecord};
+use caudal_harness::wait;
 use caudal_proto::batch::{Builder, Codec, Header, Producer};
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use caudal_proto::v1::{self, FetchFormat, Reason};
 use caudal_tests::api::named;
+use caudal_tests::transactions::{Setup, write};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
-
-use super::*;
 
 pub(super) struct Raw {
     service: TransactionServiceClient<Channel>,
@@ -19,17 +20,16 @@ const ID: &str = "raw";
 
 /// Repeats a call while the broker says to try again.
 async fn served<T>(mut call: impl AsyncFnMut() -> Result<tonic::Response<T>, Status>) -> Result<T, Status> {
-    let mut last = None;
-    eventually("a response", async || {
-        !last.insert(call().await).as_ref().is_err_and(|status| status.code() == Code::Unavailable)
+    wait::until_async("the coordinator is available", async || match call().await {
+        Err(status) if status.code() == Code::Unavailable => Err(status.into()),
+        response => Ok(response.map(tonic::Response::into_inner)),
     })
-    .await;
-    last.unwrap().map(tonic::Response::into_inner)
+    .await
 }
 
 impl Raw {
     pub(super) async fn init(setup: &Setup) -> Raw {
-        let mut service = TransactionServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+        let mut service = TransactionServiceClient::new(setup.brokers[0].channel());
         let request =
             v1::InitTransactionsRequest { transactional_id: ID.into(), timeout_ms: 3_600_000, current: None };
         let response = served(async || service.init_transactions(request.clone()).await).await;
@@ -54,7 +54,7 @@ impl Raw {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_end_gets_the_same_response_and_bad_requests_are_rejected() {
     let setup = Setup::start(1).await;
     let mut raw = Raw::init(&setup).await;
@@ -83,7 +83,7 @@ async fn a_repeated_end_gets_the_same_response_and_bad_requests_are_rejected() {
     assert_eq!(raw.end(true).await.unwrap_err().code(), Code::InvalidArgument);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_without_an_isolation_level_advances_without_aborted_records_or_markers() {
     let setup = Setup::start(1).await;
     let mut producer = setup.producer("p").await;
@@ -92,7 +92,7 @@ async fn a_fetch_without_an_isolation_level_advances_without_aborted_records_or_
     write(&mut producer, "aborted").await;
     producer.abort().await.unwrap();
     write(&mut producer, "open").await;
-    let mut service = FetchServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+    let mut service = FetchServiceClient::new(setup.brokers[0].channel());
     let mut fetch = async |offset, format: FetchFormat, isolation: i32| {
         let item =
             v1::FetchItem { topic: Some(named("out")), partition: Some(0), offset, ..Default::default() };
@@ -114,7 +114,7 @@ async fn a_fetch_without_an_isolation_level_advances_without_aborted_records_or_
     assert_eq!(fetch(0, FetchFormat::Batches, 9).await.unwrap_err().code(), Code::InvalidArgument);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays() {
     let setup = Setup::start(1).await;
     let mut producer = setup.producer("p").await;
@@ -132,7 +132,7 @@ async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays()
         }
     }
     setup.completed().await;
-    let mut service = FetchServiceClient::connect(setup.cluster.brokers[0].uri()).await.unwrap();
+    let mut service = FetchServiceClient::new(setup.brokers[0].channel());
     let mut fetch = async |offsets: &[i64]| {
         let item = |&offset: &i64| v1::FetchItem {
             topic: Some(named("out")),
@@ -149,6 +149,6 @@ async fn fetches_pass_a_long_aborted_range_in_steps_even_if_their_offset_stays()
         assert_eq!(fetch(&[0]).await, [expected]);
     }
     assert_eq!(fetch(&[13; 5]).await[3..], [(None, 1), (None, 0)], "the whole request has a limit too");
-    assert_eq!(setup.command(&["consume", "out", "-e", "-g", "g"]), "kept\n");
+    assert_eq!(setup.ok("consume out -e -g g"), "kept\n");
     assert_eq!(setup.values(0, Isolation::Committed).await, ["kept"]);
 }

@@ -1,10 +1,12 @@
 //! The transactional producer, and what consumers get from it.
 
-use caudal_client::{ConsumerEvent, ErrorKind, GroupConfig, NewOffset, Reason, TransactionState};
+use caudal_client::{
+    ConsumerEvent, ErrorKind, GroupConfig, Isolation, NewOffset, NewRecord, Reason, Start, TransactionState,
+};
+use caudal_harness::wait;
+use caudal_tests::transactions::{Setup, write};
 
-use super::*;
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn consumers_get_committed_records_in_every_partition_and_no_others() {
     let setup = Setup::start(3).await;
     let mut producer = setup.producer("p").await;
@@ -23,7 +25,7 @@ async fn consumers_get_committed_records_in_every_partition_and_no_others() {
     assert_eq!(setup.values(1, Isolation::Committed).await, ["first", "last"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_reaches_the_high_watermark_after_markers_and_aborted_records() {
     let setup = Setup::start(1).await;
     let mut producer = setup.producer("p").await;
@@ -34,15 +36,15 @@ async fn a_consumer_reaches_the_high_watermark_after_markers_and_aborted_records
     setup.completed().await;
     let mut consumer = setup.client.consumer().build().await.unwrap();
     consumer.assign("out", 0, Start::Start).await.unwrap();
-    assert_eq!(consumer.next().await.unwrap().unwrap().offset, 0);
-    eventually("the end", async || {
+    assert_eq!(wait::done("a record", consumer.next()).await.unwrap().unwrap().offset, 0);
+    wait::until_async("the consumer is at the end", async || {
         assert_eq!(consumer.try_next().unwrap(), None);
-        (consumer.position("out", 0), consumer.lag("out", 0)) == (Some(4), Some(0))
+        wait::equal((consumer.position("out", 0), consumer.lag("out", 0)), (Some(4), Some(0)))
     })
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_producer_aborts_and_fences_the_previous_one() {
     let setup = Setup::start(1).await;
     let mut zombie = setup.producer("p").await;
@@ -59,7 +61,7 @@ async fn a_new_producer_aborts_and_fences_the_previous_one() {
     assert_eq!(setup.values(0, Isolation::Uncommitted).await, ["zombie", "successor"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_with_a_failed_send_or_an_operators_abort_cannot_commit() {
     let setup = Setup::start(1).await;
     let (mut producer, admin) = (setup.producer("p").await, setup.client.admin());
@@ -83,15 +85,13 @@ async fn a_transaction_with_a_failed_send_or_an_operators_abort_cannot_commit() 
     assert_eq!(setup.values(0, Isolation::Committed).await, ["whole"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_commit_follows_the_coordinator_and_the_leaders() {
     let mut setup = Setup::start(3).await;
     let mut producer = setup.producer("p").await;
     write(&mut producer, "before").await;
     let node = setup.client.admin().describe_transaction("p").await.unwrap().coordinator;
-    let brokers = setup.client.admin().describe_cluster().await.unwrap().brokers;
-    let address = brokers.into_iter().find(|broker| broker.node_id == node).unwrap().address;
-    setup.cluster.brokers.iter_mut().find(|broker| broker.address() == address).unwrap().kill().unwrap();
+    setup.cluster.brokers.iter_mut().find(|broker| broker.node() == node).unwrap().kill().unwrap();
     for partition in [0, 1] {
         producer.send(NewRecord::to("out").partition(partition).value("after")).await.unwrap();
     }
@@ -102,17 +102,17 @@ async fn a_commit_follows_the_coordinator_and_the_leaders() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn offsets_of_a_member_that_has_left_are_rejected_with_their_transaction() {
     let setup = Setup::start(1).await;
-    caudal(&setup.cluster.addresses(), &["produce", "in"], b"x\n").unwrap();
+    setup.input("x\n").ok("produce in");
     let group = GroupConfig::new("g").auto_commit(None);
     let mut consumer = setup.client.consumer().group(group).subscribe(["in"]).build().await.unwrap();
-    let record = loop {
-        if let Some(ConsumerEvent::Record(record)) = done("a record", consumer.next_event()).await.unwrap() {
-            break record;
-        }
-    };
+    let record = wait::until_async("a record arrives", async || match consumer.next_event().await.unwrap() {
+        Some(ConsumerEvent::Record(record)) => Ok(record),
+        other => Err(other.into()),
+    })
+    .await;
     let mut producer = setup.producer("p").await;
     write(&mut producer, "zombie").await;
     producer.send_offsets(&consumer, vec![NewOffset::after(&record)]).unwrap();

@@ -4,24 +4,20 @@ use std::os::unix::fs::PermissionsExt;
 
 use aws_lc_rs::hmac;
 use aws_lc_rs::signature::{KeyPair, RSA_PKCS1_SHA512};
-use caudal_proto::v1::access_service_client::AccessServiceClient;
 use caudal_proto::v1::fetch_service_client::FetchServiceClient;
 use tokio_stream::StreamExt;
 
 use super::*;
 
-/// How many topics the token's user sees.
-async fn topics(channel: &Channel, token: &str) -> Result<usize, Code> {
-    let request = bearing(token, v1::ListTopicsRequest::default());
-    let response = TopicServiceClient::new(channel.clone()).list_topics(request).await;
-    response.map(|response| response.get_ref().topics.len()).map_err(|status| status.code())
-}
-
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_current_rs256_token_of_the_keys_own_user_is_accepted() {
-    let secured = Secured::start(1);
-    secured.run("user create bob --no-password").unwrap();
-    let (ann, bob, channel) = (secured.account("ann", "a"), secured.account("bob", "b"), secured.channel(0));
+    let secured = with_reader(1).await;
+    secured.ok("user create bob --no-password");
+    let (ann, bob, channel) = (
+        Account::create(&secured, "ann", "a").await,
+        Account::create(&secured, "bob", "b").await,
+        secured.anonymous(0).channel,
+    );
     assert_eq!(topics(&channel, &bob.token_with(&json!({"scope": "any"}))).await, Ok(0));
     assert_eq!(topics(&channel, &ann.token_with(&json!({"aud": "any"}))).await, Ok(1));
 
@@ -53,60 +49,63 @@ async fn only_a_current_rs256_token_of_the_keys_own_user_is_accepted() {
             assert_eq!(topics(&channel, &damaged).await, Err(Code::Unauthenticated), "{damaged}");
         }
     }
-    secured.run("user delete ann --yes").unwrap();
-    secured.run("user create ann --no-password").unwrap();
+    secured.ok("user delete ann --yes");
+    secured.ok("user create ann --no-password");
     assert_eq!(topics(&channel, &token).await, Err(Code::Unauthenticated), "a new user of the same name");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_ends_the_streams_of_that_key_on_every_broker() {
-    let secured = Secured::start(3);
-    let (old, new) = (secured.account("ann", "old"), secured.account("ann", "new"));
+    let secured = with_reader(3).await;
+    let (old, new) =
+        (Account::create(&secured, "ann", "old").await, Account::create(&secured, "ann", "new").await);
     let mut clients = Vec::new();
-    for channel in (0..3).map(|broker| secured.channel(broker)) {
+    for channel in (0..3).map(|broker| secured.anonymous(broker).channel) {
         let open = v1::FetchOpen { credit_bytes: 1 << 20, heartbeat_ms: 30_000, ..Default::default() };
         let open = v1::FetchStreamRequest { message: Some(v1::fetch_stream_request::Message::Open(open)) };
         let request = bearing(&old.token(), tokio_stream::once(open).chain(tokio_stream::pending()));
         let mut stream =
             FetchServiceClient::new(channel.clone()).fetch_stream(request).await.unwrap().into_inner();
-        stream.message().await.unwrap();
+        wait::done("the stream to open", stream.message()).await.unwrap();
         clients.push((channel, stream));
     }
-    secured.run(&format!("user revoke-key ann {} --yes", old.id())).unwrap();
+    secured.ok(format!("user revoke-key ann {} --yes", old.id()));
     for (channel, mut stream) in clients {
-        assert!(stream.message().await.unwrap_err().message().contains("the key was revoked"));
+        let ended = wait::done("the end of the stream", stream.message()).await.unwrap_err();
+        assert!(ended.message().contains("the key was revoked"));
         assert_eq!(topics(&channel, &old.token()).await, Err(Code::Unauthenticated));
         assert_eq!(topics(&channel, &new.token()).await, Ok(1));
     }
-    let listed = secured.run("user keys ann").unwrap();
+    let listed = secured.ok("user keys ann");
     assert!(listed.contains(new.id()) && !listed.contains(old.id()), "{listed}");
     for event in ["added key", "revoked key", "\"what\":\"key"] {
-        secured.wait_for_audit_event(&format!("{event} {}", old.id())).await;
+        secured.wait_for_audit_event(&[&format!("{event} {}", old.id())]).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_credentials_file_is_private_and_a_failure_leaves_no_key() {
-    let secured = Secured::start(1);
-    let mut file = secured.account("ann", "a").file;
-    assert_eq!(secured.directory.path().join("a").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    let secured = with_reader(1).await;
+    let mut file = Account::create(&secured, "ann", "a").await.file;
+    assert_eq!(secured.path("a").metadata().unwrap().permissions().mode() & 0o777, 0o600);
     file["private_key"].take();
     assert!(file["token_uri"] == "https://caudal.invalid/token" && !file.to_string().contains("google"));
     for (line, why) in [
-        ("user key ann --for pubsub --file DIR/a", "already exists"),
-        ("user key ann --for pubsub --file DIR/missing/a", "cannot write"),
-        ("user key eve --for pubsub --file DIR/e", "does not exist"),
+        ("user key ann --for pubsub --file a", "already exists"),
+        ("user key ann --for pubsub --file missing/a", "cannot write"),
+        ("user key eve --for pubsub --file e", "does not exist"),
         ("user keys eve", "does not exist"),
         ("user revoke-key ann 0 --yes", "no key with this id"),
     ] {
-        assert!(secured.run(line).unwrap_err().contains(why), "{line}");
+        let output = secured.in_directory(&secured.path("")).run(line);
+        assert!(output.code != 0 && output.stderr.contains(why), "{line}: {output:?}");
     }
-    let mut access = AccessServiceClient::new(secured.key.operator(secured.cluster.brokers[0].address()));
+    let mut access = secured.access();
     let rsa_1024 = [&[0x30, 0x81, 0x89, 2, 0x81, 0x81, 0][..], &[0xff; 128], &[2, 3, 1, 0, 1]].concat();
     for public_key in [Vec::new(), vec![0x30; 5000], rsa_1024] {
         let (user, kind, public_key) = ("ann".into(), "pubsub".into(), public_key.into());
         let request = v1::CreateUserKeyRequest { user, kind, public_key, ..Default::default() };
         assert_eq!(access.create_user_key(request).await.unwrap_err().code(), Code::InvalidArgument);
     }
-    assert_eq!(secured.run("user list").unwrap().matches("pubsub key").count(), 1);
+    assert_eq!(secured.ok("user list").matches("pubsub key").count(), 1);
 }

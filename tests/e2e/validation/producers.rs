@@ -1,51 +1,47 @@
 //! Retries, order, and what producers report after a rejection.
 
 use caudal_client::{NewRecord, Reason};
-use caudal_harness::cluster_bin::Cluster;
-use caudal_harness::wait::polls;
+use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_tests::api::Stage;
 use caudal_tests::kafka;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_retry_of_a_stored_batch_succeeds_after_its_schema_is_deleted() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[FULL]).await;
     let value = framed(register(&stage.broker, "t-value", "AVRO", AVRO).await, b"\x02a");
     let send = async |sequence| stage.api.send_batch("t", 0, sequenced(sequence, &value)).await;
     send(0).await.unwrap();
-    connect(&stage.broker).await.schemas().delete("t-value", None, false).await.unwrap();
+    sdk::connect(&stage).await.schemas().delete("t-value", None, false).await.unwrap();
     assert_eq!(send(1).await.unwrap_err().reason, Reason::SchemaViolation);
     assert!(send(0).await.unwrap().duplicate);
     assert_eq!(stage.api.read_all("t", 0).await.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn without_the_registrys_quorum_an_unknown_id_is_retriable_and_nothing_overtakes_it() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[kafka::LISTEN]).unwrap();
+    let mut cluster =
+        Fixture::new().listener("kafka").topic("t -p 3 -r 1 -c schema.validation.value=id").cluster(3);
     let (survivor, others) = cluster.brokers.split_first_mut().unwrap();
-    caudal(survivor, "topic create t -p 3 -r 1 -c schema.validation.value=id", "").unwrap();
     let id = register(&others[0], "t-value", "AVRO", AVRO).await;
     let (mut client, mut partition) = (kafka::client::Client::connect(survivor).await, 0);
-    for () in polls() {
-        match client.produce("t", partition, sequenced(0, &framed(id, b""))).await.error_code {
-            ErrorCode::NONE => break,
-            code => assert_ne!(code, ErrorCode::INVALID_RECORD, "another broker has registered the schema"),
-        }
+    wait::until_async("a partition of this broker accepts a record", async || {
         partition = (partition + 1) % 3;
-    }
+        let code = client.produce("t", partition, sequenced(0, &framed(id, b""))).await.error_code;
+        assert_ne!(code, ErrorCode::INVALID_RECORD, "another broker has registered the schema");
+        wait::equal(code, ErrorCode::NONE)
+    })
+    .await;
     others.iter_mut().for_each(|broker| drop(broker.kill()));
     // A leader of the registry needs a moment to notice that it is alone.
-    for () in polls() {
-        if client.produce("t", partition, sequenced(1, &framed(id + 1, b""))).await.error_code
-            != ErrorCode::INVALID_RECORD
-        {
-            break;
-        }
-    }
+    wait::until_async("the registry is unavailable", async || {
+        let result = client.produce("t", partition, sequenced(1, &framed(id + 1, b""))).await;
+        wait::that(result, |result| result.error_code != ErrorCode::INVALID_RECORD)
+    })
+    .await;
     let mut results = Vec::new();
     for (sequence, id) in [(1, id + 1), (2, id), (1, id)] {
         results.push(client.produce("t", partition, sequenced(sequence, &framed(id, b""))).await);
@@ -60,12 +56,12 @@ async fn without_the_registrys_quorum_an_unknown_id_is_retriable_and_nothing_ove
     assert_eq!(results[2].base_offset, 1, "known ids need no quorum");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_sdk_continues_in_order_and_its_receipts_match_the_log() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[("max.message.bytes", "200")]).await;
     require_json(&stage.broker, "t").await;
-    let (producer, mut sent) = (connect(&stage.broker).await.producer().build().await.unwrap(), Vec::new());
+    let (producer, mut sent) = (sdk::connect(&stage).await.producer().build().await.unwrap(), Vec::new());
     for number in 0..200 {
         let value = if number % 50 == 3 { INVALID.to_owned() } else { number.to_string() };
         sent.push((producer.send(NewRecord::to("t").value(value.as_str())).await.unwrap(), value));
@@ -73,7 +69,7 @@ async fn the_sdk_continues_in_order_and_its_receipts_match_the_log() {
     let mut acknowledged = Vec::new();
     for (delivery, value) in sent {
         let index = delivery.index_in_batch().to_string();
-        match delivery.await {
+        match wait::done("a receipt", delivery).await {
             Ok(receipt) => acknowledged.push((receipt.offset.unwrap(), value)),
             Err(error) => assert_eq!(error.metadata()["record"] == index, value == INVALID, "{error}"),
         }
@@ -82,14 +78,14 @@ async fn the_sdk_continues_in_order_and_its_receipts_match_the_log() {
     assert_eq!(stage.api.read_all("t", 0).await, acknowledged);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_cli_names_the_invalid_line_and_counts_what_is_missing() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[]).await;
     require_json(&stage.broker, "t").await;
-    let result = caudal(&stage.broker, "produce t", &format!("1\n2\n{INVALID}\n4\n"));
+    let error = stage.input(format!("1\n2\n{INVALID}\n4\n")).fails("produce t", 1);
     let missing = 4 - stage.api.read_all("t", 0).await.len();
     for text in ["line 3 is invalid", REASON, &format!("error: {missing} record")] {
-        assert_rejected(result.clone(), text);
+        assert!(error.contains(text), "{error}; expected {text}");
     }
 }

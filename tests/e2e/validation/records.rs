@@ -18,7 +18,7 @@ async fn send(stage: &Stage, topic: &str, value: &[u8]) -> Result<(), String> {
         .map_err(|error| error.message)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_with_an_invalid_record_is_rejected_whole_in_every_codec() {
     let stage = Stage::with(&[kafka::LISTEN]).await;
     stage.api.create("t", 1, &[FULL]).await;
@@ -38,7 +38,7 @@ async fn a_batch_with_an_invalid_record_is_rejected_whole_in_every_codec() {
     assert_eq!(http::scrape(&stage.broker)[r#"caudal_topic_validation_failures_total{topic="t"}"#], 10.0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_id_must_belong_to_the_subject_that_the_strategy_names() {
     let stage = Stage::new().await;
     let topics =
@@ -61,13 +61,13 @@ async fn an_id_must_belong_to_the_subject_that_the_strategy_names() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_are_validated_ids_can_be_in_headers_and_nulls_pass() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[FULL, ("schema.validation.key", "full")]).await;
     let id =
         register(&stage.broker, "t-key", "PROTOBUF", "syntax = 'proto3'; message K { string s = 1; }").await;
-    let guid = connect(&stage.broker).await.schemas().by_id(id).await.unwrap().schema.guid.unwrap();
+    let guid = sdk::connect(&stage).await.schemas().by_id(id).await.unwrap().schema.guid.unwrap();
     let header = [&[1][..], &guid, &[0]].concat();
     let send = async |key: Option<&[u8]>| {
         let mut builder = Builder::new();
@@ -83,7 +83,7 @@ async fn keys_are_validated_ids_can_be_in_headers_and_nulls_pass() {
     assert_rejected(send(Some(b"\x0a\x01\xff")).await, "invalid key: field `s`");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_value_without_an_id_must_match_a_live_version_also_after_a_restart() {
     let mut stage = Stage::new().await;
     stage.api.create("binary", 1, &[FULL, ("schema.subject", "s")]).await;
@@ -96,16 +96,16 @@ async fn a_value_without_an_id_must_match_a_live_version_also_after_a_restart() 
     send(&stage, "json", br#"{"item":"a","n":1}"#).await.unwrap();
     assert_rejected(send(&stage, "json", br#"{"item":1}"#).await, "field `item`");
     send(&stage, "binary", b"\x02a").await.unwrap();
-    connect(&stage.broker).await.schemas().delete("s", Some(1), false).await.unwrap();
+    sdk::connect(&stage).await.schemas().delete("s", Some(1), false).await.unwrap();
     assert_rejected(send(&stage, "binary", b"\x02a").await, "field `n`");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_id_is_retriable_while_the_registry_is_being_migrated() {
     let stage = Stage::new().await;
     stage.api.create("t", 1, &[FULL]).await;
     for following in [true, false] {
-        connect(&stage.broker)
+        sdk::connect(&stage)
             .await
             .schemas()
             .import(&SchemaExport::default())
@@ -118,7 +118,7 @@ async fn an_unknown_id_is_retriable_while_the_registry_is_being_migrated() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_expensive_schema_does_not_delay_other_topics() {
     let stage = Stage::new().await;
     stage.api.create("slow", 1, &[FULL, JSON]).await;

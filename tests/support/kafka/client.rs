@@ -1,7 +1,9 @@
 //! A Kafka client that does what it is told: one connection, any request in any version.
 
+use std::fmt::Debug;
+
 use bytes::{Bytes, BytesMut};
-use caudal_harness::broker_bin::Broker;
+use caudal_harness::{Broker, wait};
 use caudal_kafka::messages::{api_versions, fetch, metadata, produce};
 use caudal_kafka::{ErrorCode, Output, Request, read_response};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -23,7 +25,8 @@ impl Client {
     }
 
     pub async fn connect_to(address: &str) -> Client {
-        let io = TcpStream::connect(address).await.expect("a broker that is ready takes connections");
+        let io = wait::done("a Kafka connection", TcpStream::connect(address)).await;
+        let io = io.expect("a broker that is ready takes connections");
         Client::over(io)
     }
 }
@@ -39,17 +42,25 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
         let mut output = Output::default();
         output.request(version, self.correlation_id, "test", request);
         for chunk in output.take() {
-            self.io.write_all(&chunk).await.expect("the broker reads");
+            self.write(&chunk).await.expect("the broker reads");
         }
         self.correlation_id
     }
 
+    /// Sends any bytes. Fails if the broker has closed the connection.
+    pub async fn write(&mut self, bytes: &[u8]) -> std::io::Result<()> {
+        wait::done("the broker to read a Kafka request", self.io.write_all(bytes)).await
+    }
+
     /// The next frame, without its length; `None` where the broker has closed the connection.
     pub async fn frame(&mut self) -> Option<Bytes> {
-        let length = self.io.read_i32().await.ok()?;
-        let mut frame = BytesMut::zeroed(usize::try_from(length).expect("a length"));
-        self.io.read_exact(&mut frame).await.ok()?;
-        Some(frame.freeze())
+        let read = async {
+            let length = self.io.read_i32().await.ok()?;
+            let mut frame = BytesMut::zeroed(usize::try_from(length).expect("a length"));
+            self.io.read_exact(&mut frame).await.ok()?;
+            Some(frame.freeze())
+        };
+        wait::done("a Kafka response or the end of the connection", read).await
     }
 
     /// The answer to the next request that was sent, which must be `number`.
@@ -63,6 +74,17 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Client<Io> {
     pub async fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let number = self.send(version, request).await;
         self.answer::<R>(version, number).await
+    }
+
+    /// Repeats a request until its response meets the condition, and returns that response.
+    pub async fn ask_until<R: Request<Response: Debug>>(
+        &mut self,
+        what: &str,
+        version: i16,
+        request: &R,
+        condition: impl Fn(&R::Response) -> bool,
+    ) -> R::Response {
+        wait::until_async(what, async || wait::that(self.ask(version, request).await, &condition)).await
     }
 
     pub async fn versions(&mut self) -> api_versions::Response {
@@ -104,7 +126,7 @@ pub fn produce_request(topic: &str, acks: i16, batches: &[(i32, Bytes)]) -> prod
     };
     let partition_data = batches.iter().map(partition).collect();
     let topic = produce::Topic { name: topic.into(), partition_data, ..Default::default() };
-    produce::Request { acks, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
+    produce::Request { acks, timeout_ms: 60_000, topic_data: vec![topic], ..Default::default() }
 }
 
 pub fn fetch_request(topic: &str, partition: i32, fetch_offset: i64, max_wait_ms: i32) -> fetch::Request {

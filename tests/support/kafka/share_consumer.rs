@@ -1,5 +1,6 @@
 //! A share consumer that sends single requests, for one topic.
 
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::share_acknowledge::{self, AcknowledgementBatch, Partition, Topic};
 use caudal_kafka::messages::{incremental_alter_configs, share_fetch, share_group_heartbeat};
@@ -121,14 +122,12 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
     /// Fetches until it has acquired this many records.
     pub async fn take(&mut self, count: usize) -> Vec<(i64, i16)> {
         let mut records = Vec::new();
-        for _ in 0..500 {
+        wait::until_async("the consumer has acquired the records", async || {
             records.extend(acquired(&self.fetch((count - records.len()).try_into().unwrap(), &[]).await));
-            if records.len() >= count {
-                return records;
-            }
-            crate::load::pause(20);
-        }
-        panic!("acquired only {records:?}");
+            wait::that(&records, |records| records.len() >= count).map(drop)
+        })
+        .await;
+        records
     }
 
     /// The code of the partition, or else that of the request.

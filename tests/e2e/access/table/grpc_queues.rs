@@ -1,7 +1,6 @@
 //! The methods of `QueueService`, with the permissions that they need.
 
 use super::*;
-use crate::access::queues::{QUEUE, creation, on_queue, receive};
 
 /// Creates the queue that the calls name.
 pub(super) async fn calls(secured: &Secured) -> Vec<GrpcCall> {

@@ -7,7 +7,10 @@ pub(super) const ID: &str = "transfers";
 /// Creates the transactional id, so that lists show it.
 pub(super) async fn calls(secured: &Secured) -> Vec<GrpcCall> {
     let init = with!(v1::InitTransactionsRequest { transactional_id: ID, timeout_ms: 1000_u32 });
-    until(async || secured.operator().ask::<()>("InitTransactions", init.clone()).await.ok()).await;
+    wait::until_async("the transactional id exists", async || {
+        Ok(secured.operator().ask::<()>("InitTransactions", init.clone()).await?)
+    })
+    .await;
     let [write, describe] =
         [Write, Describe].map(|operation| rule(ResourceType::TransactionalId, ID, operation));
     let id = || with!(v1::DescribeTransactionRequest { transactional_id: ID });

@@ -1,7 +1,6 @@
 //! The random operations. Each changes the cluster or its backup, and the model.
 
 use caudal_client::OffsetSpec;
-use caudal_harness::wait::done;
 
 use super::expected::{KEYS, Record, Run, State, Topic};
 use super::*;
@@ -57,7 +56,7 @@ impl World {
         let mut world = World {
             model: Model::default(),
             backup: Directory::new(),
-            site: Site::start(1, &[]),
+            site: Site::start(),
             state: State::default(),
             transaction: None,
             random: Seeded::new(seed),
@@ -87,34 +86,35 @@ impl World {
             Operation::Commit => {
                 let from = self.state.committed.max(self.state.topics[IN].start);
                 self.state.committed = (from + 1 + self.below(4) as i64).min(self.end(IN).await);
-                self.site.ok(&format!("group seek g --topic in --to {} --execute", self.state.committed));
+                self.site.ok(format!("group seek g --topic in --to {} --execute", self.state.committed));
             }
             Operation::Acknowledge => self.acknowledge().await,
             Operation::Trim => self.trim(topic).await,
-            Operation::Compact => self.compact().await,
+            Operation::Compact => self.compact(),
             Operation::Recreate => {
                 match topic {
                     IN => drop(self.site.ok("queue delete jobs --yes")),
                     _ => self.end_transaction().await,
                 }
-                self.site.ok(&format!("topic delete {} --yes", TOPICS[topic]));
+                self.site.ok(format!("topic delete {} --yes", TOPICS[topic]));
                 self.create(topic);
             }
             Operation::Alter => {
                 let retention_ms = DAY_MS + self.random.below(DAY_MS);
-                self.site.ok(&format!("topic alter {} --set retention.ms={retention_ms}", TOPICS[topic]));
+                self.site.ok(format!("topic alter {} --set retention.ms={retention_ms}", TOPICS[topic]));
                 self.state.topics[topic].retention_ms = retention_ms;
             }
             Operation::Backup => self.back_up(false),
             Operation::KilledBackup => self.back_up(true),
             Operation::Prune => {
                 let kept = 1 + self.below(6);
-                self.site.ok(&format!("backup prune {} --keep-runs {kept}", self.backup));
+                self.site.ok(format!("backup prune {} --keep-runs {kept}", self.backup));
                 self.model.runs.drain(..self.model.runs.len().saturating_sub(kept));
             }
             Operation::KillBroker => {
-                self.site.cluster.brokers[0].kill().unwrap();
-                self.site.cluster.brokers[0].restart().unwrap();
+                self.site.brokers[0].kill().unwrap();
+                self.site.brokers[0].restart().unwrap();
+                self.site.wait_until_usable();
             }
         }
         self.state.time_ms = self.site.now_ms().await;
@@ -127,14 +127,14 @@ impl World {
 
     async fn end(&self, topic: usize) -> i64 {
         let listed =
-            self.site.client().await.admin().list_offsets(TOPICS[topic], &[0], OffsetSpec::End).await;
+            sdk::connect(&self.site).await.admin().list_offsets(TOPICS[topic], &[0], OffsetSpec::End).await;
         listed.unwrap().remove(0).1.unwrap().offset.unwrap()
     }
 
     fn create(&mut self, topic: usize) {
         let eager = caudal_tests::compaction::EAGER.map(|(key, value)| format!("-c {key}={value}")).join(" ");
         let settings = if topic == TABLE { &eager } else { "" };
-        self.site.ok(&format!("topic create {} -c retention.ms={DAY_MS} {settings}", TOPICS[topic]));
+        self.site.ok(format!("topic create {} -c retention.ms={DAY_MS} {settings}", TOPICS[topic]));
         self.state.topics[topic] =
             Topic { id: self.model.steps.len(), retention_ms: DAY_MS, ..Topic::default() };
         if topic == IN {
@@ -145,7 +145,7 @@ impl World {
     }
 
     async fn produce(&mut self, topic: usize) {
-        let producer = self.site.client().await.producer().build().await.unwrap();
+        let producer = sdk::connect(&self.site).await.producer().build().await.unwrap();
         let step = self.model.steps.len();
         for left in (0..=self.below(4)).rev() {
             let key = KEYS[self.below(KEYS.len())].to_owned();
@@ -183,16 +183,18 @@ impl World {
             producer.abort().await.unwrap();
             self.state.topics[OUT].records.remove(&offset);
         }
-        until("the marker is written", || !self.site.ok("transaction list").contains("writer")).await;
+        wait::until("the marker is written", || {
+            wait::that(self.site.ok("transaction list"), |list| !list.contains("writer"))
+        });
     }
 
     /// Receives all unfinished records, and accepts some.
     async fn acknowledge(&mut self) {
-        let receiver = self.site.client().await.queue_receiver("jobs").build().await.unwrap();
+        let receiver = sdk::connect(&self.site).await.queue_receiver("jobs").build().await.unwrap();
         let offsets: BTreeSet<i64> = self.state.topics[IN].records.keys().copied().collect();
         let mut messages = Vec::new();
         for _ in &offsets - &self.state.acknowledged {
-            messages.push(done("a record", receiver.next()).await.unwrap());
+            messages.push(wait::done("a record", receiver.next()).await.unwrap());
         }
         messages.sort_by_key(|message| message.record().offset);
         for message in messages {
@@ -209,19 +211,19 @@ impl World {
     async fn trim(&mut self, topic: usize) {
         let end = self.state.topics[topic].open.unwrap_or(self.end(topic).await);
         let start = self.state.topics[topic].start.max(end - self.below(5) as i64);
-        self.site.ok(&format!("topic trim {} --before-offset {start} --yes", TOPICS[topic]));
+        self.site.ok(format!("topic trim {} --before-offset {start} --yes", TOPICS[topic]));
         self.state.topics[topic].start = start;
         self.state.topics[topic].records.retain(|offset, _| *offset >= start);
     }
 
     /// Waits until the overwritten values and the tombstones are gone. The last record always stays.
-    async fn compact(&self) {
+    fn compact(&self) {
         self.site.ok("topic alter table --set delete.retention.ms=0");
-        let is_clean = |values: String| {
+        let is_clean = |values: &String| {
             !values.trim_end_matches("NULL;").contains("NULL")
                 && KEYS.iter().all(|key| values.matches(key).count() <= 1)
         };
-        until("the table is compacted", || is_clean(self.site.values("table"))).await;
+        wait::until("the table is compacted", || wait::that(self.site.values("table"), is_clean));
         self.site.ok("topic alter table --set delete.retention.ms=1d");
     }
 
@@ -233,7 +235,7 @@ impl World {
             false => println!("{}", self.site.warnings(&create)),
         }
         // A process may be killed after it has completed its run.
-        let listed = self.site.json(&format!("backup list {}", self.backup));
+        let listed = self.site.json(format!("backup list {}", self.backup));
         for run in &listed["runs"].as_array().unwrap()[self.model.runs.len()..] {
             self.model.runs.push(Run { number: run["run"].as_u64().unwrap(), step: self.model.steps.len() });
         }

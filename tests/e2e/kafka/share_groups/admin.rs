@@ -32,7 +32,7 @@ async fn listed(client: &mut Client, kind: &str) -> Vec<String> {
         .collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_group_is_listed_and_described_with_its_members_and_lag() {
     let (_stage, mut a) = prepared(&[]).await;
     a.take(3).await;
@@ -55,7 +55,7 @@ async fn a_group_is_listed_and_described_with_its_members_and_lag() {
     assert_eq!(listed(client, "share").await, ["billing Empty"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_group_without_consumers_is_reset_or_deleted() {
     let (_stage, mut a) = prepared(&[]).await;
     let partitions = [(0, 3), (1, -5), (9, 0)]
@@ -117,7 +117,7 @@ async fn limit(client: &mut Client) -> String {
     format!("{} from {}", config.value.unwrap(), config.config_source)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn settings_are_validated_and_can_precede_the_first_member() {
     let stage = Stage::with(&[LISTEN]).await;
     let client = &mut Client::connect(&stage.broker).await;

@@ -1,9 +1,9 @@
 //! Members of share groups: their assignments, and a failover.
 
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Cluster, Fixture, wait};
 use caudal_kafka::messages::{create_partitions, share_group_heartbeat};
-use caudal_tests::api::Api;
-use caudal_tests::load::pause;
+use caudal_proto::batch::Codec;
+use caudal_tests::batches::batch;
 
 use super::*;
 
@@ -13,20 +13,23 @@ fn partition_counts(response: &share_group_heartbeat::Response) -> Option<Vec<us
     Some(response.assignment.as_ref()?.topic_partitions.iter().map(|topic| topic.partitions.len()).collect())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_group_starts_at_the_end_and_follows_new_topics_and_partitions() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create(TOPIC, 1, &[]).await;
     stage.api.send_values(TOPIC, 0, &["before"]).await;
-    let addresses = [stage.broker.ready("kafka").unwrap().to_owned()];
-    let (_, joined) =
-        at_coordinator(&addresses, &heartbeat("a", 0, Some(&[TOPIC, "later", "in/valid"]))).await;
+    let mut client = Client::connect(&stage.broker).await;
+    let first = heartbeat("a", 0, Some(&[TOPIC, "later", "in/valid"]));
+    let joined = client
+        .ask_until("the coordinator is available", 1, &first, |response| {
+            response.error_code != ErrorCode::COORDINATOR_NOT_AVAILABLE
+        })
+        .await;
     assert_eq!(partition_counts(&joined), Some(vec![1]));
     stage.api.send_values(TOPIC, 0, &["after"]).await;
     assert_eq!(join(&stage, "b").await.take(1).await, [(1, 1)]);
 
-    let (mut client, next) =
-        (Client::connect(&stage.broker).await, heartbeat("a", joined.member_epoch, None));
+    let next = heartbeat("a", joined.member_epoch, None);
     assert_eq!(partition_counts(&client.ask(1, &next).await), None);
     stage.api.create("later", 3, &[]).await;
     assert_eq!(partition_counts(&client.ask(1, &next).await), Some(vec![3, 1]));
@@ -52,57 +55,49 @@ async fn at_coordinator(
     addresses: &[String],
     request: &share_group_heartbeat::Request,
 ) -> (usize, share_group_heartbeat::Response) {
-    for (position, address) in addresses.iter().enumerate().cycle().take(3_000) {
+    let mut turns = addresses.iter().enumerate().cycle();
+    wait::until_async("a broker coordinates the group", async || {
+        let (position, address) = turns.next().unwrap();
         let response = Client::connect_to(address).await.ask(1, request).await;
-        if !matches!(response.error_code, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE) {
-            return (position, response);
-        }
-        pause(20);
-    }
-    panic!("no broker coordinates the group");
+        wait::that(response.error_code, |code| {
+            !matches!(*code, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        })?;
+        Ok((position, response))
+    })
+    .await
 }
 
 /// Opens a session of member `a` at the broker that leads the partition, and acquires up to three records.
 async fn at_leader(addresses: &[String]) -> (usize, Consumer, Vec<(i64, i16)>) {
-    for (position, address) in addresses.iter().enumerate().cycle().take(1_000) {
+    let mut turns = addresses.iter().enumerate().cycle();
+    wait::until_async("a broker delivers records", async || {
+        let (position, address) = turns.next().unwrap();
         let mut consumer = Consumer::new(Client::connect_to(address).await, "a").await;
-        let records = acquired(&consumer.fetch(3, &[]).await);
-        if !records.is_empty() {
-            return (position, consumer, records);
-        }
-        pause(20);
-    }
-    panic!("no broker delivers records");
+        let response = wait::that(consumer.fetch(3, &[]).await, |response| !acquired(response).is_empty())?;
+        Ok((position, consumer, acquired(&response)))
+    })
+    .await
 }
 
 /// Three brokers with their Kafka addresses, a configured group, and three records.
-async fn cluster(directory: &std::path::Path) -> (Cluster, Vec<String>) {
-    let cluster = Cluster::start_with(directory, 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create(TOPIC, 1, &[]).await;
-    let addresses: Vec<_> =
-        cluster.brokers.iter().map(|broker| broker.ready("kafka").unwrap().to_owned()).collect();
-    for address in &addresses {
-        while Client::connect_to(address).await.topics(&[TOPIC], false).await.topics[0].partitions.is_empty()
-        {
-            pause(20);
-        }
-    }
-    let batch = caudal_tests::batches::batch(&[b"0", b"1", b"2"], caudal_proto::batch::Codec::None);
-    for address in addresses.iter().cycle() {
-        let mut client = Client::connect_to(address).await;
-        if client.produce(TOPIC, 0, batch.clone()).await.error_code == ErrorCode::NONE {
-            assert_eq!(client.ask(1, &configure(SETTINGS)).await.responses[0].error_code, ErrorCode::NONE);
-            break;
-        }
-        pause(20);
-    }
+async fn cluster() -> (Cluster, Vec<String>) {
+    let cluster = Fixture::new().listener("kafka").topic(format!("{TOPIC} -p 1 -r 3")).cluster(3);
+    let addresses = cluster.brokers.iter().map(|broker| broker.ready("kafka").unwrap().to_owned()).collect();
+    // One batch, so that one fetch acquires all three records.
+    let (batch, mut turns) = (batch(&[b"0", b"1", b"2"], Codec::None), cluster.brokers.iter().cycle());
+    let mut client = wait::until_async("the leader accepts the records", async || {
+        let mut client = Client::connect(turns.next().unwrap()).await;
+        wait::equal(client.produce(TOPIC, 0, batch.clone()).await.error_code, ErrorCode::NONE)?;
+        Ok(client)
+    })
+    .await;
+    assert_eq!(client.ask(1, &configure(SETTINGS)).await.responses[0].error_code, ErrorCode::NONE);
     (cluster, addresses)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_need_not_rejoin_after_its_coordinator_is_killed() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut cluster, mut addresses) = cluster(directory.path()).await;
+    let (mut cluster, mut addresses) = cluster().await;
     let (coordinator, joined) = at_coordinator(&addresses, &heartbeat("a", 0, Some(&[TOPIC]))).await;
     cluster.brokers[coordinator].kill().unwrap();
     addresses.remove(coordinator);
@@ -111,10 +106,9 @@ async fn a_member_need_not_rejoin_after_its_coordinator_is_killed() {
     assert_eq!(at_leader(&addresses).await.2, [(0, 1), (1, 1), (2, 1)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn only_unacknowledged_records_return_after_their_leader_is_killed() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut cluster, mut addresses) = cluster(directory.path()).await;
+    let (mut cluster, mut addresses) = cluster().await;
     at_coordinator(&addresses, &heartbeat("a", 0, Some(&[TOPIC]))).await;
     let (leader, mut a, _) = at_leader(&addresses).await;
     assert_eq!(a.acknowledge(&[(1, 1, &[ACCEPT])]).await, ErrorCode::NONE);

@@ -29,7 +29,7 @@ async fn join(stage: &Stage, member: &'static str) -> Consumer {
     Consumer::join(Client::connect(&stage.broker).await, member).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_record_follows_its_own_acknowledgement() {
     let (stage, mut a) = prepared(&[("errors.deadletterqueue.topic.name", "dead")]).await;
     let mut b = join(&stage, "b").await;
@@ -52,7 +52,7 @@ async fn each_record_follows_its_own_acknowledgement() {
     assert_eq!(a.take(1).await, [(3, 2)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_acknowledgement_fails_after_its_lock_has_expired() {
     let (stage, mut a) = prepared(&[("share.record.lock.duration.ms", "1000")]).await;
     a.take(4).await;
@@ -61,7 +61,7 @@ async fn an_acknowledgement_fails_after_its_lock_has_expired() {
     assert_eq!(response.responses[0].partitions[0].acknowledge_error_code, ErrorCode::INVALID_RECORD_STATE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn closing_a_session_or_its_connection_releases_its_records() {
     let (stage, mut a) = prepared(&[("backoff.min.ms", "3600000")]).await;
     a.take(4).await;
@@ -75,7 +75,7 @@ async fn closing_a_session_or_its_connection_releases_its_records() {
     assert_eq!(a.take(2).await, [(2, 3), (3, 3)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_fetches_its_partitions_until_it_forgets_them() {
     let (stage, mut a) = prepared(&[]).await;
     a.take(1).await;
@@ -92,7 +92,7 @@ async fn a_session_fetches_its_partitions_until_it_forgets_them() {
     assert_eq!(a.acknowledge(&[(0, 1, &[ACCEPT])]).await, ErrorCode::NONE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn malformed_requests_acknowledge_nothing() {
     let (_stage, mut a) = prepared(&[]).await;
     let all: Acks<'_> = &[(0, 3, &[ACCEPT])];
@@ -135,7 +135,7 @@ async fn malformed_requests_acknowledge_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn closing_an_old_session_leaves_the_records_of_the_new_one() {
     let (stage, mut old) = prepared(&[]).await;
     old.take(4).await;

@@ -1,12 +1,9 @@
 //! Transactions whose coordinator and partitions are on different brokers.
 
-use caudal_harness::cluster_bin::Cluster;
+use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::describe_transactions;
-use caudal_tests::api::Api;
-use caudal_tests::kafka::LISTEN;
 use caudal_tests::kafka::client::Client;
-use caudal_tests::load::pause;
 
 use super::producer::{HOUR_MS, Producer, Protocol};
 use super::{COMMITTED, fetch, values};
@@ -14,44 +11,34 @@ use super::{COMMITTED, fetch, values};
 /// The position of the broker that coordinates an id.
 async fn coordinator(addresses: &[String], id: &str) -> usize {
     let request = describe_transactions::Request { transactional_ids: vec![id.into()] };
-    loop {
-        for (position, address) in addresses.iter().enumerate() {
-            let response = Client::connect_to(address).await.ask(0, &request).await;
-            if response.transaction_states[0].error_code == ErrorCode::NONE {
-                return position;
-            }
-        }
-        pause(20);
-    }
+    let mut turns = addresses.iter().enumerate().cycle();
+    wait::until_async("a broker coordinates the id", async || {
+        let (position, address) = turns.next().unwrap();
+        let response = Client::connect_to(address).await.ask(0, &request).await;
+        wait::equal(response.transaction_states[0].error_code, ErrorCode::NONE)?;
+        Ok(position)
+    })
+    .await
 }
 
 /// What the leader of a partition returns once its last stable offset has reached `end`.
 async fn read_committed(addresses: &[String], partition: i32, end: i64) -> Vec<String> {
-    loop {
-        for address in addresses {
-            let mut client = Client::connect_to(address).await;
-            let is_stable = fetch(&mut client, partition, COMMITTED).await.last_stable_offset >= end;
-            let values = values(&fetch(&mut client, partition, COMMITTED).await);
-            if is_stable && !values.is_empty() {
-                return values;
-            }
-        }
-        pause(20);
-    }
+    let mut turns = addresses.iter().cycle();
+    wait::until_async("the leader has the markers", async || {
+        let mut client = Client::connect_to(turns.next().unwrap()).await;
+        wait::that(fetch(&mut client, partition, COMMITTED).await, |result| {
+            result.last_stable_offset >= end
+        })?;
+        wait::that(values(&fetch(&mut client, partition, COMMITTED).await), |values| !values.is_empty())
+    })
+    .await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn open_transactions_end_in_every_partition_after_their_coordinator_is_killed() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(directory.path(), 3, &[LISTEN]).unwrap();
-    Api::connect(&cluster.brokers[0]).await.create("t", 3, &[]).await;
+    let mut cluster = Fixture::new().listener("kafka").topic("t -p 3 -r 3").cluster(3);
     let mut addresses: Vec<String> =
         cluster.brokers.iter().map(|it| it.ready("kafka").unwrap().to_owned()).collect();
-    for address in &addresses {
-        while Client::connect_to(address).await.topics(&["t"], false).await.topics[0].partitions.is_empty() {
-            pause(20);
-        }
-    }
     let mut old = Producer::connect_to(addresses.clone(), Protocol::Old, "old").await;
     let mut new = Producer::connect_to(addresses.clone(), Protocol::Kip890, "new").await;
     for (producer, value) in [(&mut old, "committed"), (&mut new, "aborted")] {

@@ -13,7 +13,7 @@ use crate::kafka::group_client::start;
 const OLD_EPOCH: ErrorCode = ErrorCode::INVALID_PRODUCER_EPOCH;
 const FENCED: ErrorCode = ErrorCode::PRODUCER_FENCED;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_producer_aborts_the_transaction_of_its_predecessor_and_fences_it() {
     for protocol in Protocol::ALL {
         let (stage, mut reader) = start().await;
@@ -40,7 +40,7 @@ async fn a_new_producer_aborts_the_transaction_of_its_predecessor_and_fences_it(
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_is_aborted_after_its_timeout() {
     for protocol in Protocol::ALL {
         let (stage, mut reader) = start().await;
@@ -66,7 +66,7 @@ async fn a_transaction_is_aborted_after_its_timeout() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_end_gets_the_same_response_and_a_contradictory_one_is_rejected() {
     for protocol in Protocol::ALL {
         let (stage, mut reader) = start().await;
@@ -84,7 +84,7 @@ async fn a_repeated_end_gets_the_same_response_and_a_contradictory_one_is_reject
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_late_end_with_the_previous_epoch_does_not_end_the_next_transaction() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -97,7 +97,7 @@ async fn a_late_end_with_the_previous_epoch_does_not_end_the_next_transaction() 
     assert_eq!(read_committed(&mut reader, 0, 4).await, ["first", "COMMIT", "ABORT"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn late_requests_of_an_old_client_close_their_connection_and_change_nothing() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Old, "id").await;
@@ -117,7 +117,7 @@ async fn late_requests_of_an_old_client_close_their_connection_and_change_nothin
     assert_eq!(read_committed(&mut reader, 0, 4).await, ["first", "COMMIT", "ABORT"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_old_client_writes_only_to_partitions_that_it_has_added() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Old, "id").await;
@@ -137,7 +137,7 @@ async fn an_old_client_writes_only_to_partitions_that_it_has_added() {
     assert_eq!(fetch(&mut reader, 1, COMMITTED).await.high_watermark, 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_ids_and_timeouts_are_rejected() {
     let (stage, mut client) = start().await;
     let mut producer = Producer::connect(&stage, Protocol::Kip890, "id").await;
@@ -166,7 +166,7 @@ async fn invalid_ids_and_timeouts_are_rejected() {
     assert_eq!(read_committed(&mut client, 0, 1).await, ["plain"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_completes_although_one_of_its_topics_was_deleted() {
     let (stage, mut client) = start().await;
     stage.api.create("deleted", 1, &[]).await;
@@ -182,7 +182,7 @@ async fn a_transaction_completes_although_one_of_its_topics_was_deleted() {
     assert_eq!(read_committed(&mut client, 0, 4).await, ["first", "COMMIT", "second", "COMMIT"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn open_transactions_survive_a_crash_of_the_broker() {
     let (mut stage, _) = start().await;
     let mut new = Producer::start(&stage, Protocol::Kip890, "new").await;

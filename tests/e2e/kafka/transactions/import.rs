@@ -8,7 +8,7 @@ use caudal_tests::kafka::LISTEN;
 use super::producer::{Producer, Protocol};
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_completes_without_taking_an_offset_of_an_import() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 1, &[SOURCE]).await;

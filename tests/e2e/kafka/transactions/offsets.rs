@@ -3,7 +3,6 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_fetch, txn_offset_commit};
 use caudal_tests::kafka::client::Client;
-use caudal_tests::load::pause;
 
 use super::completed;
 use super::producer::{Producer, Protocol, TEMPORARY};
@@ -18,15 +17,17 @@ async fn offsets(client: &mut Client, is_named: bool, require_stable: bool) -> V
     let topics = is_named.then(|| vec![topic]);
     let group = offset_fetch::Group { group_id: "g".into(), topics: topics.clone(), ..Default::default() };
     let request = offset_fetch::Request { group_id: "g".into(), topics, groups: vec![group], require_stable };
-    while TEMPORARY.contains(&client.ask(7, &request).await.error_code) {
-        pause(10);
-    }
-    let topics = client.ask(7, &request).await.topics;
+    let topics = client
+        .ask_until("the coordinator is available", 7, &request, |response| {
+            !TEMPORARY.contains(&response.error_code)
+        })
+        .await
+        .topics;
     assert_eq!(client.ask(9, &request).await.groups[0].topics, topics);
     topics.iter().flat_map(|topic| &topic.partitions).map(|it| (it.error_code, it.committed_offset)).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn offsets_are_pending_until_their_transaction_ends() {
     for protocol in Protocol::ALL {
         let (stage, mut client) = start().await;
@@ -50,7 +51,7 @@ async fn offsets_are_pending_until_their_transaction_ends() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn pending_offsets_survive_a_crash_of_the_broker() {
     let (mut stage, mut client) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -67,7 +68,7 @@ async fn pending_offsets_survive_a_crash_of_the_broker() {
     assert_eq!(offsets(&mut client, true, true).await, [NO_OFFSET, (ErrorCode::NONE, 5)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_commit_with_an_invalid_offset_or_a_former_member_is_rejected_as_a_whole() {
     let (stage, mut client) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;

@@ -5,13 +5,12 @@ use caudal_kafka::messages::{
     api_versions, describe_producers, find_coordinator, list_transactions, write_txn_markers,
 };
 use caudal_tests::kafka::client::Client;
-use caudal_tests::load::pause;
 
 use super::producer::{HOUR_MS, Producer, Protocol, TEMPORARY};
 use super::{completed, describe, read_committed};
 use crate::kafka::group_client::start;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_client_finds_the_transaction_version_and_its_coordinator() {
     let (stage, mut client) = start().await;
     Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -25,29 +24,25 @@ async fn a_client_finds_the_transaction_version_and_its_coordinator() {
     // The longest id is no valid name of a group.
     let coordinator_keys = vec!["id".into(), "".into(), "x".repeat(1024).into()];
     let request = find_coordinator::Request { key_type: 1, coordinator_keys, ..Default::default() };
-    let found = loop {
-        let found = client.ask(6, &request).await.coordinators;
-        if found.iter().all(|it| !TEMPORARY.contains(&it.error_code)) {
-            break found;
-        }
-        pause(10);
+    let is_final = |response: &find_coordinator::Response| {
+        response.coordinators.iter().all(|it| !TEMPORARY.contains(&it.error_code))
     };
+    let found = client.ask_until("the coordinators are available", 6, &request, is_final).await.coordinators;
     let found: Vec<_> = found.iter().map(|it| (it.error_code, it.node_id)).collect();
     assert_eq!(found, [(ErrorCode::NONE, 1), (ErrorCode::INVALID_REQUEST, -1), (ErrorCode::NONE, 1)]);
 }
 
 async fn listed(client: &mut Client, request: list_transactions::Request) -> Vec<String> {
-    loop {
-        let response = client.ask(2, &request).await;
-        if !TEMPORARY.contains(&response.error_code) {
-            assert_eq!(response.error_code, ErrorCode::NONE);
-            return response.transaction_states.iter().map(|it| it.transactional_id.to_string()).collect();
-        }
-        pause(10);
-    }
+    let response = client
+        .ask_until("the coordinators are available", 2, &request, |response| {
+            !TEMPORARY.contains(&response.error_code)
+        })
+        .await;
+    assert_eq!(response.error_code, ErrorCode::NONE);
+    response.transaction_states.iter().map(|it| it.transactional_id.to_string()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn transactions_are_listed_by_filters_and_described() {
     use list_transactions::Request;
     let (stage, mut client) = start().await;
@@ -99,7 +94,7 @@ async fn only_producer(client: &mut Client) -> (i32, i32, i64) {
     (producer.producer_epoch, producer.last_sequence, producer.current_txn_start_offset)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_operator_finds_an_open_transaction_in_a_partition_and_can_only_abort_it() {
     let (stage, mut client) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Old, "id").await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use caudal_harness::wait;
 use caudal_kafka::messages::{
     add_offsets_to_txn, add_partitions_to_txn, end_txn, init_producer_id, produce, txn_offset_commit,
 };
@@ -11,7 +12,6 @@ use caudal_proto::batch::{self, Builder, Codec};
 use caudal_tests::api::Stage;
 use caudal_tests::batches::{ATTRIBUTES, WHEN, forged};
 use caudal_tests::kafka::client::{Client, produce_request};
-use caudal_tests::load::pause;
 
 /// Longer than any test.
 pub(super) const HOUR_MS: i32 = 3_600_000;
@@ -98,21 +98,22 @@ impl Producer {
         code: impl Fn(&R::Response) -> ErrorCode,
     ) -> (ErrorCode, R::Response) {
         let version = self.protocol.select(versions);
-        loop {
+        wait::until_async(&format!("{:?} gets a final response", R::API), async || {
             self.client.send(version, request).await;
             // The coordinator closes a connection that was accepted before it was elected.
             let Some(frame) = self.client.frame().await else {
                 self.client = Client::connect_to(&self.addresses[0]).await;
-                continue;
+                return Err("the connection was closed".into());
             };
             let (_, response) = read_response(version, frame).unwrap();
             if !TEMPORARY.contains(&code(&response)) {
-                return (code(&response), response);
+                return Ok((code(&response), response));
             }
-            pause(20);
             self.addresses.rotate_left(1);
             self.client = Client::connect_to(&self.addresses[0]).await;
-        }
+            Err(code(&response).into())
+        })
+        .await
     }
 
     fn continue_as(&mut self, id: i64, epoch: i16) {

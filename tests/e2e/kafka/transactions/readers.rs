@@ -1,5 +1,6 @@
 //! What readers of each isolation level see.
 
+use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::list_offsets;
 use caudal_proto::batch::Codec;
@@ -11,7 +12,7 @@ use super::{COMMITTED, UNCOMMITTED, fetch, read_committed, values};
 use crate::kafka::at;
 use crate::kafka::group_client::start;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn committed_readers_see_only_committed_records_in_every_partition() {
     for protocol in Protocol::ALL {
         let (stage, mut reader) = start().await;
@@ -44,7 +45,7 @@ async fn listed(client: &mut Client, isolation_level: i8) -> Vec<i64> {
     offsets
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_is_the_end_of_the_log_for_committed_readers() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -69,7 +70,7 @@ async fn an_open_transaction_is_the_end_of_the_log_for_committed_readers() {
     assert_eq!(listed(&mut reader, COMMITTED).await, [0, 3, 0]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_reader_advances_past_aborted_records_that_an_open_transaction_follows() {
     let (stage, mut reader) = start().await;
     let mut aborted = Producer::start(&stage, Protocol::Kip890, "aborted").await;
@@ -85,7 +86,7 @@ async fn a_reader_advances_past_aborted_records_that_an_open_transaction_follows
     assert_eq!(read_committed(&mut reader, 0, 4).await, ["open", "ABORT", "COMMIT"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_session_follows_the_last_stable_offset_and_the_isolation_level() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -113,7 +114,7 @@ async fn a_fetch_session_follows_the_last_stable_offset_and_the_isolation_level(
     assert_eq!(result.last_stable_offset, 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn the_end_of_a_transaction_wakes_a_fetch_without_a_session() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -132,7 +133,7 @@ fn position(result: &fetch::PartitionResult) -> Option<i64> {
     Some(caudal_proto::batch::Header::parse(&last).unwrap().last_offset() + 1)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_fetch_passes_only_part_of_a_long_aborted_range() {
     let (stage, mut reader) = start().await;
     let mut producer = Producer::start(&stage, Protocol::Kip890, "id").await;
@@ -155,7 +156,7 @@ async fn a_fetch_passes_only_part_of_a_long_aborted_range() {
     assert_eq!(position(&result), Some(13), "kafka-go gets only the real marker");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_marker() {
     let stage = caudal_tests::api::Stage::with(&[caudal_tests::kafka::LISTEN]).await;
     stage.api.create("t", 1, &[("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")]).await;
@@ -166,9 +167,10 @@ async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_mark
     let compact = [(0, "cleanup.policy", Some("compact"))];
     assert_eq!(crate::kafka::admin::alter_some(&mut reader, "t", &compact).await, ErrorCode::NONE);
     super::completed(&mut reader, "id").await;
-    while values(&fetch(&mut reader, 0, UNCOMMITTED).await).len() == 2 {
-        caudal_tests::load::pause(100);
-    }
+    wait::until_async("the partition is compacted", async || {
+        wait::that(values(&fetch(&mut reader, 0, UNCOMMITTED).await), |values| values.len() != 2)
+    })
+    .await;
     for (version, isolation_level) in [(4, UNCOMMITTED), (5, COMMITTED), (10, UNCOMMITTED), (10, COMMITTED)] {
         let request = fetch::Request { isolation_level, ..fetch_request("t", 0, 0, 0) };
         let result = reader.ask(version, &request).await.responses.remove(0).partitions.remove(0);

@@ -8,7 +8,7 @@ use caudal_tests::validation::{INVALID, require_json};
 use super::producer::{Producer, Protocol};
 use super::read_committed;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_batch_is_rejected_before_and_after_its_partition_joins() {
     let stage = Stage::with(&[LISTEN]).await;
     stage.api.create("t", 3, &[]).await;

@@ -1,17 +1,16 @@
 //! `bench`: it prints what it promises, and deletes its topic.
 
-use crate::broker::Broker;
+use caudal_harness::Fixture;
 
 #[test]
 fn every_bench_reports_what_it_promises_and_removes_its_topic() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = Broker::start(folder.path());
+    let broker = Fixture::new().broker();
     for arguments in [
-        &["bench", "produce", "--records", "2000", "--size", "100", "-p", "3", "--producers", "2"][..],
-        &["bench", "produce", "--records", "20", "--in-flight", "1", "-z", "lz4"],
-        &["bench", "produce", "--duration", "200ms", "--rate", "500/s", "-c", "durability=memory"],
-        &["bench", "consume", "--records", "3000", "--consumers", "2", "--size", "50"],
-        &["bench", "latency", "--duration", "300ms", "--rate", "200/s"],
+        "bench produce --records 2000 --size 100 -p 3 --producers 2",
+        "bench produce --records 20 --in-flight 1 -z lz4",
+        "bench produce --duration 200ms --rate 500/s -c durability=memory",
+        "bench consume --records 3000 --consumers 2 --size 50",
+        "bench latency --duration 300ms --rate 200/s",
     ] {
         let report = broker.json(arguments);
         for field in ["records", "bytes", "seconds", "records_per_second", "mib_per_second"] {
@@ -22,37 +21,33 @@ fn every_bench_reports_what_it_promises_and_removes_its_topic() {
             ["p50", "p90", "p99", "p999", "max"].iter().map(|name| latency[name].as_u64().unwrap()).collect();
         assert!(ordered.is_sorted() && ordered[0] > 0, "{arguments:?}: {latency}");
         assert_eq!(report["verified"], report["records"], "{arguments:?}");
-        assert_eq!(broker.json(&["topic", "list"])["topics"], serde_json::json!([]), "{arguments:?}");
+        assert_eq!(broker.json("topic list")["topics"], serde_json::json!([]), "{arguments:?}");
     }
 }
 
 #[test]
 fn a_named_topic_stays_and_its_own_records_are_no_trouble() {
-    let folder = tempfile::tempdir().unwrap();
-    let broker = Broker::start(folder.path());
-    broker.ok(&["topic", "create", "t"], b"");
-    broker.ok(&["produce", "t"], b"someone else's\n");
-    let report = broker.json(&["bench", "produce", "--topic", "t", "--records", "100"]);
+    let broker = Fixture::new().topic("t").broker();
+    broker.input("someone else's\n").ok("produce t");
+    let report = broker.json("bench produce --topic t --records 100");
     assert_eq!((&report["records"], &report["verified"]), (&100.into(), &100.into()));
-    let read = broker.json(&["bench", "consume", "--topic", "t"]);
+    let read = broker.json("bench consume --topic t");
     // This includes the record that was sent before the measurement.
     assert_eq!((&read["records"], &read["verified"]), (&102.into(), &serde_json::Value::Null));
-    let missing = broker.run(&["bench", "produce", "--topic", "nowhere"], b"");
+    let missing = broker.run("bench produce --topic nowhere");
     assert_eq!(missing.code, 1, "{}", missing.stderr);
-    let ran = broker.run(&["bench", "consume", "--topic", "t"], b"");
+    let ran = broker.run("bench consume --topic t");
     assert_eq!(ran.stderr.matches("unoptimised").count(), usize::from(cfg!(debug_assertions)));
 }
 
 #[test]
 fn bench_group_accounts_for_every_record_and_removes_its_topic_and_group() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(directory.path());
+    let broker = Fixture::new().broker();
     let bench = |flags: &str| {
-        let command = format!("bench group -p 3 --consumers 2 {flags}");
-        let report = broker.json(&command.split(' ').collect::<Vec<_>>());
+        let report = broker.run(("bench group -p 3 --consumers 2 --json", flags)).json();
         assert_eq!(report["verified"], report["records"], "{flags}");
-        assert_eq!(broker.json(&["topic", "list"])["topics"], serde_json::json!([]), "{flags}");
-        assert_eq!(broker.json(&["group", "list"])["groups"], serde_json::json!([]), "{flags}");
+        assert_eq!(broker.json("topic list")["topics"], serde_json::json!([]), "{flags}");
+        assert_eq!(broker.json("group list")["groups"], serde_json::json!([]), "{flags}");
         (report["records"].as_u64().unwrap(), report["scheduled"].as_u64().unwrap())
     };
     // Neither the backlog nor the warm-up is measured.
@@ -65,6 +60,6 @@ fn bench_group_accounts_for_every_record_and_removes_its_topic_and_group() {
         assert!((least..scheduled).contains(&records), "{flags}: {records} of {scheduled}");
     }
     for flag in ["--rate=max", "--duration=0", "--warm-up=400d", "--consumers=0", "--keys=0"] {
-        assert_eq!(broker.run(&["bench", "group", flag], b"").code, 2, "{flag}");
+        broker.fails(("bench group", flag), 2);
     }
 }

@@ -1,24 +1,15 @@
 //! `produce --input csv|json`.
 
 use std::io::Write;
-use std::process::Stdio;
 
-use rustix::process::Signal;
+use caudal_harness::{Cli, Fixture, Signal};
 use serde_json::{Value, json};
-
-use crate::broker::{Broker, Lines, caudal, run, signal};
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
 
 #[test]
 fn rows_are_produced_only_if_all_are_valid_and_not_in_a_dry_run() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(directory.path());
-    broker.ok(&words("topic create t -p 1"), b"");
+    let broker = Fixture::new().topic("t -p 1").broker();
     let export = b"Orders\nid;code;total\n1;90210;5\n2;02134;1.234\n";
-    let ran = broker.run(&words("produce t --input csv"), export);
+    let ran = broker.input(export).run("produce t --input csv");
     assert!(
         ran.code == 1 && ran.stderr.contains("line 4") && ran.stderr.contains("nothing was produced"),
         "{ran:?}"
@@ -27,54 +18,48 @@ fn rows_are_produced_only_if_all_are_valid_and_not_in_a_dry_run() {
     let produce = "produce t --input csv --key-column id --decimal comma";
     let records =
         "1\t{\"id\":1,\"code\":\"90210\",\"total\":5}\n2\t{\"id\":2,\"code\":\"02134\",\"total\":1234}\n";
-    let preview = broker.ok(&words(&format!("{produce} --dry-run")), export);
+    let preview = broker.input(export).ok((produce, "--dry-run"));
     assert!(preview.contains("code    text") && preview.ends_with(records), "{preview}");
-    let ran = broker.run(&words(produce), export);
+    let ran = broker.input(export).run(produce);
     assert!(ran.code == 0 && ran.stderr.contains("warning: skipped line 1"), "{ran:?}");
-    assert_eq!(broker.ok(&words(r"consume t -e -f %k\t%v\n"), b""), records);
+    assert_eq!(broker.ok(r"consume t -e -f %k\t%v\n"), records);
 }
 
 #[test]
 fn a_failed_export_continues_without_duplicates() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(directory.path());
-    broker.ok(&words("topic create t -p 1 -c max.message.bytes=2048"), b"");
+    let broker = Fixture::new().topic("t -p 1 -c max.message.bytes=2048").broker();
     let produce = |skipped: u64, input: &str| {
         let line = format!("produce t --input json --json --skip-records {skipped}");
-        let ran = broker.run(&words(&line), input.as_bytes());
-        (ran.code, serde_json::from_str::<Value>(&ran.stdout).unwrap()["resume"].take())
+        let ran = broker.input(input).run(line);
+        (ran.code, ran.json()["resume"].take())
     };
     let resume = |records: u64| (4, json!({"skip_records": records, "duplicates_max": 0}));
     assert_eq!(produce(0, "[1, 2, x, 4, 5]"), resume(2));
     assert_eq!(produce(2, &format!("[1, 2, 3, \"{}\", 5]", "x".repeat(4096))), resume(3));
     assert_eq!(produce(3, "[1, 2, 3, 4, 5]"), (0, Value::Null));
     assert_eq!(produce(6, "[1, 2, 3, 4, 5]"), (1, Value::Null));
-    assert_eq!(broker.ok(&words("consume t -e"), b""), "1\n2\n3\n4\n5\n");
+    assert_eq!(broker.ok("consume t -e"), "1\n2\n3\n4\n5\n");
 }
 
 #[test]
 fn an_interrupted_export_says_where_to_continue() {
-    let directory = tempfile::tempdir().unwrap();
-    let broker = Broker::start(directory.path());
-    broker.ok(&words("topic create t -p 1"), b"");
-    let mut command = broker.command(&words(r"produce t --input json --print %v\n"));
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut stdin = child.stdin.take().unwrap();
+    let broker = Fixture::new().topic("t -p 1").broker();
+    let producer = broker.spawn(r"produce t --input json --print %v\n");
+    let mut stdin = producer.stdin();
     stdin.write_all(b"{\n  \"a\": 1\n}\n").unwrap();
-    assert_eq!(Lines::of(&mut child).next().unwrap(), r#"{"a":1}"#);
-    signal(&child, Signal::INT);
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("again with --skip-records 1"), "{output:?}");
+    assert_eq!(producer.lines().next().unwrap(), r#"{"a":1}"#);
+    producer.signal(Signal::INT);
+    let output = producer.finish();
+    assert!(output.code == 130 && output.stderr.contains("again with --skip-records 1"), "{output:?}");
 }
 
 #[test]
 fn a_dry_run_needs_no_broker_and_no_flag_is_ignored() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap();
-    let produce = |flags| run(caudal(&words(&format!("produce t -b {address} {flags}"))), b"a\n1\n2\n");
-    let preview: Value = serde_json::from_str(&produce("--input csv --dry-run --json").stdout).unwrap();
+    let cli = Cli::offline().input("a\n1\n2\n");
+    let produce = |flags| cli.run(format!("produce t -b {address} {flags}"));
+    let preview = produce("--input csv --dry-run --json").json();
     assert_eq!(preview["records"], 2);
     assert_eq!(preview["columns"], json!([{"name": "a", "type": "integer"}]));
     for flags in [

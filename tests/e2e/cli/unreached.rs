@@ -1,0 +1,55 @@
+//! No broker can be reached, from the beginning or after a while.
+
+use std::io::Write;
+use std::net::TcpListener;
+
+use caudal_harness::{Cli, Fixture, Process};
+
+#[test]
+fn where_no_broker_is_reached_every_command_ends_by_its_timeout_and_names_the_addresses() {
+    // They accept connections but never answer; port 0 has no listener.
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let silent = listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
+    let nobody = "127.0.0.1:0".to_owned();
+    for brokers in [vec![&silent[0]], vec![&nobody], vec![&silent[0], &nobody, &silent[1]]] {
+        let list = brokers.iter().map(|address| address.as_str()).collect::<Vec<_>>().join(",");
+        for verb in ["produce t", r"produce t -f %t:%v\n", "consume t", "topic list"] {
+            let ran = Cli::offline().input("t:a\n").run((verb, ["-b", &list, "--timeout", "600ms"]));
+            assert_eq!(ran.code, 3, "{verb:?} {list}: {}", ran.stderr);
+            for address in &brokers {
+                assert!(ran.stderr.contains(address.as_str()), "{verb:?} {list}: {}", ran.stderr);
+            }
+        }
+    }
+}
+
+#[test]
+fn another_port_of_a_broker_is_taken_for_what_it_is() {
+    let broker = Fixture::new().broker();
+    let error = broker.fails(["topic", "list", "-b", broker.ready("http").unwrap(), "--timeout", "10s"], 3);
+    assert!(error.contains("grpc.listen"), "{error}");
+}
+
+#[test]
+fn a_broker_that_vanishes_while_records_are_produced_is_waited_for_as_long_as_was_asked() {
+    let mut broker = Fixture::new().topic("t").broker();
+    let producer = broker.spawn(r"produce t --delivery-timeout 5s --print %v\n");
+    let mut stdin = producer.stdin();
+    stdin.write_all(b"a\n").unwrap();
+    assert_eq!(producer.lines().next().as_deref(), Some("a"));
+    broker.kill().unwrap();
+    stdin.write_all(b"b\n").unwrap();
+    drop(stdin);
+    let output = producer.finish();
+    assert!(output.code == 4 && output.stderr.contains("input line 2"), "{output:?}");
+}
+
+#[test]
+fn whoever_reads_no_errors_changes_no_exit_code() {
+    for (arguments, expected) in [("nothing", 2), ("log dump /nowhere", 1)] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let output = Process::spawn(Cli::offline().command(arguments).stderr(writer)).finish();
+        assert_eq!(output.code, expected, "{arguments:?}");
+    }
+}

@@ -1,0 +1,38 @@
+//! Tests do not reach the cluster that a contributor's environment names.
+
+use std::io::ErrorKind;
+use std::net::TcpListener;
+use std::process::Stdio;
+
+use caudal_harness::cluster_key::KeyFile;
+use caudal_harness::{Cli, Fixture, Process, environment};
+
+#[test]
+fn commands_use_the_broker_of_their_test() {
+    let broker = Fixture::new().topic("orders").broker();
+    broker.ok("topic delete orders --yes");
+    assert_eq!(broker.json("topic list")["topics"], serde_json::json!([]));
+    // This broker has no key, so it accepts a plaintext connection.
+    Cli::offline().ok(("topic list --no-cluster-key -b", broker.address()));
+}
+
+#[test]
+fn a_contributors_profile_and_cluster_key_are_not_inherited() {
+    let home = tempfile::tempdir().unwrap();
+    let decoy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = decoy.local_addr().unwrap().to_string();
+    std::fs::create_dir(home.path().join("caudal")).unwrap();
+    let profile = format!("[profile.production]\nbrokers = \"{address}\"\ntimeout = \"1s\"\n");
+    std::fs::write(home.path().join("caudal/config.toml"), profile).unwrap();
+    let key = std::fs::read_to_string(KeyFile::create(home.path()).unwrap().path).unwrap();
+
+    let mut test = environment::command(std::env::current_exe().unwrap());
+    test.args(["--exact", "environment::commands_use_the_broker_of_their_test"]).stdout(Stdio::piped());
+    test.envs(std::env::var_os("CAUDAL_BIN").map(|binary| ("CAUDAL_BIN", binary)));
+    test.envs([("CAUDAL_PROFILE", "production"), ("CAUDAL_BROKERS", &address), ("CAUDAL_CLUSTER_KEY", &key)]);
+    let output = Process::spawn(test.env("XDG_CONFIG_HOME", home.path())).finish();
+
+    decoy.set_nonblocking(true).unwrap();
+    assert_eq!(decoy.accept().map(drop).map_err(|error| error.kind()), Err(ErrorKind::WouldBlock));
+    assert!(output.code == 0 && output.stdout.contains("1 passed"), "{output:?}");
+}

@@ -1,0 +1,6 @@
+//! The system suite: clusters, kills under load, greedy clients, large volumes, the guides, and every other test of real
+//! processes that is too slow for the quick suite in `tests/e2e/`.
+//!
+//! `cargo test --workspace --test system` runs it, and so does `.ci/run`.
+
+#![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
