@@ -11,8 +11,6 @@ mod crates;
 mod docs;
 #[path = "tidy/docs_samples.rs"]
 mod docs_samples;
-#[path = "tidy/features.rs"]
-mod features;
 #[path = "tidy/files.rs"]
 mod files;
 #[path = "tidy/fixture.rs"]

@@ -7,7 +7,7 @@ use caudal_harness::environment;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::releases::{self, Release};
+use crate::compat::releases::{self, Release};
 
 /// A temporary copy of an archive.
 pub(crate) struct Fixture {

@@ -5,10 +5,10 @@ use std::path::Path;
 use caudal_client::{Client, QueueOffset, QueuePosition};
 use serde_json::{Value, json};
 
-use crate::archives;
-use crate::secured::{PASSWORD, dummy_key};
-use crate::site::{Site, assert_includes};
-use crate::written::{self, GROUP};
+use crate::compat::archives;
+use crate::compat::secured::{PASSWORD, dummy_key};
+use crate::compat::site::{Site, assert_includes};
+use crate::compat::written::{self, GROUP};
 
 const ARCHIVE: &str = "backup";
 

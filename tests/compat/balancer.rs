@@ -6,9 +6,9 @@ use caudal_proto::v1::ThrottleMovesRequest;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use serde_json::{Value, json};
 
-use crate::archives;
-use crate::site::{Site, assert_includes, when_available};
-use crate::written::snapshot_control_partition;
+use crate::compat::archives;
+use crate::compat::site::{Site, assert_includes, when_available};
+use crate::compat::written::snapshot_control_partition;
 
 const ARCHIVE: &str = "balancer";
 

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
 
 use caudal_client::Client;
 use caudal_harness::{Broker, Cli, wait};

@@ -7,10 +7,10 @@ use caudal_harness::Cli;
 use caudal_proto::batch::{Builder, Codec, Header, Producer};
 use caudal_tests::sdk;
 
-use crate::brokers::{Brokers, Kind};
-use crate::raw::Place;
-use crate::written::{self, GROUP};
-use crate::{holdings, kafka_groups, releases};
+use crate::compat::brokers::{Brokers, Kind};
+use crate::compat::raw::Place;
+use crate::compat::written::{self, GROUP};
+use crate::compat::{holdings, kafka_groups, releases};
 
 /// How many lines of what is missing are shown.
 const SHOWN_MAX: usize = 20;

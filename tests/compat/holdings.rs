@@ -13,16 +13,15 @@
 //! ```
 
 use std::fmt::Write;
-use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_client::{Admin, Client, GroupSummary, PartitionState, TopicDescription};
 use caudal_harness::wait;
 use caudal_proto::batch::{self, Header};
 
-use crate::brokers::Brokers;
-use crate::kafka_groups;
-use crate::raw::Place;
+use crate::compat::brokers::Brokers;
+use crate::compat::kafka_groups;
+use crate::compat::raw::Place;
 
 /// Lines whose first word is one of these never change.
 const FOR_EVER: [&str; 3] = ["batch ", "record ", "topic "];

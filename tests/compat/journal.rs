@@ -10,8 +10,8 @@ use caudal_broker::log::{DiskFs, SegmentHeader, SegmentWrite, journal, paths};
 use caudal_harness::wait;
 use serde_json::{Value, json};
 
-use crate::archives;
-use crate::site::{Site, assert_includes};
+use crate::compat::archives;
+use crate::compat::site::{Site, assert_includes};
 
 const ARCHIVE: &str = "journal";
 

@@ -1,14 +1,14 @@
 //! Groups of Kafka clients, in both protocols: their members continue after an upgrade without joining again.
 
 use bytes::Bytes;
-use caudal_client::{Client, GroupDescription};
+use caudal_client::GroupDescription;
 use caudal_kafka::messages::consumer_protocol::{self, Assignment, Subscription, Topic};
 use caudal_kafka::messages::{consumer_group_heartbeat, heartbeat, join_group, offset_commit, sync_group};
 use caudal_kafka::{ErrorCode, Output, Request, read_response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::brokers::Brokers;
+use crate::compat::brokers::Brokers;
 
 /// The longest session that a classic member can request.
 const SESSION_MS: i32 = 1_800_000;

@@ -11,8 +11,8 @@ use caudal_proto::v1::{
 };
 use serde_json::{Value, json};
 
-use crate::brokers::{Brokers, Kind};
-use crate::releases;
+use crate::compat::brokers::{Brokers, Kind};
+use crate::compat::releases;
 
 /// The releases whose clusters need `caudal cluster upgrade`.
 const BELOW_LEVEL_4: [&str; 3] = ["3830496", "aeaf50a", "304e1a6"];

@@ -7,9 +7,9 @@ use caudal_client::GroupConfig;
 use caudal_harness::wait;
 use serde_json::{Value, json};
 
-use crate::archives;
-use crate::site::{Site, assert_includes};
-use crate::written::{self, GROUP};
+use crate::compat::archives;
+use crate::compat::site::{Site, assert_includes};
+use crate::compat::written::{self, GROUP};
 
 const ARCHIVE: &str = "migration";
 

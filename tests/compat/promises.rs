@@ -1,4 +1,4 @@
-//! What a release promised by name: of the SDK, the API, the configuration, the command line and the metrics.
+//! What a release promised by name: of the SDK, the API, the configuration and the JSON output.
 //!
 //! The programs of the releases from 0.4.0 on are modules of this target, which saves linking a binary for each.
 
@@ -8,4 +8,3 @@ mod names;
 #[path = "releases/b747525/main.rs"]
 mod release_b747525;
 mod releases;
-mod said;

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::archives;
-use crate::backup::backup;
-use crate::schemas::{self, register};
-use crate::site::{Site, assert_includes};
+use crate::compat::archives;
+use crate::compat::backup::backup;
+use crate::compat::schemas::{self, register};
+use crate::compat::site::{Site, assert_includes};
 
 const ARCHIVE: &str = "pruned-backup";
 

@@ -1,6 +1,5 @@
 //! Record batches as they travel, taken from a partition's leader and given to it byte for byte.
 
-use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_client::{Client, OffsetSpec};

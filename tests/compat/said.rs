@@ -14,8 +14,7 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use caudal_harness::cli::binary;
 use caudal_harness::cluster_key::KeyFile;
@@ -23,7 +22,7 @@ use caudal_harness::wait;
 use caudal_harness::{Broker, Cli, Process, environment};
 use serde_json::Value;
 
-use crate::releases;
+use crate::compat::releases;
 
 /// Fields whose values scripts compare: each is one of a few words.
 const WORDS: [&str; 10] = [

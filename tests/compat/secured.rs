@@ -13,8 +13,8 @@ use caudal_proto::authority::{ClusterKey, Role};
 use caudal_proto::v1::CreateUserKeyRequest;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
 
-use crate::data::all_there;
-use crate::{releases, written};
+use crate::compat::data::all_there;
+use crate::compat::{releases, written};
 
 /// The name of the archive, and of the directory in it. The data directory is `secured/1`.
 pub(crate) const ARCHIVE: &str = "secured";

@@ -9,7 +9,6 @@ use caudal_harness::cluster_key::KeyFile;
 use caudal_harness::wait;
 use caudal_tests::sdk;
 use serde_json::Value;
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 /// A thousand years in milliseconds, for settings that cannot be unlimited. Fixtures must not expire.

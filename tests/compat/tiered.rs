@@ -7,9 +7,9 @@ use caudal_harness::wait;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::archives::{self, Fixture};
-use crate::site::{Site, assert_includes};
-use crate::written::snapshot_control_partition;
+use crate::compat::archives::{self, Fixture};
+use crate::compat::site::{Site, assert_includes};
+use crate::compat::written::snapshot_control_partition;
 
 const ARCHIVE: &str = "tiered";
 

@@ -4,3 +4,7 @@
 //! `cargo test --workspace --test system` runs it, and so does `.ci/run`.
 
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
+
+mod cargo_features;
+#[path = "../compat/mod.rs"]
+mod compat;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::site::{FOREVER_MS, Site, assert_includes};
+use crate::compat::site::{FOREVER_MS, Site, assert_includes};
 
 pub(super) async fn write(site: &Site, stage: &str) -> Value {
     let topic = &format!("prices-{stage}");

@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use caudal_harness::wait;
 use serde_json::{Value, json};
 
-use crate::site::{Site, assert_includes};
+use crate::compat::site::{Site, assert_includes};
 
 /// A broker without a cluster key accepts any signature.
 const AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-1/kinesis/aws4_request, SignedHeaders=host, Signature=00";

@@ -13,9 +13,9 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::archives;
-use crate::site::Site;
-use crate::written::{snapshot_control_partition, snapshot_group_partition};
+use crate::compat::archives;
+use crate::compat::site::Site;
+use crate::compat::written::{snapshot_control_partition, snapshot_group_partition};
 
 const ARCHIVE: &str = "features";
 

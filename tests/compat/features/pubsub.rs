@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tonic::transport::Channel;
 
 use super::colocated_within;
-use crate::site::{Site, when_available};
+use crate::compat::site::{Site, when_available};
 
 struct Project {
     publisher: PublisherClient<Channel>,

@@ -8,7 +8,7 @@ use caudal_proto::v1::{self, Outcome};
 use serde_json::{Value, json};
 
 use super::colocated;
-use crate::site::{Site, assert_includes, when_available};
+use crate::compat::site::{Site, assert_includes, when_available};
 
 const HOUR_MS: u32 = 3_600_000;
 

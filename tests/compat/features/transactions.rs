@@ -9,7 +9,7 @@ use caudal_proto::v1::transaction_service_client::TransactionServiceClient;
 use serde_json::{Value, json};
 
 use super::colocated;
-use crate::site::{Site, assert_includes, when_available};
+use crate::compat::site::{Site, assert_includes, when_available};
 
 /// The topic, the group, and the transactional ids that will commit and that will be taken over.
 fn names(stage: &str) -> [String; 4] {

@@ -6,7 +6,7 @@ use caudal_client::{
 use serde_json::{Value, json};
 
 use super::{decoded, register, registry};
-use crate::site::{Site, assert_includes};
+use crate::compat::site::{Site, assert_includes};
 
 struct Schema {
     subject: &'static str,

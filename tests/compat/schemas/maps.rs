@@ -12,7 +12,7 @@ use prost::Message;
 use serde_json::{Value, json};
 
 use super::decoded;
-use crate::site::{Site, when_available};
+use crate::compat::site::{Site, when_available};
 
 /// Where the map is declared, by the number of nested messages that precede it.
 const POSITIONS: [&str; 3] = ["before", "between", "after"];

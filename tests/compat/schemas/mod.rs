@@ -11,9 +11,9 @@ use caudal_client::{SchemaDefinition, SchemaReference, SchemaSettings};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::archives::{self, Fixture};
-use crate::site::Site;
-use crate::written::snapshot_control_partition;
+use crate::compat::archives::{self, Fixture};
+use crate::compat::site::Site;
+use crate::compat::written::snapshot_control_partition;
 
 const ARCHIVE: &str = "schemas";
 

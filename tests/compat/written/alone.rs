@@ -8,9 +8,9 @@ use caudal_proto::batch::{Builder, Producer};
 use super::{
     COMMANDS_PER_WORKER, GROUP, WORKERS, member, snapshot_control_partition, snapshot_group_partition,
 };
-use crate::brokers::{Brokers, Kind};
-use crate::kafka_groups::{Member, Protocol};
-use crate::raw::{self, Place};
+use crate::compat::brokers::{Brokers, Kind};
+use crate::compat::kafka_groups::{Member, Protocol};
+use crate::compat::raw::{self, Place};
 
 /// In ms since the epoch: a time that records carry.
 const WHEN: i64 = 1_600_000_000_000;

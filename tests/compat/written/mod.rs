@@ -6,7 +6,7 @@ use caudal_client::{
     Admin, Client, Consumer, GroupConfig, NewOffset, NewRecord, SeekTo, TopicAlteration, TopicPartitions,
 };
 
-use crate::site::{FOREVER_MS, Site};
+use crate::compat::site::{FOREVER_MS, Site};
 
 pub(crate) mod alone;
 pub(crate) mod secured;

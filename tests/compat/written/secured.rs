@@ -5,7 +5,7 @@ use std::path::Path;
 use caudal_client::{NewRecord, Operation, Quota, Resource, Rule, TopicAlteration};
 
 use super::snapshot_control_partition;
-use crate::secured::{PASSWORD, Secured, TOPICS};
+use crate::compat::secured::{PASSWORD, Secured, TOPICS};
 
 /// Writes the directory `secured` below `directory`, and kills its broker.
 pub(crate) async fn write(directory: &Path) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use caudal_client::{BalancerChange, BalancerMode, Client, Codec, NewRecord, NewTopic};
 
 use super::member;
-use crate::brokers::{Brokers, Kind};
+use crate::compat::brokers::{Brokers, Kind};
 
 /// Writes the folder `three` below `folder`, and kills its brokers.
 pub(crate) async fn write(folder: &Path) {

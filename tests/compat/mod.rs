@@ -1,9 +1,7 @@
 //! What is released stays: data, programs and clusters of a release work with every later commit.
 //!
 //! `releases/COMMIT/` holds what that commit's own broker wrote and said. It is never changed. `RELEASE=COMMIT` records the
-//! binary under test as a new one.
-
-#![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
+//! binary under test as a new one. This is a module of the system suite; `promises.rs` has the tests of the quick suite.
 
 mod archives;
 mod backup;
@@ -19,6 +17,7 @@ mod migration;
 mod pruned_backup;
 mod raw;
 mod releases;
+mod said;
 mod schemas;
 mod secured;
 mod site;

@@ -1,14 +1,17 @@
 //! Every test command selects the same features of third-party crates, so none is compiled twice.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
-use crate::source;
+use caudal_harness::environment;
 
 /// The output of `cargo tree` for `selection`, one package in each line.
 fn cargo_tree(selection: &[&str], options: &[&str]) -> BTreeSet<String> {
-    let output = Command::new(env!("CARGO"))
-        .current_dir(source::root())
+    let output = environment::command(env!("CARGO"))
+        // Cargo needs the contributor's toolchain and its downloaded crates.
+        .envs(std::env::vars().filter(|(name, _)| {
+            name == "HOME" || name.starts_with("CARGO_HOME") || name.starts_with("RUSTUP_")
+        }))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
         .args(["tree", "--frozen", "--prefix", "none"])
         .args(selection)
         .args(options)
