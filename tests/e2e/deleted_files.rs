@@ -19,14 +19,6 @@ fn records_survive_when_the_partition_directory_is_moved_away() {
 }
 
 #[test]
-fn records_survive_when_all_three_replicas_lose_segment_and_meta_log() {
-    survives(3, |broker| {
-        fs::remove_file(segment(broker)).unwrap();
-        ["meta.a", "meta.b"].into_iter().for_each(|name| fs::remove_file(broker.data().join(name)).unwrap());
-    });
-}
-
-#[test]
 fn an_idle_partition_is_restored_without_a_write() {
     let mut broker = Fixture::new().topic("t -p 1").broker();
     broker.input("before\n").ok("produce t");

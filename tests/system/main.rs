@@ -5,6 +5,21 @@
 
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
+mod any_broker;
+mod balancer;
 mod cargo_features;
+mod cluster;
 #[path = "../compat/mod.rs"]
 mod compat;
+mod deleted_files;
+mod elections;
+mod formation;
+mod kill;
+mod leftovers;
+mod readiness;
+mod rebalance;
+mod rebuild;
+mod recover;
+mod remote;
+mod rot;
+mod transactions;

@@ -4,4 +4,3 @@ mod commands;
 mod grpc;
 mod processor;
 mod producer;
-mod recovery;

@@ -1,0 +1,6 @@
+//! Transactions on clusters.
+
+mod commands;
+mod processor;
+mod producer;
+mod recovery;
