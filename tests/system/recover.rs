@@ -92,7 +92,7 @@ fn a_partition_that_lost_most_of_its_replicas_goes_on_when_somebody_says_so() {
 fn a_recovery_says_which_records_are_damaged_of_those_that_stay() {
     let mut cluster = stage();
     store(&cluster, 30..40);
-    lose(&mut cluster, &[1, 2]);
+    lose_while_all_are_stopped(&mut cluster, &[1, 2]);
     hurt(&mut cluster, 0, false);
     let place = format!("{TOPIC}:0");
     let dry = ["cluster", "recover", &place, "--accept-loss", "--dry-run"];
@@ -109,7 +109,7 @@ fn a_recovery_says_which_records_are_damaged_of_those_that_stay() {
 fn a_recovery_from_a_damaged_log_ends_with_as_many_replicas_as_before() {
     let mut cluster = stage();
     store(&cluster, 30..40);
-    lose(&mut cluster, &[1, 2]);
+    lose_while_all_are_stopped(&mut cluster, &[1, 2]);
     hurt(&mut cluster, 0, false);
     let place = format!("{TOPIC}:0");
     let recover = ["cluster", "recover", &place, "--accept-loss", "--yes"];

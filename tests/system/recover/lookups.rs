@@ -13,7 +13,7 @@ fn assert_lag(cluster: &Cluster, records: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn lag_does_not_count_the_offsets_that_a_recovery_skips() {
     let mut cluster = stage();
-    lose(&mut cluster, &[1, 2]);
+    lose_while_all_are_stopped(&mut cluster, &[1, 2]);
     let recover = ["cluster", "recover", &format!("{TOPIC}:0"), "--accept-loss", "--yes"];
     wait::until("the partition is recovered", || Ok(cluster.run(recover).success()?));
     cluster.wait_until_healthy();
