@@ -1,49 +1,8 @@
 //! Budgets that users share: a warning comes first, and existing work continues when they are full.
 
-use caudal_harness::suite::size;
-use caudal_harness::{Broker, Cli, Fixture, Output, wait};
-use caudal_proto::v1;
-use caudal_proto::v1::group_service_client::GroupServiceClient;
+use caudal_harness::{Cli, Fixture, Output, wait};
+use caudal_tests::budgets::{commit, neighbours};
 use caudal_tests::http::scrape;
-use tonic::{Code, Status};
-
-/// Names of groups with the same coordinator partition as `billing`.
-fn neighbours() -> impl Iterator<Item = String> {
-    let home = |name: &str| crc32fast::hash(name.as_bytes()) % 16;
-    (0..100_000).map(|n| format!("job-{n}")).filter(move |name| home(name) == home("billing"))
-}
-
-/// Commits about 4 kB for each partition, and returns whether there was space.
-async fn commit(broker: &Broker, group: &str, partitions: i32) -> bool {
-    let offset = |partition| v1::OffsetToCommit {
-        topic: "t".into(),
-        partition,
-        metadata: "m".repeat(4000),
-        ..Default::default()
-    };
-    let attempt = async || -> Result<(), Status> {
-        let connect =
-            async |uri: String| GroupServiceClient::connect(uri).await.map_err(|_| Status::unavailable(""));
-        let find = v1::FindCoordinatorRequest { group_id: group.to_owned() };
-        let address = connect(broker.uri()).await?.find_coordinator(find).await?.into_inner().address;
-        let offsets = (0..partitions).map(offset).collect();
-        let request = v1::CommitOffsetsRequest { group_id: group.to_owned(), offsets, ..Default::default() };
-        let response = connect(format!("http://{address}")).await?.commit_offsets(request).await?;
-        response
-            .into_inner()
-            .errors
-            .first()
-            .map_or(Ok(()), |error| Err(Status::unknown(format!("{error:?}"))))
-    };
-    let is_full = |status: &Status| {
-        status.code() == Code::ResourceExhausted && status.message().contains("max_group_bytes")
-    };
-    wait::until_async("the coordinator accepts or rejects the commit", async || match attempt().await {
-        Ok(()) => Ok(true),
-        Err(status) => wait::that(status, is_full).map(|_| false),
-    })
-    .await
-}
 
 fn is_warning(health: &Output) -> bool {
     health.code == 0 && health.stderr.contains("warning: budget-nearly-full: group_bytes on node")
@@ -109,23 +68,4 @@ async fn an_unused_group_expires_after_the_configured_retention() {
     wait::until("the group expires", || {
         wait::that(broker.ok("group list"), |list| !list.contains("billing"))
     });
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_was_down_catches_up_with_a_large_coordinator() {
-    // The long form needs a snapshot of more than 64 MiB.
-    let groups = size(20, 1200);
-    let mut cluster = Fixture::new().setting("max_group_bytes=128MiB").cluster(3);
-    cluster.wait_until_healthy();
-    cluster.brokers[2].kill().unwrap();
-    cluster.ok("topic create t -p 20 -r 3");
-    for name in neighbours().take(groups) {
-        assert!(commit(&cluster.brokers[0], &name, 20).await, "{name}");
-    }
-    cluster.brokers[2].restart().unwrap();
-    cluster.wait_until_healthy();
-    cluster.brokers[0].kill().unwrap();
-    assert!(commit(&cluster.brokers[2], "billing", 1).await);
-    let listed = || cluster.run("group list").stdout.matches("job-").count();
-    wait::until("all groups are listed", || wait::equal(listed(), groups));
 }

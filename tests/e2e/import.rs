@@ -1,61 +1,16 @@
 //! Import mode through the SDK: offsets are kept, and nothing else writes to the topic until the import is finished.
 
 use bytes::Bytes;
-use caudal_client::{
-    Client, Error, IMPORT_SOURCE, ImportedLog, NewOffset, NewRecord, Reason, SeekTo, Start, TopicAlteration,
-    TopicImport, TopicPartitions, TrimBefore,
-};
-use caudal_harness::{Cluster, Fixture, wait};
+use caudal_client::{Error, IMPORT_SOURCE, Reason, TopicAlteration, TrimBefore};
+use caudal_harness::wait;
 use caudal_proto::batch::{self, Builder, Codec, Producer};
-use caudal_proto::v1::produce_service_client::ProduceServiceClient;
 use caudal_proto::v1::{self, FetchFormat};
 use caudal_tests::api::{Api, named};
 use caudal_tests::compaction::EAGER;
-use caudal_tests::import::{SOURCE, at};
-use caudal_tests::sdk;
-
-fn bounds(log: Result<ImportedLog, Error>) -> (i64, i64) {
-    log.map(|log| (log.log_start, log.end)).unwrap()
-}
+use caudal_tests::import::{SOURCE, Setup, at, bounds};
 
 fn rejection<T: std::fmt::Debug>(result: Result<T, Error>) -> Option<Reason> {
     result.unwrap_err().reason()
-}
-
-/// Brokers with the topic `t`, whose one partition is in import mode.
-struct Setup {
-    cluster: Cluster,
-    client: Client,
-    import: TopicImport,
-}
-
-impl Setup {
-    async fn start(brokers: usize, settings: &[(&str, &str)]) -> Setup {
-        let cluster = Fixture::new().cluster(brokers);
-        let client = sdk::connect(&cluster).await;
-        let topic = client.admin().new_topic("t").if_not_exists();
-        let settings = settings.iter().chain([&SOURCE]);
-        settings.fold(topic, |topic, (key, value)| topic.config(*key, *value)).create().await.unwrap();
-        cluster.wait_until_usable();
-        let import = client.admin().import_into("t", SOURCE.1).await.unwrap();
-        Setup { cluster, client, import }
-    }
-
-    /// The offsets and timestamps that a consumer gets up to `end`.
-    async fn consume(&self, end: i64) -> Vec<(i64, i64)> {
-        let mut consumer = self.client.consumer().build().await.unwrap();
-        consumer.assign_until("t", 0, Start::Start, end).await.unwrap();
-        let mut records = Vec::new();
-        while let Some(record) = wait::done("a record", consumer.next()).await.unwrap() {
-            records.push((record.offset, record.timestamp_ms));
-        }
-        records
-    }
-
-    async fn produce(&self) -> Result<i64, Error> {
-        let producer = self.client.producer().build().await.unwrap();
-        Ok(producer.send(NewRecord::to("t").key("k").value("new")).await?.await?.offset.unwrap())
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -133,53 +88,6 @@ async fn an_invalid_import_appends_nothing() {
     let error = other.append(0, 0, &[good]).await.unwrap_err();
     assert!(error.reason() == Some(Reason::NotImporting) && error.message().contains(SOURCE.1), "{error}");
     assert_eq!(bounds(setup.import.bounds(0).await), (0, 0));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn imported_group_offsets_never_replace_one_that_was_committed_here() {
-    let setup = Setup::start(3, &[]).await;
-    let admin = setup.client.admin();
-    setup.import.advance(0, 0, 50).await.unwrap();
-    let import = async |group: &str, offset| {
-        let rejected =
-            admin.import_offsets(group, vec![NewOffset::new("t", 0, offset).metadata("m")]).await.unwrap();
-        rejected.first().and_then(|rejected| rejected.error.reason())
-    };
-    let committed = async |group| admin.describe_group(group).await.unwrap().partitions.remove(0);
-    // Several groups, so that some requests are forwarded to their coordinator.
-    for group in ["a", "b", "c", "d"] {
-        assert_eq!([import(group, 50).await, import(group, 40).await], [None, None]);
-    }
-    assert_eq!(import("a", 51).await, Some(Reason::OffsetOutOfRange));
-    let topics = vec![TopicPartitions { topic: "t".into(), partitions: vec![0] }];
-    admin.seek_group("b", SeekTo::Offset(45), topics, false).await.unwrap();
-    assert_eq!(import("b", 41).await, Some(Reason::OffsetCommitted));
-    admin.finish_import(&["t"]).await.unwrap();
-    assert_eq!(import("a", 41).await, Some(Reason::NotImporting));
-    let (a, b) = (committed("a").await, committed("b").await);
-    assert_eq!((a.committed, &*a.metadata, b.committed), (Some(40), "m", Some(45)));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_import_continues_at_a_new_leader_and_is_finished_while_a_broker_is_down() {
-    let mut setup = Setup::start(3, &[]).await;
-    assert_eq!(bounds(setup.import.append(0, 0, &[at(&[5, 7], Codec::Lz4)]).await), (0, 8));
-    for broker in &setup.cluster.brokers {
-        let data = Some(v1::produce_item::Data::Batch(at(&[1], Codec::None)));
-        let items = vec![v1::ProduceItem { topic: Some(named("t")), partition: Some(0), data }];
-        let mut request = tonic::Request::new(v1::ProduceRequest { acks: 0, items });
-        request.metadata_mut().insert("caudal-relay", "true".parse().unwrap());
-        let response =
-            ProduceServiceClient::connect(broker.uri()).await.unwrap().produce(request).await.unwrap();
-        let relayed = response.into_inner().results.remove(0).result;
-        assert!(matches!(relayed, Some(v1::produce_result::Result::Error(_))), "{relayed:?}");
-    }
-    let leader = setup.cluster.leader("t", 0);
-    setup.cluster.brokers[leader].kill().unwrap();
-    assert_eq!(bounds(setup.import.append(0, 8, &[at(&[21], Codec::None)]).await), (0, 22));
-    setup.client.admin().finish_import(&["t"]).await.unwrap();
-    assert_eq!(setup.produce().await.unwrap(), 22);
-    assert_eq!(setup.consume(22).await, [(5, 5), (7, 7), (21, 21)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

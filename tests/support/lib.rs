@@ -5,8 +5,11 @@
 
 pub mod access;
 pub mod api;
+pub mod backup;
 pub mod batches;
 pub mod beside;
+pub mod budgets;
+pub mod compacted_topic;
 pub mod compaction;
 pub mod console;
 pub mod deleted_files;
@@ -19,12 +22,14 @@ pub mod journal;
 pub mod kafka;
 pub mod load;
 pub mod login;
+pub mod migrate;
 pub mod outcome;
 pub mod pki;
 pub mod registry;
 pub mod remote;
 pub mod replicas;
 pub mod repository;
+pub mod schema_tools;
 pub mod sdk;
 pub mod secured;
 pub mod streams;

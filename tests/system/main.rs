@@ -6,20 +6,27 @@
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
 mod any_broker;
+mod backup;
 mod balancer;
+mod budgets;
 mod cargo_features;
 mod cluster;
+mod compaction;
 #[path = "../compat/mod.rs"]
 mod compat;
 mod deleted_files;
 mod elections;
 mod formation;
+mod import;
+mod journal;
 mod kill;
 mod leftovers;
+mod migrate;
 mod readiness;
 mod rebalance;
 mod rebuild;
 mod recover;
 mod remote;
 mod rot;
+mod serve;
 mod transactions;

@@ -1,8 +1,7 @@
-//! Damaged backups, wrong directories, existing topics, a full disk and kills: each ends in a clear error, or resumes.
+//! Damaged backups, wrong directories, existing topics and a full disk: each ends in a clear error.
 
 use std::fs;
 
-use caudal_harness::Signal;
 use caudal_tests::compaction::files;
 
 use super::*;
@@ -114,40 +113,4 @@ fn a_run_that_runs_out_of_space_leaves_the_earlier_ones_intact() {
     site.ok(format!("backup create {backup}"));
     site.ok(format!("backup restore {backup} -t t --as copy"));
     assert_eq!(site.records("copy", 0), site.records("t", 0));
-}
-
-/// Runs a command again and again, and kills it a little later each time, until it succeeds.
-pub(super) fn kill_until_done(site: &Site, line: &str) {
-    let mut was_killed = false;
-    for millis in std::iter::successors(Some(0), |millis| Some(millis + 1 + millis / 3)) {
-        let process = site.spawn(line);
-        wait::pause(Duration::from_millis(millis));
-        let output = process.kill();
-        if output.code == 0 {
-            return;
-        }
-        // The last request of a killed restore may make the topics writable under the next one.
-        let is_killed = output.code == 128 + Signal::KILL.as_raw();
-        let is_overtaken = was_killed && output.stderr.contains("import mode");
-        assert!(is_killed || is_overtaken, "{output:?}");
-        was_killed |= is_killed;
-        assert!(Duration::from_millis(millis) < PATIENCE, "{line} does not finish");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backup_and_a_restore_resume_after_a_kill_at_any_point() {
-    let (source, target, backup) = (Site::start(), Site::start(), Directory::new());
-    let lines: String = (0..4000).map(|number| format!("{number}={number:0200}\n")).collect();
-    for topic in ["a", "b"] {
-        source.ok(format!("topic create {topic} -p 6"));
-        source.input(&lines).ok(format!(r"produce {topic} -f %k=%v\n"));
-        source.ok(format!("group seek g --topic {topic} --to 7 --execute"));
-    }
-    kill_until_done(&source, &format!("backup create {backup}"));
-    assert_eq!(source.json(format!("backup verify {backup}"))["records"], 8000);
-    // A kill may come after the topics have become writable.
-    kill_until_done(&target, &format!("backup restore {backup} --skip-existing"));
-    assert!(target.everything().await == source.everything().await);
-    assert_eq!(target.offsets("g"), source.offsets("g"));
 }

@@ -4,10 +4,9 @@ use caudal_client::{ErrorKind, NewRecord, Reason, Start, TopicAlteration};
 use caudal_harness::wait;
 use caudal_proto::v1::{FetchFormat, FetchItem, FetchRequest};
 use caudal_tests::api::{Api, named};
+use caudal_tests::compacted_topic::{KEPT, TOPIC, read, start, wait_for_cleaning, write, write_changes};
 use caudal_tests::sdk;
 use serde_json::json;
-
-use super::{KEPT, TOPIC, read, start, wait_for_cleaning, write, write_changes};
 
 #[test]
 fn consumers_and_groups_pass_the_gaps_and_tell_null_from_empty() {

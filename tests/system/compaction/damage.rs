@@ -8,14 +8,13 @@ use caudal_harness::wait;
 use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
 use caudal_proto::v1::{FetchFormat, Reason, SkipLostOffsetsRequest};
 use caudal_tests::api::{Api, reason};
-use caudal_tests::http::scrape;
-use caudal_tests::outcome::Outcome;
-use serde_json::json;
-
-use super::{
+use caudal_tests::compacted_topic::{
     TOPIC, describe, position, read, shut_down, start, wait_for_cleaning, wait_for_only_copy, write,
     write_changes,
 };
+use caudal_tests::http::scrape;
+use caudal_tests::outcome::Outcome;
+use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_clean_file_stops_the_cleaner_until_the_loss_is_accepted() {

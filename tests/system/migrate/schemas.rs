@@ -1,7 +1,8 @@
 //! `--from-registry` and `--schemas`.
 
+use caudal_tests::schema_tools::{FIRST, ORDER, contents, order_with, populate, register};
+
 use super::*;
-use crate::schema_tools::{FIRST, ORDER, contents, order_with, populate, register};
 
 fn registry_of(broker: &Broker) -> &str {
     broker.ready("registry").unwrap().rsplit("//").next().unwrap()

@@ -1,12 +1,11 @@
 //! The cleanup policies, changes between them, and what operators see of the cleaning.
 
 use caudal_harness::wait;
-use caudal_tests::http::scrape;
-use caudal_tests::outcome::Outcome;
-
-use super::{
+use caudal_tests::compacted_topic::{
     KEPT, TOPIC, describe, read, start, wait_for_cleaning, wait_for_only_copy, write, write_changes,
 };
+use caudal_tests::http::scrape;
+use caudal_tests::outcome::Outcome;
 
 #[test]
 fn an_existing_topic_can_be_compacted_and_return_to_deletion() {

@@ -1,13 +1,13 @@
 //! Three replicas end up with the same records after a crash, a replacement, or the loss of a clean file.
 
 use caudal_harness::{Cluster, wait};
-use caudal_tests::outcome::Outcome;
-use caudal_tests::replicas::replica_on;
-
-use super::{
-    KEPT, TOPIC, describe, files, home, read, shut_down, start, wait_for_cleaning, wait_for_only_copy, write,
+use caudal_tests::compacted_topic::{
+    KEPT, TOPIC, describe, home, read, shut_down, start, wait_for_cleaning, wait_for_only_copy, write,
     write_changes,
 };
+use caudal_tests::compaction::files;
+use caudal_tests::outcome::Outcome;
+use caudal_tests::replicas::replica_on;
 
 fn node(cluster: &Cluster, at: usize) -> &str {
     cluster.brokers[at].ready("node").unwrap()

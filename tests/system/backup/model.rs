@@ -54,7 +54,7 @@ async fn check(model: &Model, backup: &Directory, target: &Site, by_time: bool, 
     let restore = format!("backup restore {backup} {flags} --skip-existing");
     println!("restore step {step} with {flags}");
     if random.chance(1, 6) {
-        bad_input::kill_until_done(target, &restore);
+        kill_until_done(target, &restore);
     } else {
         println!("{}", target.warnings(&restore));
     }

@@ -231,7 +231,7 @@ impl World {
         let full = if self.random.chance(1, 8) { " --full" } else { "" };
         let create = format!("backup create {} --wait 0s{full}", self.backup);
         match with_kills {
-            true => bad_input::kill_until_done(&self.site, &create),
+            true => kill_until_done(&self.site, &create),
             false => println!("{}", self.site.warnings(&create)),
         }
         // A process may be killed after it has completed its run.
