@@ -1,8 +1,12 @@
 //! Clients of the Kafka listener.
 
+pub mod admin;
 pub mod client;
 mod sasl;
+pub mod sequences;
+pub mod sessions;
 pub mod share_consumer;
+pub mod transactions;
 
 use bytes::Bytes;
 use caudal_kafka::Output;

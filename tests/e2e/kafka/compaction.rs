@@ -8,8 +8,8 @@ use caudal_proto::batch::{Builder, Codec, batches, records};
 use caudal_proto::v1::{OffsetAnchor, Reason};
 use caudal_tests::batches::WHEN;
 use caudal_tests::compaction::EAGER;
+use caudal_tests::kafka::admin::{TOPIC, alter_some, configs, value};
 
-use super::admin::{TOPIC, alter_some, configs, value};
 use super::with_topic;
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];

@@ -1,18 +1,16 @@
 //! A fetch skips partitions without new records, but misses no change of them.
 
-use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
-use caudal_kafka::messages::{delete_topics, fetch};
+use caudal_kafka::messages::delete_topics;
 use caudal_proto::batch::Codec;
-use caudal_proto::v1::cluster_service_client::ClusterServiceClient;
-use caudal_proto::v1::{TransferLeaderRequest, TrimTopicRequest, trim_topic_request};
+use caudal_proto::v1::{TrimTopicRequest, trim_topic_request};
 use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::sessions::{PATIENCE_MS, request};
 
 use super::LISTEN;
-use super::first_sequences::find_leader;
-use super::sessions::{PATIENCE_MS, request, told};
+use super::sessions::told;
 
 /// Begins a session in which these partitions are watched. Its next epoch is 2.
 async fn idle_session(client: &mut Client, offsets: &[(i32, i64)]) -> i32 {
@@ -66,26 +64,4 @@ async fn a_session_notices_a_seek_a_trim_and_a_recreated_topic() {
     let news = client.ask(12, &request((id, 5), &[], PATIENCE_MS)).await;
     assert!(told(&news).contains(&(1, true)), "{news:?}");
     assert!(news.responses[0].partitions.iter().any(|it| it.error_code == ErrorCode::OFFSET_OUT_OF_RANGE));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_waiting_fetch_notices_a_new_leader() {
-    let cluster = Fixture::new().listener("kafka").topic("t -p 1 -r 3").cluster(3);
-    let (leader, mut with) = find_leader(&cluster, &[0, 1, 2]).await;
-    let mut without = Client::connect(&cluster.brokers[leader]).await;
-    let id = with.ask(12, &request((0, 0), &[(0, 0)], 0)).await.session_id;
-    let first = with.send(12, &request((id, 1), &[], PATIENCE_MS)).await;
-    let second = without.send(12, &request((0, -1), &[(0, 0)], PATIENCE_MS)).await;
-
-    let node_id = cluster.brokers[(leader + 1) % 3].node();
-    let mut admin = ClusterServiceClient::new(cluster.brokers[leader].channel());
-    let transfer = TransferLeaderRequest { topic: "t".into(), partition: 0, node_id };
-    wait::until_async("the leadership is transferred", async || {
-        Ok(admin.transfer_leader(transfer.clone()).await?)
-    })
-    .await;
-    for (mut client, waiting) in [(with, first), (without, second)] {
-        let response = client.answer::<fetch::Request>(12, waiting).await;
-        assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    }
 }

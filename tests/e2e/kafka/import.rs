@@ -6,11 +6,11 @@ use caudal_kafka::messages::{alter_configs, delete_records};
 use caudal_proto::batch::{self, Codec, Header};
 use caudal_tests::api::Stage;
 use caudal_tests::import::{SOURCE, at};
+use caudal_tests::kafka::admin::{TOPIC, configs};
 use caudal_tests::kafka::client::Client;
 use caudal_tests::sdk;
 
 use super::LISTEN;
-use super::admin::{TOPIC, configs};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_read_an_imported_topic_to_its_end_and_cannot_change_it() {

@@ -1,14 +1,13 @@
 //! Requests about topics that Kafka accepts, or rejects in a certain way.
 
-use caudal_harness::Fixture;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{create_partitions, create_topics, delete_topics, describe_configs};
 use caudal_proto::batch::Codec;
 use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
+use caudal_tests::kafka::admin::{Change, TOPIC, alter_some, configs, create, topic, value};
 use caudal_tests::kafka::client::Client;
 
-use super::admin::{BROKER, Change, TOPIC, alter_some, configs, value};
 use super::{LISTEN, with_topic};
 
 const SET: i8 = 0;
@@ -18,30 +17,6 @@ const MESSAGE: &str = "max.message.bytes";
 
 /// `max.message.bytes` and its source, by default.
 const DEFAULT: (&str, i8) = ("1048588", 5);
-
-fn topic(name: &str, replication_factor: i16, configs: &[(&str, &str)]) -> create_topics::Topic {
-    let config = |&(name, value): &(&str, &str)| create_topics::Config {
-        name: name.into(),
-        value: Some(value.into()),
-    };
-    let configs = configs.iter().map(config).collect();
-    create_topics::Topic {
-        name: name.into(),
-        num_partitions: 1,
-        replication_factor,
-        configs,
-        ..Default::default()
-    }
-}
-
-async fn create(
-    client: &mut Client,
-    topic: create_topics::Topic,
-    validate_only: bool,
-) -> create_topics::TopicResult {
-    let request = create_topics::Request { topics: vec![topic], validate_only, ..Default::default() };
-    client.ask(7, &request).await.topics.remove(0)
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_segment_size_alone_is_accepted_by_every_interface() {
@@ -120,18 +95,6 @@ async fn create_topics_returns_the_settings_that_describe_configs_shows() {
         };
         assert_eq!(Vec::from_iter(result.configs.unwrap().into_iter().map(entry)), described);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn replication_factor_2_becomes_3_if_there_are_three_brokers() {
-    let cluster = Fixture::new().listener("kafka").cluster(3);
-    let mut client = Client::connect(&cluster.brokers[0]).await;
-    let created = create(&mut client, topic("t", 2, &[("min.insync.replicas", "2")]), false).await;
-    assert_eq!((created.error_code, created.replication_factor), (ErrorCode::NONE, 3));
-    let rejected = create(&mut client, topic("four", 4, &[]), false).await;
-    assert_eq!(rejected.error_code, ErrorCode::INVALID_REPLICATION_FACTOR);
-    let node = cluster.brokers[0].ready("node").unwrap();
-    assert_eq!(value(&configs(&mut client, BROKER, node).await, "default.replication.factor").0, "3");
 }
 
 #[tokio::test(flavor = "multi_thread")]

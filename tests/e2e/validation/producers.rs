@@ -1,10 +1,8 @@
 //! Retries, order, and what producers report after a rejection.
 
 use caudal_client::{NewRecord, Reason};
-use caudal_harness::{Fixture, wait};
-use caudal_kafka::ErrorCode;
+use caudal_harness::wait;
 use caudal_tests::api::Stage;
-use caudal_tests::kafka;
 
 use super::*;
 
@@ -19,41 +17,6 @@ async fn the_retry_of_a_stored_batch_succeeds_after_its_schema_is_deleted() {
     assert_eq!(send(1).await.unwrap_err().reason, Reason::SchemaViolation);
     assert!(send(0).await.unwrap().duplicate);
     assert_eq!(stage.api.read_all("t", 0).await.len(), 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn without_the_registrys_quorum_an_unknown_id_is_retriable_and_nothing_overtakes_it() {
-    let mut cluster =
-        Fixture::new().listener("kafka").topic("t -p 3 -r 1 -c schema.validation.value=id").cluster(3);
-    let (survivor, others) = cluster.brokers.split_first_mut().unwrap();
-    let id = register(&others[0], "t-value", "AVRO", AVRO).await;
-    let (mut client, mut partition) = (kafka::client::Client::connect(survivor).await, 0);
-    wait::until_async("a partition of this broker accepts a record", async || {
-        partition = (partition + 1) % 3;
-        let code = client.produce("t", partition, sequenced(0, &framed(id, b""))).await.error_code;
-        assert_ne!(code, ErrorCode::INVALID_RECORD, "another broker has registered the schema");
-        wait::equal(code, ErrorCode::NONE)
-    })
-    .await;
-    others.iter_mut().for_each(|broker| drop(broker.kill()));
-    // A leader of the registry needs a moment to notice that it is alone.
-    wait::until_async("the registry is unavailable", async || {
-        let result = client.produce("t", partition, sequenced(1, &framed(id + 1, b""))).await;
-        wait::that(result, |result| result.error_code != ErrorCode::INVALID_RECORD)
-    })
-    .await;
-    let mut results = Vec::new();
-    for (sequence, id) in [(1, id + 1), (2, id), (1, id)] {
-        results.push(client.produce("t", partition, sequenced(sequence, &framed(id, b""))).await);
-    }
-    assert_eq!(results[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert!(results[0].error_message.as_ref().unwrap().contains("schema registry is unavailable"));
-    assert_eq!(
-        results[1].error_code,
-        ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        "a gap would be fatal to some clients"
-    );
-    assert_eq!(results[2].base_offset, 1, "known ids need no quorum");
 }
 
 #[tokio::test(flavor = "multi_thread")]

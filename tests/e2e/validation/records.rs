@@ -2,7 +2,7 @@
 
 use caudal_client::SchemaExport;
 use caudal_kafka::ErrorCode;
-use caudal_proto::v1::{OffsetAnchor, Reason};
+use caudal_proto::v1::Reason;
 use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::{http, kafka};
@@ -116,24 +116,4 @@ async fn an_unknown_id_is_retriable_while_the_registry_is_being_migrated() {
         let error = stage.api.send_batch("t", 0, sequenced(0, &framed(7, b""))).await.unwrap_err();
         assert_eq!(error.retriable, following, "{}", error.message);
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_expensive_schema_does_not_delay_other_topics() {
-    let stage = Stage::new().await;
-    stage.api.create("slow", 1, &[FULL, JSON]).await;
-    stage.api.create("other", 1, &[("compression.type", "gzip")]).await;
-    require_json(&stage.broker, "other").await;
-    register(&stage.broker, "slow-value", "JSON", r#"{"pattern":"^(?:a?){60000}b"}"#).await;
-    let (expensive, mut slow) =
-        (batch(&vec![&br#""aaab""#[..]; 50_000], Codec::Zstd), tokio::task::JoinSet::new());
-    for _ in 0..10 {
-        let (api, batch) = (caudal_tests::api::Api::connect(&stage.broker).await, expensive.clone());
-        slow.spawn(async move { api.send_batch("slow", 0, batch).await });
-    }
-    for _ in 0..10 {
-        send(&stage, "other", b"{}").await.unwrap();
-    }
-    assert!(slow.try_join_next().is_none());
-    assert_eq!(stage.api.offset("slow", 0, OffsetAnchor::End).await, 0);
 }

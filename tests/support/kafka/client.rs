@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use bytes::{Bytes, BytesMut};
 use caudal_harness::{Broker, wait};
-use caudal_kafka::messages::{api_versions, fetch, metadata, produce};
+use caudal_kafka::messages::{api_versions, fetch, list_offsets, metadata, produce};
 use caudal_kafka::{ErrorCode, Output, Request, read_response};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -138,4 +138,11 @@ pub fn fetch_request(topic: &str, partition: i32, fetch_offset: i64, max_wait_ms
     }];
     let topic = fetch::Topic { topic: topic.into(), partitions, ..Default::default() };
     fetch::Request { max_wait_ms, min_bytes: 1, topics: vec![topic], ..Default::default() }
+}
+
+/// Asks for the offset of a timestamp in the first partition.
+pub fn at(topic: &str, timestamp: i64) -> list_offsets::Request {
+    let partition = list_offsets::Partition { timestamp, ..Default::default() };
+    let topic = list_offsets::Topic { name: topic.into(), partitions: vec![partition] };
+    list_offsets::Request { replica_id: -1, topics: vec![topic], ..Default::default() }
 }

@@ -72,6 +72,13 @@ pub fn acquired(response: &share_fetch::Response) -> Vec<(i64, i16)> {
         .collect()
 }
 
+/// The number of assigned partitions of each topic, if the response has a new assignment.
+pub fn partition_counts(response: &share_group_heartbeat::Response) -> Option<Vec<usize>> {
+    assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
+    assert!((1..1 << 24).contains(&response.member_epoch), "librdkafka 2.16 misreads larger epochs");
+    Some(response.assignment.as_ref()?.topic_partitions.iter().map(|topic| topic.partitions.len()).collect())
+}
+
 impl<Io: AsyncRead + AsyncWrite + Unpin> Consumer<Io> {
     pub async fn new(mut client: Client<Io>, member: &'static str) -> Consumer<Io> {
         let topic_id = client

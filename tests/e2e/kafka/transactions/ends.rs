@@ -5,8 +5,8 @@ use caudal_kafka::messages::{delete_topics, produce};
 use caudal_proto::batch::Codec;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::{Client, produce_request};
+use caudal_tests::kafka::transactions::producer::{HOUR_MS, Producer, Protocol};
 
-use super::producer::{HOUR_MS, Producer, Protocol};
 use super::{COMMITTED, completed, describe, fetch, read_committed, values};
 use crate::kafka::group_client::start;
 

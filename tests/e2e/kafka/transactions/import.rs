@@ -4,8 +4,8 @@ use caudal_proto::v1::OffsetAnchor;
 use caudal_tests::api::Stage;
 use caudal_tests::import::SOURCE;
 use caudal_tests::kafka::LISTEN;
+use caudal_tests::kafka::transactions::producer::{Producer, Protocol};
 
-use super::producer::{Producer, Protocol};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]

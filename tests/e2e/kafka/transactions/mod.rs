@@ -1,48 +1,19 @@
 //! Transactions, in the versions of old clients and in those of KIP-890.
 
 mod budgets;
-mod cluster;
 mod ends;
 mod import;
 mod offsets;
 mod operators;
-mod producer;
 mod readers;
 mod validation;
 
 use caudal_harness::wait;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{describe_transactions, fetch};
-use caudal_proto::batch::{self, Marker};
-use caudal_tests::kafka::client::{Client, fetch_request};
-
-use self::producer::TEMPORARY;
-
-const UNCOMMITTED: i8 = 0;
-const COMMITTED: i8 = 1;
-
-/// Reads a partition of `t` from its start, in one response.
-async fn fetch(client: &mut Client, partition: i32, isolation_level: i8) -> fetch::PartitionResult {
-    let request = fetch::Request { isolation_level, ..fetch_request("t", partition, 0, 0) };
-    client.ask(12, &request).await.responses.remove(0).partitions.remove(0)
-}
-
-/// The values of the records, with `COMMIT` and `ABORT` for markers.
-fn values(result: &fetch::PartitionResult) -> Vec<String> {
-    let mut values = Vec::new();
-    for batch in batch::batches(&result.records.0.concat().into()) {
-        let batch = batch.unwrap();
-        match Marker::parse(&batch) {
-            Some(marker) => values.push(if marker.commit { "COMMIT" } else { "ABORT" }.to_owned()),
-            None => values.extend(
-                batch::records(&batch, 1 << 20)
-                    .unwrap()
-                    .map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()),
-            ),
-        }
-    }
-    values
-}
+use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::transactions::producer::TEMPORARY;
+use caudal_tests::kafka::transactions::{COMMITTED, UNCOMMITTED, fetch, values};
 
 /// Waits until the last stable offset is at least `end`, and returns what a reader of committed records then gets.
 async fn read_committed(client: &mut Client, partition: i32, end: i64) -> Vec<String> {

@@ -3,9 +3,9 @@
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{offset_fetch, txn_offset_commit};
 use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::transactions::producer::{Producer, Protocol, TEMPORARY};
 
 use super::completed;
-use super::producer::{Producer, Protocol, TEMPORARY};
 use crate::kafka::group_client::{Identity, start};
 
 const NO_OFFSET: (ErrorCode, i64) = (ErrorCode::NONE, -1);

@@ -5,8 +5,8 @@ use caudal_kafka::messages::{
     api_versions, describe_producers, find_coordinator, list_transactions, write_txn_markers,
 };
 use caudal_tests::kafka::client::Client;
+use caudal_tests::kafka::transactions::producer::{HOUR_MS, Producer, Protocol, TEMPORARY};
 
-use super::producer::{HOUR_MS, Producer, Protocol, TEMPORARY};
 use super::{completed, describe, read_committed};
 use crate::kafka::group_client::start;
 

@@ -5,9 +5,10 @@ use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::list_offsets;
 use caudal_proto::batch::Codec;
 use caudal_tests::batches::{WHEN, batch};
+use caudal_tests::kafka::admin::alter_some;
 use caudal_tests::kafka::client::{Client, fetch_request};
+use caudal_tests::kafka::transactions::producer::{Producer, Protocol};
 
-use super::producer::{Producer, Protocol};
 use super::{COMMITTED, UNCOMMITTED, fetch, read_committed, values};
 use crate::kafka::at;
 use crate::kafka::group_client::start;
@@ -165,7 +166,7 @@ async fn every_reader_reaches_the_end_after_compaction_has_removed_the_last_mark
     producer.write(0, "aborted").await;
     producer.abort().await;
     let compact = [(0, "cleanup.policy", Some("compact"))];
-    assert_eq!(crate::kafka::admin::alter_some(&mut reader, "t", &compact).await, ErrorCode::NONE);
+    assert_eq!(alter_some(&mut reader, "t", &compact).await, ErrorCode::NONE);
     super::completed(&mut reader, "id").await;
     wait::until_async("the partition is compacted", async || {
         wait::that(values(&fetch(&mut reader, 0, UNCOMMITTED).await), |values| values.len() != 2)

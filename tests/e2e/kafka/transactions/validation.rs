@@ -2,10 +2,10 @@
 
 use caudal_kafka::ErrorCode;
 use caudal_tests::api::Stage;
+use caudal_tests::kafka::transactions::producer::{Producer, Protocol};
 use caudal_tests::kafka::{LISTEN, client::Client};
 use caudal_tests::validation::{INVALID, require_json};
 
-use super::producer::{Producer, Protocol};
 use super::read_committed;
 
 #[tokio::test(flavor = "multi_thread")]

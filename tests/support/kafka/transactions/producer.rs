@@ -9,15 +9,16 @@ use caudal_kafka::messages::{
 };
 use caudal_kafka::{ErrorCode, Request, read_response};
 use caudal_proto::batch::{self, Builder, Codec};
-use caudal_tests::api::Stage;
-use caudal_tests::batches::{ATTRIBUTES, WHEN, forged};
-use caudal_tests::kafka::client::{Client, produce_request};
+
+use crate::api::Stage;
+use crate::batches::{ATTRIBUTES, WHEN, forged};
+use crate::kafka::client::{Client, produce_request};
 
 /// Longer than any test.
-pub(super) const HOUR_MS: i32 = 3_600_000;
+pub const HOUR_MS: i32 = 3_600_000;
 
 /// The codes after which clients repeat a request.
-pub(super) const TEMPORARY: [ErrorCode; 7] = [
+pub const TEMPORARY: [ErrorCode; 7] = [
     ErrorCode::REQUEST_TIMED_OUT,
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode::COORDINATOR_NOT_AVAILABLE,
@@ -28,7 +29,7 @@ pub(super) const TEMPORARY: [ErrorCode; 7] = [
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Protocol {
+pub enum Protocol {
     /// The first versions that have transactions.
     Oldest,
     /// The last versions before KIP-890.
@@ -37,32 +38,32 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    pub(super) const ALL: [Protocol; 3] = [Protocol::Oldest, Protocol::Old, Protocol::Kip890];
+    pub const ALL: [Protocol; 3] = [Protocol::Oldest, Protocol::Old, Protocol::Kip890];
 
     /// The one of three values that belongs to this protocol.
-    pub(super) fn select<T: Copy>(self, values: [T; 3]) -> T {
+    pub fn select<T: Copy>(self, values: [T; 3]) -> T {
         values[self as usize]
     }
 }
 
-pub(super) struct Producer {
+pub struct Producer {
     /// The brokers, which it tries in turn. It is connected to the first.
     addresses: Vec<String>,
     client: Client,
     protocol: Protocol,
     name: String,
-    pub(super) id: i64,
-    pub(super) epoch: i16,
+    pub id: i64,
+    pub epoch: i16,
     sequences: BTreeMap<i32, i32>,
 }
 
 impl Producer {
     /// A producer that is not initialized.
-    pub(super) async fn connect(stage: &Stage, protocol: Protocol, name: &str) -> Producer {
+    pub async fn connect(stage: &Stage, protocol: Protocol, name: &str) -> Producer {
         Producer::connect_to(vec![stage.broker.ready("kafka").unwrap().to_owned()], protocol, name).await
     }
 
-    pub(super) async fn connect_to(addresses: Vec<String>, protocol: Protocol, name: &str) -> Producer {
+    pub async fn connect_to(addresses: Vec<String>, protocol: Protocol, name: &str) -> Producer {
         let client = Client::connect_to(&addresses[0]).await;
         Producer {
             addresses,
@@ -75,18 +76,18 @@ impl Producer {
         }
     }
 
-    pub(super) async fn start(stage: &Stage, protocol: Protocol, name: &str) -> Producer {
+    pub async fn start(stage: &Stage, protocol: Protocol, name: &str) -> Producer {
         let mut producer = Producer::connect(stage, protocol, name).await;
         assert_eq!(producer.init(HOUR_MS).await, ErrorCode::NONE);
         producer
     }
 
     /// Changes to a new connection, and returns the previous one.
-    pub(super) async fn reconnect(&mut self, stage: &Stage) -> Client {
+    pub async fn reconnect(&mut self, stage: &Stage) -> Client {
         self.move_to(vec![stage.broker.ready("kafka").unwrap().to_owned()]).await
     }
 
-    pub(super) async fn move_to(&mut self, addresses: Vec<String>) -> Client {
+    pub async fn move_to(&mut self, addresses: Vec<String>) -> Client {
         self.addresses = addresses;
         std::mem::replace(&mut self.client, Client::connect_to(&self.addresses[0]).await)
     }
@@ -122,7 +123,7 @@ impl Producer {
         }
     }
 
-    pub(super) async fn init(&mut self, transaction_timeout_ms: i32) -> ErrorCode {
+    pub async fn init(&mut self, transaction_timeout_ms: i32) -> ErrorCode {
         let request = init_producer_id::Request {
             transactional_id: Some(self.name.as_str().into()),
             transaction_timeout_ms,
@@ -136,7 +137,7 @@ impl Producer {
         code
     }
 
-    pub(super) fn add_request(&self, topics: &[(&str, i32)]) -> add_partitions_to_txn::Request {
+    pub fn add_request(&self, topics: &[(&str, i32)]) -> add_partitions_to_txn::Request {
         let topic = |(name, partition): &(&str, i32)| add_partitions_to_txn::Topic {
             name: (*name).into(),
             partitions: vec![*partition],
@@ -150,7 +151,7 @@ impl Producer {
         }
     }
 
-    pub(super) async fn add(&mut self, topics: &[(&str, i32)]) -> Vec<ErrorCode> {
+    pub async fn add(&mut self, topics: &[(&str, i32)]) -> Vec<ErrorCode> {
         let codes = |response: &add_partitions_to_txn::Response| -> Vec<ErrorCode> {
             let results = response.results_by_topic_v3_and_below.iter();
             results.map(|topic| topic.results_by_partition[0].partition_error_code).collect()
@@ -159,7 +160,7 @@ impl Producer {
     }
 
     /// The next batch for a partition.
-    pub(super) fn batch(&self, partition: i32, value: &str) -> Bytes {
+    pub fn batch(&self, partition: i32, value: &str) -> Bytes {
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
         let mut builder = Builder::new();
         builder.push(WHEN, None, Some(value.as_bytes()), []).unwrap();
@@ -169,7 +170,7 @@ impl Producer {
     }
 
     /// Sends a record without adding its partition first.
-    pub(super) async fn produce(&mut self, partition: i32, value: &str) -> ErrorCode {
+    pub async fn produce(&mut self, partition: i32, value: &str) -> ErrorCode {
         let request = produce::Request {
             transactional_id: Some(self.name.as_str().into()),
             ..produce_request("t", -1, &[(partition, self.batch(partition, value))])
@@ -180,14 +181,14 @@ impl Producer {
         code
     }
 
-    pub(super) async fn write(&mut self, partition: i32, value: &str) {
+    pub async fn write(&mut self, partition: i32, value: &str) {
         if self.protocol != Protocol::Kip890 {
             assert_eq!(self.add(&[("t", partition)]).await, [ErrorCode::NONE]);
         }
         assert_eq!(self.produce(partition, value).await, ErrorCode::NONE, "{:?}", self.protocol);
     }
 
-    pub(super) async fn add_group(&mut self) -> ErrorCode {
+    pub async fn add_group(&mut self) -> ErrorCode {
         let request = add_offsets_to_txn::Request {
             transactional_id: self.name.as_str().into(),
             producer_id: self.id,
@@ -197,7 +198,7 @@ impl Producer {
         self.call([0, 4, 4], &request, |response| response.error_code).await.0
     }
 
-    pub(super) fn offsets_request(&self, offsets: &[(i32, i64)]) -> txn_offset_commit::Request {
+    pub fn offsets_request(&self, offsets: &[(i32, i64)]) -> txn_offset_commit::Request {
         let partition = |&(partition_index, committed_offset): &(i32, i64)| txn_offset_commit::Partition {
             partition_index,
             committed_offset,
@@ -215,24 +216,24 @@ impl Producer {
     }
 
     /// Sends offsets without adding the group first. Topic ids select the newest version.
-    pub(super) async fn send_offsets(&mut self, request: &txn_offset_commit::Request) -> ErrorCode {
+    pub async fn send_offsets(&mut self, request: &txn_offset_commit::Request) -> ErrorCode {
         let newest = if request.topics[0].topic_id.is_nil() { 5 } else { 6 };
         self.call([0, 4, newest], request, |response| response.topics[0].partitions[0].error_code).await.0
     }
 
-    pub(super) async fn commit_offset(&mut self, partition: i32, offset: i64) {
+    pub async fn commit_offset(&mut self, partition: i32, offset: i64) {
         if self.protocol != Protocol::Kip890 {
             assert_eq!(self.add_group().await, ErrorCode::NONE);
         }
         assert_eq!(self.send_offsets(&self.offsets_request(&[(partition, offset)])).await, ErrorCode::NONE);
     }
 
-    pub(super) fn end_request(&self, committed: bool) -> end_txn::Request {
+    pub fn end_request(&self, committed: bool) -> end_txn::Request {
         let transactional_id = self.name.as_str().into();
         end_txn::Request { transactional_id, producer_id: self.id, producer_epoch: self.epoch, committed }
     }
 
-    pub(super) async fn send_end(&mut self, request: &end_txn::Request) -> ErrorCode {
+    pub async fn send_end(&mut self, request: &end_txn::Request) -> ErrorCode {
         let (code, response) = self.call([0, 4, 5], request, |response| response.error_code).await;
         if code == ErrorCode::NONE && self.protocol == Protocol::Kip890 {
             self.continue_as(response.producer_id, response.producer_epoch);
@@ -240,15 +241,15 @@ impl Producer {
         code
     }
 
-    pub(super) async fn end(&mut self, committed: bool) -> ErrorCode {
+    pub async fn end(&mut self, committed: bool) -> ErrorCode {
         self.send_end(&self.end_request(committed)).await
     }
 
-    pub(super) async fn commit(&mut self) {
+    pub async fn commit(&mut self) {
         assert_eq!(self.end(true).await, ErrorCode::NONE, "{:?}", self.protocol);
     }
 
-    pub(super) async fn abort(&mut self) {
+    pub async fn abort(&mut self) {
         assert_eq!(self.end(false).await, ErrorCode::NONE, "{:?}", self.protocol);
     }
 }

@@ -9,12 +9,11 @@ use caudal_kafka::messages::{api_versions, heartbeat, list_offsets, produce};
 use caudal_tests::api::{NO_STALL_TIMEOUT, Stage};
 use caudal_tests::beside::Beside;
 use caudal_tests::http::scrape;
+use caudal_tests::kafka::LISTEN;
 use caudal_tests::kafka::client::{Client, produce_request};
 use caudal_tests::kafka::long_names;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
-
-use super::LISTEN;
 
 /// So many unread responses to [`long_names`] exceed a client's budget, while the broker still reads the requests.
 const FILL_BUDGET: u32 = 14;

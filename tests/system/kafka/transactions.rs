@@ -4,9 +4,8 @@ use caudal_harness::{Fixture, wait};
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::describe_transactions;
 use caudal_tests::kafka::client::Client;
-
-use super::producer::{HOUR_MS, Producer, Protocol};
-use super::{COMMITTED, fetch, values};
+use caudal_tests::kafka::transactions::producer::{HOUR_MS, Producer, Protocol};
+use caudal_tests::kafka::transactions::{COMMITTED, fetch, values};
 
 /// The position of the broker that coordinates an id.
 async fn coordinator(addresses: &[String], id: &str) -> usize {
