@@ -11,7 +11,7 @@ use caudal_kafka::{ErrorCode, Request, read_response};
 use caudal_proto::batch::{self, Builder, Codec};
 
 use crate::api::Stage;
-use crate::batches::{ATTRIBUTES, WHEN, forged};
+use crate::batches::WHEN;
 use crate::kafka::client::{Client, produce_request};
 
 /// Longer than any test.
@@ -164,9 +164,8 @@ impl Producer {
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
         let mut builder = Builder::new();
         builder.push(WHEN, None, Some(value.as_bytes()), []).unwrap();
-        let batch =
-            builder.finish(Codec::None, Some(batch::Producer { id: self.id, epoch: self.epoch, sequence }));
-        forged(&batch.unwrap(), ATTRIBUTES, &0x10_i16.to_be_bytes())
+        let producer = batch::Producer { id: self.id, epoch: self.epoch, sequence };
+        builder.finish_transactional(Codec::None, producer).unwrap()
     }
 
     /// Sends a record without adding its partition first.
