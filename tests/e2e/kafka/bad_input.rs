@@ -7,7 +7,6 @@ use caudal_proto::batch::Codec;
 use caudal_tests::api::Stage;
 use caudal_tests::batches::batch;
 use caudal_tests::kafka::client::{Client, fetch_request, produce_request};
-use tokio::io::AsyncWriteExt;
 
 use super::{LISTEN, with_topic};
 

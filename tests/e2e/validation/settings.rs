@@ -32,7 +32,7 @@ async fn contradictory_settings_and_a_default_for_all_topics_are_rejected() {
     let stage = Stage::new().await;
     let error = stage.fails("topic create t -c schema.validation.value=id -c schema.encoding=json", 1);
     assert!(error.contains("use full"), "{error}");
-    let error = stage.fails("serve --check --set topic.schema.validation.value=id", 2);
+    let error = stage.fails("serve --check --set topic.schema.validation.value=id", 1);
     assert!(error.contains("for each topic"), "{error}");
 }
 
