@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, reason = "what fails in a test's helper fails the test")]
 
+mod access;
 mod any_broker;
 mod backup;
 mod balancer;
@@ -14,6 +15,7 @@ mod cluster;
 mod compaction;
 #[path = "../compat/mod.rs"]
 mod compat;
+mod console;
 mod deleted_files;
 mod elections;
 mod formation;
@@ -27,8 +29,12 @@ mod readiness;
 mod rebalance;
 mod rebuild;
 mod recover;
+mod registry;
 mod remote;
 mod rot;
+mod secured;
 mod serve;
+mod tls;
 mod transactions;
+mod user_keys;
 mod validation;

@@ -3,17 +3,13 @@
 mod certificates;
 mod client_settings;
 mod credentials;
-mod failover;
 mod grpc;
 mod kafka;
 mod kafka_admin;
 mod kafka_share;
 mod kafka_transactions;
-mod oidc;
 mod queues;
-mod relay;
 mod site;
-mod statistics;
 mod table;
 mod throttle;
 
@@ -30,5 +26,4 @@ use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tokio_stream::StreamExt;
-use tonic::transport::Channel;
 use tonic::{Status, Streaming};

@@ -1,7 +1,6 @@
 //! Who can reach a console that requires no login.
 
-use caudal_harness::cluster_key::KeyFile;
-use caudal_harness::{Fixture, wait};
+use caudal_harness::Fixture;
 use caudal_tests::console::{Client, PASSWORD, create_user};
 
 const CREATE: &str = "/ui/create-topic";
@@ -82,22 +81,4 @@ fn while_logins_are_optional_anonymous_visitors_see_topics_but_no_users() {
         assert!(!anonymous.get("/ui/users").body.contains("ann-the-admin"));
     }
     Client::session(&broker, "ann-the-admin").get("/ui/users").assert(200, "ann-the-admin");
-}
-
-#[test]
-fn a_broker_without_the_key_closes_its_console_when_the_cluster_gets_a_user() {
-    let mut cluster = Fixture::new().cluster(1);
-    cluster.join(1);
-    let client = Client::of(&cluster.brokers[1]);
-    client.get("/ui/topics").assert(200, "Topics");
-
-    let key = KeyFile::create(&cluster.path("key")).unwrap();
-    let first = &mut cluster.brokers[0];
-    assert!(first.stop().unwrap().success());
-    first.restart_with(&[&key.setting(), "security.require=false"]).unwrap();
-    wait::until("the console is closed", || {
-        let created = first.run("user create ann");
-        wait::that((client.get("/ui/topics").status, created), |(status, _)| *status == 403)
-    });
-    client.get("/ui/users").assert(403, "has been secured");
 }

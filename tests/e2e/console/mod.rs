@@ -4,5 +4,4 @@ mod connections;
 mod exposure;
 mod import_mode;
 mod login;
-mod permissions;
 mod validation;

@@ -1,14 +1,10 @@
-//! The schema registry: its REST API, its topic, and its ids through failures.
+//! The schema registry: its REST API and its topic.
 
-mod cluster;
 mod rest;
 mod storage;
 
-use caudal_client::{
-    Client, ErrorKind, Reason, RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSubject, SchemaVersion,
-};
-use caudal_harness::suite::size;
-use caudal_harness::{Broker, Cluster, Fixture, wait};
+use caudal_client::Reason;
+use caudal_harness::Fixture;
 use caudal_tests::registry::*;
 use caudal_tests::sdk::connect;
 use serde_json::{Value, json};

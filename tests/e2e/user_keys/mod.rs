@@ -1,16 +1,12 @@
-//! What Pub/Sub and Kinesis clients need from the catalog of a secured cluster: the keys of users, and topic annotations.
+//! The keys with which Pub/Sub and Kinesis clients log in to a secured broker.
 
 mod access_keys;
-mod annotations;
 mod tokens;
 
 use aws_lc_rs::signature::RSA_PKCS1_SHA256;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use caudal_harness::wait;
 use caudal_proto::v1;
-use caudal_proto::v1::topic_service_client::TopicServiceClient;
-use caudal_tests::access::wait_until_users_agree;
-use caudal_tests::user_keys::{Account, bearing, topics, with_reader};
+use caudal_tests::user_keys::{Account, topics, with_reader};
 use serde_json::{Value, json};
 use tonic::Code;
