@@ -1,7 +1,7 @@
 //! Signatures, ACLs and the audit trail on a secured broker, and web pages at an open one.
 
-use super::secured::{ORDERS, Secured};
 use super::*;
+use caudal_tests::kinesis::secured::{ORDERS, Secured};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_operation_needs_its_permission() {

@@ -1,6 +1,6 @@
 //! Invalid requests get Kinesis's errors and write nothing.
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 
 use super::*;
 
@@ -32,21 +32,6 @@ async fn malformed_and_oversized_bodies_are_rejected() {
     let chunked =
         with_header(client.request("ListStreams", vec![b' '; 270_000]), "transfer-encoding", "chunked");
     assert_fails(client.send(chunked).await, "Validation", "262144");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_unfinished_body_does_not_keep_its_connection() {
-    let stage = Stage::with(&[LISTEN, "stall_timeout_ms=1000"]).await;
-    let response = async |length: u64| {
-        let mut socket = tokio::net::TcpStream::connect(Client::to(&stage.broker).address).await.unwrap();
-        let head = "POST / HTTP/1.1\r\nhost: localhost\r\nx-amz-target: Kinesis_20131202.PutRecords";
-        socket.write_all(format!("{head}\r\ncontent-length: {length}\r\n\r\n{{").as_bytes()).await.unwrap();
-        let mut response = String::new();
-        wait::done("the end of the connection", socket.read_to_string(&mut response)).await.unwrap();
-        response
-    };
-    let (huge, stalled) = tokio::join!(response(1 << 40), response(2));
-    assert!(huge.contains("limit of 16777216 bytes") && !stalled.contains("200 OK"), "{huge} {stalled}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Firehose producers.
 
-use super::secured::{ORDERS, Secured, large};
 use super::*;
+use caudal_tests::kinesis::secured::{ORDERS, Secured, large};
 
 fn firehose(client: &Client) -> Client {
     Client { is_firehose: true, ..client.clone() }

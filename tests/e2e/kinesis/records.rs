@@ -1,22 +1,11 @@
 //! Puts and reads, also through other protocols.
 
 use caudal_client::NewRecord;
-use caudal_proto::batch::{Builder, Codec, records};
-use ciborium::{Value as Cbor, cbor};
+use caudal_proto::batch::records;
 use http_body_util::BodyExt;
 
-use super::secured::{ORDERS, Secured, large};
 use super::*;
-
-/// Writes through Kafka's protocol: the records 0, 1, 2…, one second apart from 1,700,000,000.123.
-async fn produce(stage: &Stage, keys: &[Option<&[u8]>]) {
-    let mut batch = Builder::new();
-    for (at, key) in (0..).zip(keys) {
-        batch.push(1_700_000_000_123 + 1000 * at, *key, Some(format!("{at:99}").as_bytes()), []).unwrap();
-    }
-    let mut kafka = caudal_tests::kafka::client::Client::connect(&stage.broker).await;
-    kafka.produce("orders", 0, batch.finish(Codec::Lz4, None).unwrap()).await;
-}
+use caudal_tests::kinesis::secured::{ORDERS, Secured, large};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_and_aggregates_are_shared_with_kafka_and_grpc_clients() {
@@ -72,37 +61,6 @@ async fn every_iterator_type_starts_at_its_record() {
     assert_eq!(client.drain(&mut latest).await, ["3"]);
     stage.ok("topic trim orders --before-offset 2 --yes");
     assert_eq!(client.drain(&mut oldest).await, ["2", "3"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn cbor_over_http2_has_binary_data_up_to_ten_mebibytes_and_times_in_milliseconds() {
-    let (stage, client) = start(1).await;
-    let client = Client { is_http2: true, ..client };
-    let call = async |operation, request: Result<Cbor, ciborium::value::Error>| -> Outcome<Cbor> {
-        let mut body = Vec::new();
-        ciborium::into_writer(&request.unwrap(), &mut body).unwrap();
-        let response =
-            client.exchange(with_header(client.request(operation, body), "content-type", CBOR)).await?;
-        Ok(ciborium::from_reader(&response.collect().await.unwrap().to_bytes()[..]).unwrap())
-    };
-    let get = |map: &Cbor, name| {
-        map.as_map().unwrap().iter().find(|it| it.0.as_text() == Some(name)).unwrap().1.clone()
-    };
-    produce(&stage, &[None; 2]).await;
-    let (data, time) =
-        (Cbor::Bytes(vec![0xff; (10 << 20) - 1]), Cbor::Tag(1, Box::new(1_700_000_001_123_u64.into())));
-    let put =
-        |key: &str| call("PutRecord", cbor!({"StreamARN" => ARN, "PartitionKey" => key, "Data" => data}));
-    assert_fails(put("kk").await, "InvalidArgument", "10485760");
-    put("k").await.unwrap();
-    let request = cbor!({"StreamARN" => ARN, "ShardId" => shard_id(0), "ShardIteratorType" => "AT_TIMESTAMP", "Timestamp" => time});
-    let mut iterator = get(&call("GetShardIterator", request).await.unwrap(), "ShardIterator");
-    for (field, expected) in [("ApproximateArrivalTimestamp", &time), ("Data", &data)] {
-        let page = call("GetRecords", cbor!({"ShardIterator" => iterator})).await.unwrap();
-        let records = get(&page, "Records").into_array().unwrap();
-        assert!(records.len() == 1 && get(&records[0], field) == *expected, "{field}");
-        iterator = get(&page, "NextShardIterator");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -192,51 +150,9 @@ async fn a_large_aggregate_is_stored_in_several_batches() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn get_records_fills_its_limit_or_its_response() {
-    let (stage, client) = start(1).await;
-    // The small records make the first estimate of the size too low.
-    let sizes =
-        [(20, 1), (100, 20_000), (8, 1_000_000)].into_iter().flat_map(|(count, size)| vec![size; count]);
-    for (number, size) in sizes.enumerate() {
-        stage.api.send_values("orders", 0, &[&(" ".repeat(size) + &number.to_string())]).await;
-    }
-    let mut iterator = client.iterator(0, "TRIM_HORIZON").await;
-    for expected in [0..100, 100..126, 126..128] {
-        let mut page = client.ok("GetRecords", json!({"ShardIterator": iterator, "Limit": 100})).await;
-        assert_eq!(page["MillisBehindLatest"] == 0, expected.end == 128);
-        assert_eq!(texts(&page), expected.map(|number| number.to_string()).collect::<Vec<_>>());
-        iterator = page["NextShardIterator"].take();
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn an_iterator_may_be_quoted() {
     let (_stage, client) = start(1).await;
     client.put_texts(&["a"]).await;
     let quoted = client.iterator(0, "TRIM_HORIZON").await.to_string();
     assert_eq!(client.drain(&mut json!(quoted)).await, ["a"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_iterator_passes_large_aborted_ranges() {
-    let (stage, client) = start(1).await;
-    let sdk = caudal_tests::sdk::connect(&stage).await;
-    let mut producer = sdk.transactional_producer("t").build().await.unwrap();
-    for text in ["a", "b"] {
-        client.put_texts(&[text]).await;
-        producer.begin().unwrap();
-        for _ in 0..40 {
-            producer.send(NewRecord::to("orders").value(&vec![0_u8; 500_000])).await.unwrap();
-        }
-        producer.flush().await.unwrap();
-        producer.abort().await.unwrap();
-    }
-    client.grow(2).await.unwrap();
-    let (mut iterator, mut read) = (client.iterator(0, "TRIM_HORIZON").await, Vec::new());
-    wait::until_async("the shard ends", async || {
-        read.extend(client.drain(&mut iterator).await);
-        assert_eq!(read, ["a", "b"], "MillisBehindLatest is 0 only after the last record");
-        wait::equal(&iterator, &Value::Null)
-    })
-    .await;
 }

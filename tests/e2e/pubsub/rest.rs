@@ -5,7 +5,6 @@ use prost::Message;
 use serde_json::{Value, json};
 use tonic::codegen::{Service, http};
 
-use super::greedy::gzip;
 use super::*;
 
 const JSON: &str = "host: localhost\r\ncontent-type: application/json";

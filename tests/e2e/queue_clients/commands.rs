@@ -1,13 +1,11 @@
 //! `caudal queue`, `caudal consume --queue` and `caudal bench queue`.
 
 use std::fs::File;
-use std::time::Duration;
 
 use caudal_harness::Process;
-use caudal_harness::wait::{self, done};
 use serde_json::json;
 
-use super::{DEAD_LETTERS, Jobs, LEASE_MS, wait_for};
+use super::{DEAD_LETTERS, Jobs, LEASE_MS};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn flags_become_settings_and_dry_runs_change_nothing() {
@@ -68,22 +66,6 @@ async fn consume_accepts_exactly_what_it_has_written_and_a_seek_replays_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn consume_to_the_end_continues_after_a_broker_is_killed() {
-    let mut fixture = Jobs::start(&[]).await;
-    fixture.produce("ab").await;
-    let holder = fixture.client.queue_receiver("jobs").prefetch(0).build().await.unwrap();
-    let held = done("a record", holder.next()).await.unwrap();
-    let consuming = fixture.spawn("consume --queue jobs -e");
-    wait_for(&fixture.client, |queue| queue.lag == Some(1)).await;
-    fixture.broker.kill().unwrap();
-    // Several checks of the end fall into the outage.
-    wait::pause_async(Duration::from_secs(1)).await;
-    fixture.broker.restart().unwrap();
-    held.release().await.unwrap();
-    assert_eq!(consuming.finish().success().unwrap(), "b\na\n");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn bad_input_is_named_in_one_line() {
     let fixture = Jobs::start(&[]).await;
     for (line, code, expected) in [
@@ -114,14 +96,4 @@ async fn bad_input_is_named_in_one_line() {
         assert!(error.contains(expected) && error.lines().count() == 1, "{line}: {error}");
     }
     assert_eq!(fixture.json("queue list")["queues"].as_array().unwrap().len(), 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_benchmark_verifies_every_record_and_cleans_up() {
-    let fixture = Jobs::start(&[]).await;
-    for (flags, records) in [("--hold", 5000), ("--keys 10 --workers 3 -p 2", 1000), ("--one-at-a-time", 20)]
-    {
-        assert_eq!(fixture.json(format!("bench queue --records {records} {flags}"))["verified"], records);
-    }
-    assert!(!(fixture.ok("queue list") + &fixture.ok("topic list")).contains("bench"));
 }

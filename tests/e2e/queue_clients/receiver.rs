@@ -3,19 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use caudal_client::{ErrorKind, QueueMessage, QueueOffset, QueuePosition, QueueReceiver};
-use caudal_harness::wait::{self, done};
-use caudal_proto::v1::ReceiveRequest;
-use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_client::{ErrorKind, QueueOffset, QueuePosition, QueueReceiver};
+use caudal_harness::wait::done;
 use tokio::task::JoinSet;
 
-use super::{DEAD_LETTERS, Jobs, dead_letters, drained, next, wait_for};
-
-async fn expect(receiver: &QueueReceiver, offset: i64, delivery_count: u32) -> QueueMessage {
-    let message = next(receiver).await;
-    assert_eq!((message.record().offset, message.delivery_count()), (offset, delivery_count));
-    message
-}
+use super::{DEAD_LETTERS, Jobs, dead_letters, drained, expect, next, wait_for};
 
 /// Accepts first deliveries without waiting, which makes the receiver prefetch.
 async fn accept_many(receiver: &QueueReceiver, count: usize) {
@@ -43,29 +35,6 @@ async fn every_outcome_has_its_effect_and_a_dropped_message_is_released() {
     let values: Vec<_> =
         dead_letters(&fixture.client).await.into_iter().flat_map(|letter| letter.value).collect();
     assert_eq!(values, ["a", "c"]);
-}
-
-/// The runtime has one thread, which the wait blocks.
-#[tokio::test(flavor = "current_thread")]
-async fn a_lease_is_extended_while_the_handler_blocks_its_runtime() {
-    let fixture = Jobs::start(&[]).await;
-    fixture.produce("ab").await;
-    let receiver = fixture.client.queue_receiver("jobs").lease(Duration::from_secs(3)).build().await.unwrap();
-    let message = expect(&receiver, 0, 1).await;
-    // A later lease of the same duration, which nobody extends, is the clock of this test.
-    let request = ReceiveRequest {
-        queue: "jobs".into(),
-        receiver: "silent".into(),
-        lease_ms: 3000,
-        ..Default::default()
-    };
-    let mut service = QueueServiceClient::connect(fixture.broker.uri()).await.unwrap();
-    assert_eq!(service.receive(request).await.unwrap().into_inner().leased.len(), 1);
-    wait::until("the other lease expires", || {
-        wait::that(fixture.json("queue describe jobs"), |queue| queue["totals"]["expired"] != 0)
-    });
-    message.accept().await.unwrap();
-    expect(&receiver, 1, 2).await.accept().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

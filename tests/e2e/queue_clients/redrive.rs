@@ -3,7 +3,7 @@
 use caudal_client::{Codec, Header, NewHeader, NewRecord};
 
 use super::{DEAD_LETTERS, Jobs, drained, next};
-use crate::queues::noise;
+use caudal_tests::queues::noise;
 
 async fn produce(fixture: &Jobs, record: NewRecord<'_>, headers: &[(&str, &str)]) {
     let headers: Vec<_> =

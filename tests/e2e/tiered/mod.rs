@@ -1,4 +1,3 @@
 //! Tiered storage on a directory, with minimal local retention.
 
-mod bad_days;
 mod reads;

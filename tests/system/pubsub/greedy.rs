@@ -1,7 +1,5 @@
 //! The guards of the gRPC port apply to Pub/Sub's services: sizes, gzip, clients that do not read, and counters.
 
-use std::io::Write;
-
 use bytes::Bytes;
 use caudal_proto::batch::{Builder, Codec};
 use caudal_tests::http::scrape;
@@ -10,12 +8,6 @@ use prost::Message;
 use tonic::codegen::{Service, http};
 
 use super::*;
-
-pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
-}
 
 async fn publish_raw(client: &Client, is_compressed: bool, message: &[u8]) -> Result<(), Status> {
     let body = [&[u8::from(is_compressed)], &(message.len() as u32).to_be_bytes()[..], message].concat();

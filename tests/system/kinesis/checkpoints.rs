@@ -2,17 +2,6 @@
 
 use super::*;
 
-impl Client {
-    /// Writes to partition 0, and returns the sequence number.
-    async fn checkpoint(&self, text: &str) -> Value {
-        self.put_texts(&[text]).await[0]["SequenceNumber"].take()
-    }
-
-    async fn resume(&self, shard: usize, checkpoint: &Value) -> Outcome<Vec<String>> {
-        Ok(self.drain(&mut self.iterator_at(shard, "AFTER_SEQUENCE_NUMBER", checkpoint).await?).await)
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recreated_stream_rejects_the_sequence_numbers_of_its_predecessors() {
     let (stage, client) = start(1).await;

@@ -9,21 +9,21 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio_rustls::TlsAcceptor;
 
-pub(super) struct Webhook {
-    pub(super) port: u16,
-    pub(super) requests: mpsc::Receiver<Post>,
+pub struct Webhook {
+    pub port: u16,
+    pub requests: mpsc::Receiver<Post>,
 }
 
 /// Dropping it closes the connection without a response.
-pub(super) struct Post {
+pub struct Post {
     /// The request line and the headers.
-    pub(super) head: String,
-    pub(super) body: Vec<u8>,
+    pub head: String,
+    pub body: Vec<u8>,
     status: oneshot::Sender<u16>,
 }
 
 impl Webhook {
-    pub(super) async fn start(tls: Option<TlsAcceptor>) -> Webhook {
+    pub async fn start(tls: Option<TlsAcceptor>) -> Webhook {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (port, (sender, requests)) = (listener.local_addr().unwrap().port(), mpsc::channel(1024));
         tokio::spawn(async move {
@@ -40,30 +40,30 @@ impl Webhook {
         Webhook { port, requests }
     }
 
-    pub(super) fn url(&self, path: &str) -> String {
+    pub fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.port)
     }
 
     /// The broker setting that allows only this endpoint.
-    pub(super) fn setting(&self) -> String {
+    pub fn setting(&self) -> String {
         format!("pubsub.push.allow=127.0.0.1:{}", self.port)
     }
 
-    pub(super) async fn next(&mut self) -> Post {
+    pub async fn next(&mut self) -> Post {
         wait::done("a push request", self.requests.recv()).await.unwrap()
     }
 }
 
 impl Post {
-    pub(super) fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap()
     }
 
-    pub(super) fn data(&self) -> String {
+    pub fn data(&self) -> String {
         String::from_utf8(STANDARD.decode(self.json()["message"]["data"].as_str().unwrap()).unwrap()).unwrap()
     }
 
-    pub(super) fn respond(self, status: u16) {
+    pub fn respond(self, status: u16) {
         self.status.send(status).unwrap();
     }
 }

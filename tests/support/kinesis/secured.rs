@@ -6,11 +6,11 @@ use caudal_harness::Cluster;
 
 use super::*;
 
-pub(super) struct Secured {
+pub struct Secured {
     /// An administrator.
-    pub(super) root: Client,
+    pub root: Client,
     /// A user without ACLs.
-    pub(super) alice: Client,
+    pub alice: Client,
     cluster: Cluster,
 }
 
@@ -23,14 +23,14 @@ impl Deref for Secured {
 }
 
 impl Secured {
-    pub(super) fn start(brokers: usize) -> Secured {
+    pub fn start(brokers: usize) -> Secured {
         let cluster = Fixture::new().secured().setting(LISTEN).cluster(brokers);
         let first = &cluster.brokers[0];
         Secured { root: user(first, "root", "--admin"), alice: user(first, "alice", ""), cluster }
     }
 
     /// Puts through a broker, and runs `meanwhile` when only the first batch is stored, in `shard`. That batch must be [`large`].
-    pub(super) async fn put_around(
+    pub async fn put_around(
         &self,
         broker: usize,
         shard: usize,
@@ -42,7 +42,7 @@ impl Secured {
     }
 
     /// The same for any put by alice.
-    pub(super) async fn interrupt(
+    pub async fn interrupt(
         &self,
         put: impl Future<Output = Value>,
         shard: usize,
@@ -73,8 +73,8 @@ fn user(broker: &Broker, name: &str, flags: &str) -> Client {
 }
 
 /// A batch of this topic has space for one [`large`] record.
-pub(super) const ORDERS: &str = "orders -c max.message.bytes=60100";
+pub const ORDERS: &str = "orders -c max.message.bytes=60100";
 
-pub(super) fn large(text: &str) -> String {
+pub fn large(text: &str) -> String {
     format!("{text:60000}")
 }

@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use super::secured::{ORDERS, Secured, large};
 use super::*;
+use caudal_tests::kinesis::secured::{ORDERS, Secured, large};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_put_that_a_growth_overtakes_on_any_broker_continues_in_the_new_shard() {

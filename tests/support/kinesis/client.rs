@@ -15,31 +15,31 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::*;
 
 /// An error is `TYPE: MESSAGE`.
-pub(super) type Outcome<T = Value> = Result<T, String>;
+pub type Outcome<T = Value> = Result<T, String>;
 
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 #[derive(Clone, Default)]
-pub(super) struct Client {
-    pub(super) address: String,
-    pub(super) is_http2: bool,
-    pub(super) is_firehose: bool,
-    pub(super) tls: Option<rustls::ClientConfig>,
-    pub(super) key_id: String,
-    pub(super) secret: String,
+pub struct Client {
+    pub address: String,
+    pub is_http2: bool,
+    pub is_firehose: bool,
+    pub tls: Option<rustls::ClientConfig>,
+    pub key_id: String,
+    pub secret: String,
     /// The date of its signatures: the broker's time when it created the key.
-    pub(super) signed_ms: i64,
+    pub signed_ms: i64,
 }
 
 impl Client {
-    pub(super) fn to(broker: &Broker) -> Client {
+    pub fn to(broker: &Broker) -> Client {
         Client { address: broker.ready("kinesis").unwrap().to_owned(), ..Client::default() }
     }
 
     /// A signed request.
-    pub(super) fn request(&self, operation: &str, body: impl Into<Bytes>) -> Request<Bytes> {
+    pub fn request(&self, operation: &str, body: impl Into<Bytes>) -> Request<Bytes> {
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let hash = |bytes: &[u8]| hex(digest::digest(&digest::SHA256, bytes).as_ref());
         let sign = |key: Vec<u8>, text: &str| {
@@ -74,7 +74,7 @@ impl Client {
             .unwrap()
     }
 
-    pub(super) async fn exchange(&self, request: Request<Bytes>) -> Outcome<Response<Incoming>> {
+    pub async fn exchange(&self, request: Request<Bytes>) -> Outcome<Response<Incoming>> {
         let socket: Box<dyn Socket> = match self.tls.clone() {
             Some(mut tls) => {
                 let protocol = if self.is_http2 { "h2" } else { "http/1.1" };
@@ -104,18 +104,18 @@ impl Client {
         Err(error)
     }
 
-    pub(super) async fn send(&self, request: Request<Bytes>) -> Outcome {
+    pub async fn send(&self, request: Request<Bytes>) -> Outcome {
         Ok(decoded(self.exchange(request).await?).await)
     }
 
     /// The stream is `orders`, unless the request names another.
-    pub(super) async fn call(&self, operation: &str, mut request: Value) -> Outcome {
+    pub async fn call(&self, operation: &str, mut request: Value) -> Outcome {
         let field = if self.is_firehose { "DeliveryStreamName" } else { "StreamName" };
         request.as_object_mut().unwrap().entry(field).or_insert("orders".into());
         self.send(self.request(operation, request.to_string())).await
     }
 
-    pub(super) async fn subscribe(&self, consumer: &Value, shard: usize, position: Value) -> Outcome<Events> {
+    pub async fn subscribe(&self, consumer: &Value, shard: usize, position: Value) -> Outcome<Events> {
         let request =
             json!({"ConsumerARN": consumer, "ShardId": shard_id(shard), "StartingPosition": position});
         let body = self.exchange(self.request("SubscribeToShard", request.to_string())).await?.into_body();
@@ -135,20 +135,20 @@ fn error_text(error: &Value) -> String {
     format!("{}: {}", error["__type"].as_str().unwrap(), error["message"])
 }
 
-pub(super) struct Events {
+pub struct Events {
     body: Incoming,
     buffer: Vec<u8>,
 }
 
 impl Events {
     /// `None` at the end of the subscription.
-    pub(super) async fn next(&mut self) -> Option<Outcome> {
+    pub async fn next(&mut self) -> Option<Outcome> {
         let (headers, payload) = self.message().await?;
         Some(if headers[":message-type"] == "event" { Ok(payload) } else { Err(error_text(&payload)) })
     }
 
     /// The next event with records or child shards.
-    pub(super) async fn news(&mut self) -> Outcome {
+    pub async fn news(&mut self) -> Outcome {
         let reading = async {
             loop {
                 let event = self.next().await.unwrap()?;

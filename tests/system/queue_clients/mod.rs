@@ -1,0 +1,12 @@
+//! Queues through the SDK and the command line: kills, long leases and large backlogs.
+
+mod commands;
+mod kills;
+mod leases;
+mod positions;
+
+use std::time::Duration;
+
+use caudal_client::QueueDescription;
+use caudal_harness::wait::{self, done};
+use caudal_tests::jobs::*;

@@ -1,0 +1,9 @@
+//! Queues through `QueueService`, in a cluster.
+
+mod slow_leader;
+
+use caudal_harness::wait;
+use caudal_proto::v1::queue_service_client::QueueServiceClient;
+use caudal_proto::v1::{self};
+use caudal_tests::queues::*;
+use tonic::transport::Channel;

@@ -1,0 +1,3 @@
+//! Tiered storage on a directory that fails.
+
+mod bad_days;
