@@ -171,13 +171,17 @@ async fn a_user_over_its_quotas_waits_until_they_are_raised() {
     secured.alice.take(1).await;
     secured.operator.send(&["next"]).await;
     let (mut publish, mut pull) = (Box::pin(secured.alice.send(&["last"])), Box::pin(secured.alice.take(1)));
+    let overtaking = async {
+        wait::pause_async(Duration::from_millis(500)).await;
+        secured.operator.send(&["overtaking"]).await
+    };
     tokio::select! {
         _ = &mut publish => panic!("the produce quota does not apply"),
         _ = &mut pull => panic!("the fetch quota does not apply"),
-        () = wait::pause_async(Duration::from_millis(500)) => {}
+        ids = overtaking => assert_eq!(ids, ["3"]),
     }
     let request = v1::AlterUserRequest { name: "alice".into(), change: Some(quotas(1 << 30)) };
     secured.access().alter_user(request).await.unwrap();
-    assert_eq!(wait::done("the publication", publish).await, ["3"]);
+    assert_eq!(wait::done("the publication", publish).await, ["4"]);
     assert_eq!(texts(&pull.await), ["next"]);
 }

@@ -49,6 +49,11 @@ impl Secured {
         meanwhile: impl Future,
     ) -> Value {
         self.ok("user alter alice --admin --produce-quota 1KiB");
+        for broker in &self.brokers {
+            wait::until("each broker has the quota", || {
+                wait::contains(broker.json("user list").to_string(), r#""produce_quota":1024"#)
+            });
+        }
         let mut iterator = self.root.iterator(shard, "LATEST").await;
         let interrupting = async {
             let is_stored =
