@@ -1,7 +1,5 @@
 //! Invalid requests get Kinesis's errors and write nothing.
 
-use tokio::io::AsyncReadExt;
-
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,6 @@ mod validation;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use caudal_harness::wait;
 use caudal_tests::api::Stage;
-use md5::Digest;
 use serde_json::{Value, json};
 
 use caudal_tests::kinesis::*;

@@ -2,7 +2,6 @@
 
 use caudal_client::NewRecord;
 use caudal_proto::batch::records;
-use http_body_util::BodyExt;
 
 use super::*;
 use caudal_tests::kinesis::secured::{ORDERS, Secured, large};

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use caudal_harness::{Fixture, wait};
 use caudal_tests::api::Stage;
-use md5::Digest;
 use serde_json::{Value, json};
 
 use caudal_tests::kinesis::*;
