@@ -78,8 +78,8 @@ async fn growth_under_load_on_three_brokers_delivers_each_record_once_in_the_ord
         }
         read
     };
-    let all = async { tokio::join!(read, grow, write(0), write(1), write(2)) };
-    let (read, ..) = wait::done("the reader and the writers", all).await;
+    // The waits of `grow` bound all loops: the writers stop after it, and the reader after them.
+    let (read, ..) = tokio::join!(read, grow, write(0), write(1), write(2));
     assert_eq!(read, written.take());
 }
 
