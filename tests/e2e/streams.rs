@@ -1,49 +1,23 @@
-//! The two streams: answers in order, windows and credit, seek, pause, heartbeats; clients that vanish or never read.
+//! The two streams: answers in order, windows and credit, seek, pause, heartbeats; clients that vanish.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use caudal_broker::limits::PRODUCE_IN_FLIGHT_MAX;
 use caudal_harness::wait;
-use caudal_proto::batch::{Codec, Header};
+use caudal_proto::batch::Codec;
 use caudal_proto::v1::fetch_stream_request::Message as Ask;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
-use caudal_proto::v1::produce_stream_request::Message as Send;
 use caudal_proto::v1::produce_stream_response::Message as Answer;
 use caudal_proto::v1::{
-    Acks, FetchCredit, FetchPause, FetchResume, FetchSeek, OffsetAnchor, ProduceOpen, ProduceSend,
-    ProduceStreamRequest, Reason, produce_send_result,
+    Acks, FetchCredit, FetchPause, FetchResume, FetchSeek, OffsetAnchor, Reason, produce_send_result,
 };
-use caudal_tests::api::{Api, NO_STALL_TIMEOUT, Stage, named};
+use caudal_tests::api::{Api, Stage};
 use caudal_tests::batches::batch;
-use caudal_tests::http::scrape;
-use caudal_tests::streams::{ask, fetch_stream, next, subscribe};
-use tokio::sync::mpsc::{Sender, channel};
+use caudal_tests::streams::{
+    after_heartbeats, ask, batches, fetch_stream, next, produce_stream, send, subscribe,
+};
+use tokio::sync::mpsc::channel;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 const TOPIC: &str = "streams";
-
-/// The two ends of a produce stream that is open.
-async fn produce_stream(
-    api: &Api,
-    acks: Acks,
-) -> (Sender<ProduceStreamRequest>, Streaming<caudal_proto::v1::ProduceStreamResponse>) {
-    let (to, from) = channel(64);
-    let open = ProduceStreamRequest { message: Some(Send::Open(ProduceOpen { acks: acks as i32 })) };
-    to.send(open).await.unwrap();
-    let mut answers =
-        api.produce.clone().produce_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
-    let first = next(&mut answers).await.unwrap().and_then(|m| m.message);
-    assert!(matches!(&first, Some(Answer::Opened(o)) if o.window_bytes > 0 && o.shards > 0), "{first:?}");
-    (to, answers)
-}
-
-fn send(sequence: u64, topic: &str, values: &[&[u8]]) -> ProduceStreamRequest {
-    let batch = batch(values, Codec::None);
-    let send = ProduceSend { sequence, topic: Some(named(topic)), partition: Some(0), batch };
-    ProduceStreamRequest { message: Some(Send::Send(send)) }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_come_in_order_and_an_error_ends_nothing_else() {
@@ -71,69 +45,6 @@ async fn answers_come_in_order_and_an_error_ends_nothing_else() {
     let wanted: Vec<(u64, i64)> = (1..=20).filter(|s| *s != 7).zip(0..).collect();
     assert_eq!(offsets, wanted);
     assert_eq!(errors, [(7, Reason::UnknownTopic)]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_window_is_granted_again_as_answers_come() {
-    let stage = Stage::new().await;
-    stage.api.create(TOPIC, 1, &[]).await;
-    let (to, from) = channel(1);
-    let open = ProduceStreamRequest { message: Some(Send::Open(ProduceOpen { acks: Acks::All as i32 })) };
-    to.send(open).await.unwrap();
-    let mut answers =
-        stage.api.produce.clone().produce_stream(ReceiverStream::new(from)).await.unwrap().into_inner();
-    let value = vec![b'x'; 900_000];
-    let size = batch(&[&value], Codec::None).len() as u64;
-    let (mut window, mut sent, mut answered) = (0, 0, 0);
-    // More than twice the first window; a stream that did not grant would never come to its end.
-    while answered < 60 {
-        while sent < 60 && window >= size {
-            sent += 1;
-            window -= size;
-            to.send(send(sent, TOPIC, &[&value])).await.unwrap();
-        }
-        match next(&mut answers).await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
-            Answer::Opened(opened) => window = opened.window_bytes,
-            Answer::Window(granted) => window += granted.bytes,
-            Answer::Result(result) => {
-                assert!(matches!(result.result, Some(produce_send_result::Result::Receipt(_))), "{result:?}");
-                answered += 1;
-            }
-        }
-    }
-    assert_eq!(stage.api.offset(TOPIC, 0, OffsetAnchor::End).await, 60);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_producer_that_takes_its_answers_late_gets_all_of_them() {
-    const BATCHES: u64 = 60_000;
-    let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
-    let (to, mut answers) = produce_stream(&stage.api, Acks::All).await;
-    let sent = Arc::new(AtomicU64::new(0));
-    let progress = Arc::clone(&sent);
-    tokio::spawn(async move {
-        for sequence in 1..=BATCHES {
-            to.send(send(sequence, "nowhere", &[b"x"])).await.unwrap();
-            progress.store(sequence, Ordering::Relaxed);
-        }
-    });
-    // Until what may wait is full: then more answers are made at once than there may be.
-    let mut before = 0;
-    let is_blocked = || {
-        let metrics = scrape(&stage.broker);
-        let handled =
-            metrics.get(r#"caudal_batches_total{outcome="UNKNOWN_TOPIC"}"#).map_or(0, |n| *n as u64);
-        let (sent, unread) =
-            (sent.load(Ordering::Relaxed), metrics[r#"caudal_memory_bytes{budget="responses"}"#]);
-        wait::equal(std::mem::replace(&mut before, handled), handled)?;
-        wait::that((sent, handled, unread), |_| unread > 0.0 && sent > handled + PRODUCE_IN_FLIGHT_MAX as u64)
-    };
-    wait::until("unread responses block the stream", is_blocked);
-    let mut answered = 0;
-    while let Some(answer) = next(&mut answers).await.unwrap() {
-        answered += u64::from(matches!(answer.message, Some(Answer::Result(_))));
-    }
-    assert_eq!(answered, BATCHES);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,30 +85,6 @@ async fn a_producer_that_vanishes_leaves_whole_batches() {
     assert_eq!(values[last], "last");
     let mut batches = values[..last].chunks(3).chain(values[last + 1..].chunks(3));
     assert!(batches.all(|whole| whole == ["a", "b", "c"]), "{values:?}");
-}
-
-/// The next batches: generation and base offsets.
-async fn batches(told: &mut Streaming<caudal_proto::v1::FetchStreamResponse>) -> (u32, Vec<i64>) {
-    match after_heartbeats(told).await {
-        Told::Batches(b) => {
-            let bases = b.batches.iter().map(|b| Header::parse(b).expect("a batch").base_offset);
-            (b.generation, bases.collect())
-        }
-        other => panic!("{other:?}"),
-    }
-}
-
-/// The next response that is not a heartbeat.
-async fn after_heartbeats(stream: &mut Streaming<caudal_proto::v1::FetchStreamResponse>) -> Told {
-    let skipping = async {
-        loop {
-            match stream.message().await.unwrap().and_then(|m| m.message).expect("the stream goes on") {
-                Told::Heartbeat(_) => {}
-                other => return other,
-            }
-        }
-    };
-    wait::done("a response other than a heartbeat", skipping).await
 }
 
 /// The next heartbeat: high watermark and place of the subscription; batches are an error.
@@ -280,32 +167,4 @@ async fn credit_bounds_what_is_sent() {
     while seen < 10 {
         seen += batches(&mut told).await.1.len();
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_never_reads_holds_up_nobody() {
-    let stage = Stage::with(&[NO_STALL_TIMEOUT]).await;
-    stage.api.create(TOPIC, 1, &[]).await;
-    let big = batch(&[&[b'x'; 900_000]], Codec::None);
-    for _ in 0..40 {
-        stage.api.send_batch(TOPIC, 0, big.clone()).await.unwrap();
-    }
-    let mut silent = Vec::new();
-    for _ in 0..8 {
-        let api = Api::connect(&stage.broker).await;
-        let (to, told) = fetch_stream(&api, u64::MAX / 2).await;
-        to.send(subscribe(1, TOPIC, 0)).await.unwrap();
-        silent.push((api, to, told));
-    }
-    for n in 40..60 {
-        assert_eq!(stage.api.send_batch(TOPIC, 0, big.clone()).await.unwrap().base_offset, n);
-    }
-    let (to, mut told) = fetch_stream(&stage.api, u64::MAX / 2).await;
-    to.send(subscribe(1, TOPIC, 0)).await.unwrap();
-    let mut seen = 0;
-    while seen < 60 {
-        seen += batches(&mut told).await.1.len();
-    }
-    assert!(stage.broker.memory() < 600 << 20, "{} bytes of memory", stage.broker.memory());
-    drop(silent);
 }

@@ -1,9 +1,16 @@
 //! gRPC calls whose messages are arbitrary bytes.
 
 use bytes::Bytes;
+use caudal_proto::v1::OffsetAnchor;
 use tonic::transport::Channel;
 
 use crate::api::Stage;
+
+/// Asserts that partition 0 of the topic `t` accepts a record.
+pub async fn still_serves(stage: &Stage) {
+    let before = stage.api.offset("t", 0, OffsetAnchor::End).await;
+    assert_eq!(stage.api.send_values("t", 0, &["x"]).await.base_offset, before);
+}
 
 /// Calls a method with any bytes as its message, which must be refused.
 pub async fn call(stage: &Stage, path: &'static str, message: Vec<u8>) -> tonic::Status {

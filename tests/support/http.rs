@@ -7,6 +7,9 @@ use std::net::TcpStream;
 use caudal_harness::Broker;
 use caudal_harness::wait::{self, PATIENCE};
 
+/// The partitions that the metrics count besides those of users: the control partition, and those that hold consumer groups.
+pub const OWN_PARTITIONS: f64 = 17.0;
+
 /// What came back for these bytes until the other end closed; nothing where it closed without a word.
 pub fn raw(address: &str, sent: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).expect("the HTTP listener takes connections");

@@ -14,6 +14,7 @@ pub mod compaction;
 pub mod console;
 pub mod deleted_files;
 pub mod disk;
+pub mod group_admin;
 pub mod hostile;
 pub mod http;
 pub mod http2;

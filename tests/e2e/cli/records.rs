@@ -1,9 +1,8 @@
 //! `produce` and `consume`.
 
 use std::io::Write;
-use std::net::TcpListener;
 
-use caudal_harness::{Cli, Fixture, Process, wait};
+use caudal_harness::{Fixture, Process};
 
 #[test]
 fn records_come_back_as_they_were_written() {
@@ -172,38 +171,11 @@ fn seconds_since_the_epoch_are_seconds() {
 }
 
 #[test]
-fn an_address_that_leads_nowhere_is_named_soon() {
-    // It accepts connections but never answers.
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = nobody.local_addr().unwrap().to_string();
-    let broker = Fixture::new().setting(format!("grpc.advertise={address}")).broker();
-    broker.ok("topic create t");
-    let ran = broker.input("x\n").run("produce t --delivery-timeout 4s");
-    let line = ran.stderr.lines().next().unwrap_or_default();
-    for part in ["warning: ", "node 1", &address, "grpc.advertise"] {
-        assert!(line.contains(part), "{}", ran.stderr);
-    }
-}
-
-#[test]
 fn a_topic_that_is_missing_can_be_created_by_what_is_said() {
     let broker = Fixture::new().broker();
     let ran = broker.input("hello\n").run("produce greetings");
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("`caudal topic create greetings`"), "{}", ran.stderr);
-}
-
-#[test]
-fn records_that_wait_for_room_say_so_while_they_do() {
-    // No file may be larger than 8 MiB, so the broker runs out of space as on a full disk.
-    let broker = Fixture::new().launcher(Cli::offline().with_ulimit("-f 16384")).topic("t").broker();
-    let writer = broker.input("0123456789abcde\n".repeat(900_000)).spawn("produce t");
-    let said = wait::until("the producer prints a line", || wait::contains(writer.stderr(), "\n"));
-    let said = said.lines().next().unwrap();
-    assert!(
-        said.starts_with("warning: retrying records") && said.contains("not enough space on the disk"),
-        "{said}"
-    );
 }
 
 #[test]

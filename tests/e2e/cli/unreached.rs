@@ -1,6 +1,5 @@
-//! No broker can be reached, from the beginning or after a while.
+//! No broker can be reached.
 
-use std::io::Write;
 use std::net::TcpListener;
 
 use caudal_harness::{Cli, Fixture, Process};
@@ -28,20 +27,6 @@ fn another_port_of_a_broker_is_taken_for_what_it_is() {
     let broker = Fixture::new().broker();
     let error = broker.fails(["topic", "list", "-b", broker.ready("http").unwrap(), "--timeout", "10s"], 3);
     assert!(error.contains("grpc.listen"), "{error}");
-}
-
-#[test]
-fn a_broker_that_vanishes_while_records_are_produced_is_waited_for_as_long_as_was_asked() {
-    let mut broker = Fixture::new().topic("t").broker();
-    let producer = broker.spawn(r"produce t --delivery-timeout 5s --print %v\n");
-    let mut stdin = producer.stdin();
-    stdin.write_all(b"a\n").unwrap();
-    assert_eq!(producer.lines().next().as_deref(), Some("a"));
-    broker.kill().unwrap();
-    stdin.write_all(b"b\n").unwrap();
-    drop(stdin);
-    let output = producer.finish();
-    assert!(output.code == 4 && output.stderr.contains("input line 2"), "{output:?}");
 }
 
 #[test]

@@ -1,0 +1,3 @@
+//! The tests of the command line that are too slow for `tests/e2e/cli/`.
+
+mod timeouts;
