@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use caudal_tests::repository::in_repository;
 
@@ -10,27 +10,86 @@ use crate::page_runner::run;
 
 const GETTING_STARTED: &str = "getting-started.md";
 
-/// `CAUDAL_GUIDES` names another directory, or a single page.
-#[test]
 #[expect(clippy::print_stdout, reason = "authors read a page's output with --nocapture")]
-fn the_shell_examples_of_every_guide_succeed() {
-    let path = std::env::var_os("CAUDAL_GUIDES").map_or_else(|| in_repository("docs/guides"), PathBuf::from);
-    let mut pages = vec![path.clone()];
-    if path.is_dir() {
-        pages = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()).collect();
-        // The next test runs this one.
-        pages
-            .retain(|page| page.extension().is_some_and(|it| it == "md") && !page.ends_with(GETTING_STARTED));
+fn assert_succeeds(page: &Path) {
+    match run(&fs::read_to_string(page).unwrap()) {
+        Ok(outcome) => println!("{}:\n{}", page.display(), outcome.output),
+        Err(error) => panic!("{}:\n{error}", page.display()),
     }
-    assert!(!pages.is_empty());
-    let mut failures = Vec::new();
-    for page in pages {
-        match run(&fs::read_to_string(&page).unwrap()) {
-            Ok(outcome) => println!("{}:\n{}", page.display(), outcome.output),
-            Err(error) => failures.push(format!("{}:\n{error}", page.display())),
-        }
+}
+
+/// The names of the Markdown files in a directory.
+fn pages(directory: &Path) -> BTreeSet<String> {
+    let names =
+        fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    names.filter(|name| name.ends_with(".md")).collect()
+}
+
+/// The file of the guide that a test is named after.
+fn file_name(test: &str) -> String {
+    format!("{}.md", test.replace('_', "-"))
+}
+
+/// Defines one test for each guide, so that the guides run in parallel.
+macro_rules! guides {
+    ($($test:ident),* $(,)?) => {
+        const TESTS: &[&str] = &[$(stringify!($test)),*];
+        $(
+            #[test]
+            fn $test() {
+                assert_succeeds(&in_repository("docs/guides").join(file_name(stringify!($test))));
+            }
+        )*
+    };
+}
+
+guides! {
+    backup,
+    backup_storage,
+    clients,
+    coming_from_kafka,
+    compaction,
+    console,
+    containers,
+    csv,
+    deployment,
+    kinesis,
+    lake,
+    migration,
+    monitoring,
+    pipeline,
+    pubsub,
+    queues,
+    rebalancing,
+    runbooks,
+    schemas,
+    security,
+    standby,
+    stream_engines,
+    tiered_storage,
+    transactions,
+}
+
+#[test]
+fn every_guide_has_a_test() {
+    let tested = TESTS.iter().map(|test| file_name(test)).chain([GETTING_STARTED.to_owned()]);
+    assert_eq!(tested.collect::<BTreeSet<_>>(), pages(&in_repository("docs/guides")), "update `guides!`");
+}
+
+/// For authors: `CAUDAL_GUIDES` names a page, or a directory of pages, anywhere. Without it, there is nothing to run.
+#[test]
+fn selected_pages() {
+    let Some(path) = std::env::var_os("CAUDAL_GUIDES").map(PathBuf::from) else { return };
+    if !path.is_dir() {
+        return assert_succeeds(&path);
     }
-    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    let mut names = pages(&path);
+    // It works only after the README.
+    names.remove(GETTING_STARTED);
+    assert!(!names.is_empty(), "{} has no pages", path.display());
+    for name in names {
+        assert_succeeds(&path.join(name));
+    }
 }
 
 /// The guide continues the README: its broker keeps running, in the same directory.

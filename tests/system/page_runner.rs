@@ -198,6 +198,8 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
         .current_dir(root.join("work"))
         .env("PATH", format!("{}/bin:{}", root.display(), std::env::var("PATH").unwrap()))
         .envs([("HOME", root), ("RUNNER", root), ("RUNNER_BINARY", &fs::canonicalize(binary()).unwrap())])
+        // A busy machine can exceed the default. This is below the limit of the page, so that the command reports its error.
+        .env("CAUDAL_TIMEOUT", "60s")
         .env("RUNNER_BROKERS", ports.replace("127.0.0.1:7171"))
         .env("RUNNER_LISTENERS", listeners.join(" "))
         .stdin(Stdio::null())
