@@ -17,6 +17,9 @@ use crate::api::{Api, Stage};
 /// on the clock, it does not grow when the machine is busy.
 const WORK_MAX: Duration = Duration::from_secs(10);
 
+/// The pause between two records. Without it, the client and the broker would keep a core busy.
+const PAUSE: Duration = Duration::from_millis(10);
+
 const TOPIC: &str = "healthy";
 
 /// Not the address of the greedy one, whose limits are not for this client.
@@ -63,6 +66,8 @@ impl Beside {
                     assert!(work < WORK_MAX, "the healthy client waited for {work:?} of the broker's work");
                 }
                 noticed.worst = noticed.worst.max(Duration::from_micros(clock.micros() - since));
+                noticed.memory = noticed.memory.max(own_memory(broker));
+                wait::pause_async(PAUSE).await;
                 noticed.memory = noticed.memory.max(own_memory(broker));
             }
             noticed

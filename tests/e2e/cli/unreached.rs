@@ -12,8 +12,12 @@ fn where_no_broker_is_reached_every_command_ends_by_its_timeout_and_names_the_ad
     let nobody = "127.0.0.1:0".to_owned();
     for brokers in [vec![&silent[0]], vec![&nobody], vec![&silent[0], &nobody, &silent[1]]] {
         let list = brokers.iter().map(|address| address.as_str()).collect::<Vec<_>>().join(",");
-        for verb in ["produce t", r"produce t -f %t:%v\n", "consume t", "topic list"] {
-            let ran = Cli::offline().input("t:a\n").run((verb, ["-b", &list, "--timeout", "600ms"]));
+        let cli = Cli::offline().input("t:a\n");
+        let verbs = ["produce t", r"produce t -f %t:%v\n", "consume t", "topic list"];
+        for (verb, process) in
+            verbs.map(|verb| (verb, cli.spawn((verb, ["-b", &list, "--timeout", "600ms"]))))
+        {
+            let ran = process.finish();
             assert_eq!(ran.code, 3, "{verb:?} {list}: {}", ran.stderr);
             for address in &brokers {
                 assert!(ran.stderr.contains(address.as_str()), "{verb:?} {list}: {}", ran.stderr);
