@@ -5,7 +5,6 @@ mod files;
 mod groups;
 mod load;
 mod records;
-mod security;
 mod serve;
 mod signals;
 mod topics;
