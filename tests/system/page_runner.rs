@@ -28,6 +28,7 @@ const DEFAULT_LISTENERS: [(&str, &str); 5] =
 
 const PROLOGUE: &str = r#"set -eEo pipefail
 trap 'echo "FAILED: $BASH_COMMAND" >&2' ERR
+trap 'if ((LINENO > ${furthest_line:-0})); then furthest_line=$LINENO; echo >>"$RUNNER/progress"; fi' DEBUG
 starting=()
 await_brokers() {
     local pid
@@ -143,23 +144,37 @@ pub(crate) struct Outcome {
     pub(crate) ready: Vec<String>,
 }
 
-fn read_log(path: &Path) -> String {
-    String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned()
+fn read_log(root: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(root.join("log")).unwrap()).into_owned()
 }
 
 /// The shell of a page. Dropping it kills all processes that it has started.
 struct Shell<'a> {
     child: Child,
-    log: &'a Path,
+    root: &'a Path,
 }
 
 impl Shell<'_> {
+    /// Each line of the script has its own time limit. The file `progress` grows only when a line is reached for the first time.
     fn exit_code(self) -> Option<i32> {
         // The shell is reaped only after the kill, so that the id of its process group cannot be reused.
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let pid = Pid::from_child(&self.child);
-        wait::until("the page ends", || Ok(waitid(WaitId::Pid(pid), options)?.ok_or("it is running")?))
-            .exit_status()
+        let progress = || fs::metadata(self.root.join("progress")).map_or(0, |file| file.len());
+        loop {
+            let before = progress();
+            let status = wait::until("the page reaches its next line, or ends", || {
+                let status = waitid(WaitId::Pid(pid), options)?;
+                if status.is_none() && progress() == before {
+                    Err("the same line is running".into())
+                } else {
+                    Ok(status)
+                }
+            });
+            if let Some(status) = status {
+                return status.exit_status();
+            }
+        }
     }
 }
 
@@ -168,7 +183,7 @@ impl Drop for Shell<'_> {
         kill_process_group(Pid::from_child(&self.child), Signal::KILL).unwrap();
         self.child.wait().unwrap();
         if std::thread::panicking() {
-            eprintln!("--- output of the page\n{}", read_log(self.log));
+            eprintln!("--- output of the page\n{}", read_log(self.root));
         }
     }
 }
@@ -198,7 +213,7 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
         .current_dir(root.join("work"))
         .env("PATH", format!("{}/bin:{}", root.display(), std::env::var("PATH").unwrap()))
         .envs([("HOME", root), ("RUNNER", root), ("RUNNER_BINARY", &fs::canonicalize(binary()).unwrap())])
-        // A busy machine can exceed the default. This is below the limit of the page, so that the command reports its error.
+        // A busy machine can exceed the default. This is below the limit of a line, so that the command reports its error.
         .env("CAUDAL_TIMEOUT", "60s")
         .env("RUNNER_BROKERS", ports.replace("127.0.0.1:7171"))
         .env("RUNNER_LISTENERS", listeners.join(" "))
@@ -208,8 +223,8 @@ pub(crate) fn run(page: &str) -> Result<Outcome, String> {
         .process_group(0)
         .spawn()
         .unwrap();
-    let code = Shell { child: shell, log: &root.join("log") }.exit_code();
-    let output = read_log(&root.join("log"));
+    let code = Shell { child: shell, root }.exit_code();
+    let output = read_log(root);
     if code != Some(0) {
         return Err(format!("{output}\nexit code {code:?}"));
     }
