@@ -236,7 +236,10 @@ async fn a_certificate_ends_with_its_user_and_a_new_file_is_taken() {
     assert_eq!(host.mode("ana.pem"), 0o600);
     refused(&host, "user certificate ana", "exists");
     let file = host.path("ana.pem");
-    let client = Client::builder(host.addresses()).request_timeout(PATIENCE).authority(host.authority());
+    let client = Client::builder(host.addresses())
+        .request_timeout(PATIENCE)
+        .connect_timeout(PATIENCE)
+        .authority(host.authority());
     let admin = client.certificate_files(&file, &file).connect().await.unwrap().admin();
     host.ok("user delete ana --yes");
     host.ok("user create ana --no-password --admin");
