@@ -1,6 +1,5 @@
 //! Record batches as they travel, taken from a partition's leader and given to it byte for byte.
 
-
 use bytes::Bytes;
 use caudal_client::{Client, OffsetSpec};
 use caudal_harness::wait;
