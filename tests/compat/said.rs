@@ -249,8 +249,11 @@ fn flag(entry: &str) -> Option<String> {
 
 /// Waits for the `expected` metrics, because groups and queues are sampled only every few seconds.
 fn sampled_metrics(address: &str, expected: &BTreeSet<String>) -> BTreeSet<String> {
-    let mut pages = wait::polls().map(|()| metrics(address));
-    pages.find(|page| expected.iter().all(|line| fits(line, page))).unwrap_or_else(|| metrics(address))
+    wait::until("no metric of a release is missing", || {
+        let page = metrics(address);
+        let missing: Vec<&String> = expected.iter().filter(|line| !fits(line, &page)).collect();
+        wait::that(missing, Vec::is_empty).map(|_| page)
+    })
 }
 
 /// Families with their types, and samples with the names of their labels.

@@ -3,6 +3,7 @@
 use caudal_harness::{Fixture, wait};
 use caudal_proto::v1::{DeleteTopicsRequest, DescribeTopicsRequest, FetchFormat, Reason};
 use caudal_tests::api::{Api, reason};
+use tonic::Code;
 
 /// What gRPC takes where nobody says otherwise.
 const USUAL_MESSAGE_BYTES_MAX: usize = 4 << 20;
@@ -14,7 +15,14 @@ async fn a_large_answer_comes_through_any_and_without_a_leader_none_says_that_th
     for broker in &cluster.brokers {
         let mut topics = Api::connect(broker).await.topics.max_decoding_message_size(64 << 20);
         let request = DeleteTopicsRequest { names: names.clone(), validate_only: true };
-        let results = topics.delete_topics(request).await.unwrap().into_inner().results;
+        // On a busy machine, so large a request can outlast the time for which a broker forwards it.
+        let response = wait::until_async("the controller responds in time", async || {
+            match topics.delete_topics(request.clone()).await {
+                Err(status) if status.code() == Code::DeadlineExceeded => Err(status.into()),
+                response => Ok(response.unwrap()),
+            }
+        });
+        let results = response.await.into_inner().results;
         let errors = results.iter().filter_map(|result| result.error.as_ref());
         let bytes: usize = errors.map(|error| error.message.len() + error.metadata["name"].len()).sum();
         assert!(results.len() == names.len() && bytes > USUAL_MESSAGE_BYTES_MAX, "{bytes}");

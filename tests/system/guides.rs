@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use caudal_tests::repository::in_repository;
 
@@ -74,22 +74,6 @@ guides! {
 fn every_guide_has_a_test() {
     let tested = TESTS.iter().map(|test| file_name(test)).chain([GETTING_STARTED.to_owned()]);
     assert_eq!(tested.collect::<BTreeSet<_>>(), pages(&in_repository("docs/guides")), "update `guides!`");
-}
-
-/// For authors: `CAUDAL_GUIDES` names a page, or a directory of pages, anywhere. Without it, there is nothing to run.
-#[test]
-fn selected_pages() {
-    let Some(path) = std::env::var_os("CAUDAL_GUIDES").map(PathBuf::from) else { return };
-    if !path.is_dir() {
-        return assert_succeeds(&path);
-    }
-    let mut names = pages(&path);
-    // It works only after the README.
-    names.remove(GETTING_STARTED);
-    assert!(!names.is_empty(), "{} has no pages", path.display());
-    for name in names {
-        assert_succeeds(&path.join(name));
-    }
 }
 
 /// The guide continues the README: its broker keeps running, in the same directory.

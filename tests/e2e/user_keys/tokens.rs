@@ -4,7 +4,6 @@ use std::os::unix::fs::PermissionsExt;
 
 use aws_lc_rs::hmac;
 use aws_lc_rs::signature::{KeyPair, RSA_PKCS1_SHA512};
-use tokio_stream::StreamExt;
 
 use super::*;
 
