@@ -21,7 +21,6 @@ mod failover;
 mod fetch;
 mod first_minute;
 mod formation;
-mod group_admin;
 mod groups;
 mod hostile;
 mod http;

@@ -23,6 +23,7 @@ mod elections;
 mod formation;
 mod greedy;
 mod group_admin;
+mod group_metrics;
 mod groups;
 mod guides;
 mod hostile;
