@@ -219,7 +219,10 @@ part_tools() {
 timed() {
     local host
     host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
-    env "CARGO_TARGET_${host}_RUNNER=$PWD/.ci/report-time" "$@" 2>&1 | tee -a "$scratch/tests.log"
+    (
+        export "CARGO_TARGET_${host}_RUNNER=$PWD/.ci/report-time"
+        "$@"
+    ) 2>&1 | tee -a "$scratch/tests.log"
 }
 
 # The binaries that `cargo test --workspace` builds, for all scripts. Built by package, they would be compiled again.
@@ -228,9 +231,16 @@ use_test_binaries() {
     export WORKER_BIN=$target/debug/examples/worker
 }
 
+# lake_cargo SUBCOMMAND ARGUMENT…: cargo for lake/, with clippy as the compiler of its own crates. A separate `cargo clippy` would
+# check all of its dependencies a second time.
+lake_cargo() {
+    RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) CLIPPY_ARGS=-Dwarnings \
+        cargo "$1" --locked --manifest-path lake/Cargo.toml --workspace "${@:2}"
+}
+
 # Builds the binaries of lake/ with the features of its tests, so that no dependency is compiled twice.
 use_lake_binaries() {
-    cargo build --locked --manifest-path lake/Cargo.toml --workspace --all-targets --quiet
+    lake_cargo build --all-targets --quiet
     export CAUDAL_LAKE_BIN=$lake_target/debug/caudal-lake RECOMMENDER_BIN=$lake_target/debug/examples/recommender
 }
 
