@@ -41,7 +41,7 @@ select_parts() {
     local name
     if [ "${1:-}" = --list ] || [ "${1:-}" = --help ]; then
         echo "usage: $0 [--list | PART…]"
-        for name in "${names[@]}"; do printf '  %-18s %s\n' "$name" "${descriptions[$name]}"; done
+        for name in "${names[@]}"; do printf '  %-20s %s\n' "$name" "${descriptions[$name]}"; done
         exit
     fi
     for name in "$@"; do

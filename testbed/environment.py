@@ -13,7 +13,7 @@ _REMOVED = ("CAUDAL_", "XDG_CONFIG_HOME", "CREDENTIALS_DIRECTORY", "AWS_", "AZUR
 # The scripts' own settings, which neither the broker nor the CLI reads.
 _KEPT = frozenset(
     f"CAUDAL_{name}"
-    for name in "BIN CI_RUN FROM LAKE_BIN LAKE_FAULTS LAKE_RELEASED LONG MINUTES ORACLE_SEEDS RELEASED ROUNDS SEEDS TRANSACTIONS".split()
+    for name in "BIN CI_RUN FROM LAKE_BIN LAKE_FAULTS LAKE_RELEASED LONG MINUTES ORACLE_SEEDS RELEASED ROUNDS SEED SEEDS TRANSACTIONS".split()
 )
 
 
@@ -29,6 +29,11 @@ def clean() -> None:
     for name in unwanted():
         del os.environ[name]
     os.environ[MARKER] = "1"
+
+
+def default_seed() -> int:
+    """The seed of a script that is not given one. It is fixed, unless `CAUDAL_SEED` names another, as `.ci/long` does."""
+    return int(os.environ.get("CAUDAL_SEED") or 1)
 
 
 if __name__ == "__main__":

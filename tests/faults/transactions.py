@@ -21,6 +21,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from testbed import PATIENCE, Broken, free_ports, lifeline
+from testbed.environment import default_seed
 from tests.faults import cluster_powercut, image, kafka_clients
 from tests.faults.clients import TOPIC, create_topic
 from tests.faults.drivers import Driver
@@ -204,7 +205,7 @@ def main():
     if why := image.unusable() or kafka_clients.unusable():
         sys.exit(f"transactions: {why}")
     count = int(sys.argv[2]) if len(sys.argv) > 2 else 100_000
-    seed = int(sys.argv[3]) if len(sys.argv) > 3 else random.randrange(1 << 32)
+    seed = int(sys.argv[3]) if len(sys.argv) > 3 else default_seed()
     print(f"transactions: at least {count}, seed {seed}", flush=True)
     random.seed(seed)
     self_test()

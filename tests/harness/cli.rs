@@ -18,8 +18,8 @@ use crate::wait::PATIENCE;
 
 /// The `caudal` binary under test: `CAUDAL_BIN`, or else the one that Cargo built with the running test.
 pub fn binary() -> PathBuf {
-    if let Some(path) = std::env::var_os("CAUDAL_BIN") {
-        return PathBuf::from(path);
+    if let Some(path) = std::env::var_os("CAUDAL_BIN").filter(|path| !path.is_empty()) {
+        return std::fs::canonicalize(&path).unwrap_or_else(|error| panic!("CAUDAL_BIN={path:?}: {error}"));
     }
     let test = std::env::current_exe().expect("a test knows its own path");
     let profile = test.parent().and_then(Path::parent).expect("tests are in target/PROFILE/deps");

@@ -6,9 +6,16 @@
 use std::ffi::OsStr;
 use std::process::Command;
 
-/// `PLANTED_BUG` switches on a bug of `tests/mutants/`.
-const INHERITED: [&str; 6] =
-    ["LD_LIBRARY_PATH", "LLVM_PROFILE_FILE", "PATH", "PLANTED_BUG", "RUST_BACKTRACE", "TMPDIR"];
+/// CI finds the processes that a run has left behind by `CAUDAL_CI_RUN`. `PLANTED_BUG` switches on a bug of `tests/mutants/`.
+const INHERITED: [&str; 7] = [
+    "CAUDAL_CI_RUN",
+    "LD_LIBRARY_PATH",
+    "LLVM_PROFILE_FILE",
+    "PATH",
+    "PLANTED_BUG",
+    "RUST_BACKTRACE",
+    "TMPDIR",
+];
 
 /// A command for any program, with a clean environment.
 pub fn command(program: impl AsRef<OsStr>) -> Command {

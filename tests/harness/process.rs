@@ -1,4 +1,4 @@
-//! A child process whose output is collected, whose waits are bounded, and which does not outlive its test.
+//! A child process whose output is collected, whose waits are bounded, and which is killed when its test returns or panics.
 
 use std::io::{Read, Write};
 use std::os::unix::process::ExitStatusExt;

@@ -2,7 +2,7 @@
 
 /// The seed of a test with real processes: the variable `CAUDAL_SEED`, or else 1. A failed test shows it.
 pub fn seed() -> u64 {
-    let seed = std::env::var("CAUDAL_SEED").map_or(1, |seed| seed.parse().expect("CAUDAL_SEED is a number"));
+    let seed = crate::suite::number("CAUDAL_SEED").unwrap_or(1);
     eprintln!("CAUDAL_SEED={seed}");
     seed
 }

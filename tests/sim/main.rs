@@ -35,7 +35,7 @@ mod words;
 mod world;
 mod writer;
 
-use caudal_harness::suite::size;
+use caudal_harness::suite::{number, size};
 use coverage::Counts;
 use world::{MEMORY_SEEDS, run};
 
@@ -51,10 +51,6 @@ struct Plan {
 const ALONE: Plan = Plan { brokers: 1, first_seed: 0, seeds: (32, 150), steps: 600 };
 const THREE: Plan = Plan { brokers: 3, first_seed: 0, seeds: (24, 100), steps: 1500 };
 const FIVE: Plan = Plan { brokers: 5, first_seed: 0, seeds: (8, 25), steps: 2500 };
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
-}
 
 fn seeds(plan: &Plan) -> std::ops::Range<u64> {
     let Ok(text) = std::env::var("CAUDAL_SEEDS") else {

@@ -20,6 +20,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from testbed import Broken, lifeline, wait_until
+from testbed.environment import default_seed
 from tests.faults import clients, mixed_load, network, transaction_check
 from tests.soak import copies, log_load, planted, views
 from tests.soak.checks import Checks
@@ -159,7 +160,7 @@ def main():
     if why := network.unusable():
         sys.exit(f"soak: {why}")
     binary, minutes = os.path.abspath(sys.argv[1]), int(sys.argv[2])
-    seed = int(sys.argv[3]) if len(sys.argv) > 3 else random.randrange(1 << 32)
+    seed = int(sys.argv[3]) if len(sys.argv) > 3 else default_seed()
     directory = Path(tempfile.mkdtemp(prefix="caudal-soak-"))
     print(f"soak: {minutes} minutes, seed {seed}, in {directory}", flush=True)
     random.seed(seed)

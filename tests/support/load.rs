@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use caudal_harness::history_text::TextHistory;
 use caudal_harness::seeded::Seeded;
-use caudal_harness::suite::size;
+use caudal_harness::suite::{number, size};
 use caudal_harness::{Cli, Process, wait};
 
 /// The topic that is written to.
@@ -109,17 +109,17 @@ pub fn is_scanned(round: u64) -> bool {
 
 /// How many rounds, where not `CAUDAL_KILL_ROUNDS` says so.
 pub fn rounds(default: u64) -> u64 {
-    std::env::var("CAUDAL_KILL_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(default)
+    number("CAUDAL_KILL_ROUNDS").unwrap_or(default)
 }
 
 /// The same for rounds in which brokers stand still: `CAUDAL_PAUSE_ROUNDS`.
 pub fn pauses(default: u64) -> u64 {
-    std::env::var("CAUDAL_PAUSE_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(default)
+    number("CAUDAL_PAUSE_ROUNDS").unwrap_or(default)
 }
 
 /// How long a broker stands still, in milliseconds: some moments, where not `CAUDAL_PAUSE_SECONDS` says so.
 pub fn standstill(random: &mut Seeded) -> u64 {
-    let asked = std::env::var("CAUDAL_PAUSE_SECONDS").ok().and_then(|n| n.parse::<u64>().ok());
+    let asked = number("CAUDAL_PAUSE_SECONDS");
     asked.map_or_else(|| 1000 + random.below(2000), |seconds| seconds * 1000)
 }
 

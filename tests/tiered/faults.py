@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 from testbed import Broken, lifeline, tiered
+from testbed.environment import default_seed
 from testbed.gateway import State
 from tests.faults import clients, kafka_clients, mixed_load, transaction_check, transaction_load
 from tests.faults.clients import RECORD, TOPIC
@@ -166,7 +167,7 @@ class Run:
 
 def main() -> None:
     count = int(sys.argv[2]) if len(sys.argv) > 2 else 200
-    seed = int(sys.argv[3]) if len(sys.argv) > 3 else random.randrange(1 << 32)
+    seed = int(sys.argv[3]) if len(sys.argv) > 3 else default_seed()
     print(f"tiered storage: {count} faults, seed {seed}", flush=True)
     python, began = kafka_clients.fetched()["librdkafka"][0], time.monotonic()
     with tiered.open_site(sys.argv[1]) as site:
