@@ -51,7 +51,7 @@ fn files_are_documented_well_named_and_finished() {
 
 #[test]
 fn tests_use_the_fixture_and_its_waits() {
-    none(&fixture::breaches(&source::tree()));
+    none(&fixture::breaches(source::tree()));
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub(super) async fn write(site: &Site, stage: &str) -> Value {
     settle(site, queue, &token, 3, Outcome::Release, Some(HOUR_MS)).await;
     settle(site, queue, &token, 4, Outcome::Release, Some(0)).await;
     wait::until("the dead letter is written", || {
-        wait::equal(&describe(site, queue)["totals"]["dead_lettered"], &1)
+        wait::equal(&describe(site, queue)["totals"]["dead_lettered"], 1)
     });
     site.client().await.admin().new_queue(shared).share_group(true).topic(topic).create().await.unwrap();
     json!({"token": BASE64_STANDARD.encode(token), "queue": describe(site, queue), "shared": describe(site, shared)})
