@@ -1,0 +1,87 @@
+"""Creates topics and finds their leaders with Kafka's protocol, so that these rows need no JVM beside the broker."""
+
+import socket
+import struct
+import time
+from typing import Any
+
+from testbed import PATIENCE, Broken
+
+LIST_OFFSETS, METADATA, CREATE_TOPICS = 2, 3, 19
+
+# The partitions that each broker leads, by its port.
+Leaders = dict[int, list[int]]
+
+
+class Response:
+    def __init__(self, body: bytes) -> None:
+        self.body = body
+        self.position = 0
+
+    def take(self, layout: str) -> tuple[Any, ...]:
+        values = struct.unpack_from(f">{layout}", self.body, self.position)
+        self.position += struct.calcsize(f">{layout}")
+        return values
+
+    def skip_string(self) -> None:
+        self.take(f"{max(0, self.take('h')[0])}x")
+
+    def items(self) -> range:
+        return range(self.take("i")[0])
+
+
+def string(text: str) -> bytes:
+    return struct.pack(">h", len(text)) + text.encode()
+
+
+def call(port: int, api: int, version: int, body: bytes) -> Response:
+    request = struct.pack(">hhi", api, version, 1) + string("light") + body
+    with socket.create_connection(("127.0.0.1", port), PATIENCE) as connection, connection.makefile("rb") as responses:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        return Response(responses.read(int.from_bytes(responses.read(4)))[4:])
+
+
+def create(port: int, name: str, partitions: int, replicas: int) -> Leaders:
+    """Returns when every partition's leader serves it."""
+    topic = string(name) + struct.pack(">ihii", partitions, replicas, 0, 0)
+    deadline, error = time.monotonic() + 4 * PATIENCE, -1
+    while time.monotonic() < deadline:
+        # A cluster that has just started may not know all its brokers yet.
+        if error:
+            response = call(port, CREATE_TOPICS, 2, struct.pack(">i", 1) + topic + struct.pack(">i?", 60_000, False))
+            response.take("ii")
+            response.skip_string()
+            (error,) = response.take("h")
+        leaders = {} if error else find_leaders(port, name)
+        if sum(map(len, leaders.values())) == partitions and all(serves(leader, name, led) for leader, led in leaders.items()):
+            return leaders
+        time.sleep(0.1)
+    raise Broken(f"topic {name} is not ready; CreateTopics returned error code {error}")
+
+
+def find_leaders(port: int, name: str) -> Leaders:
+    response, ports = call(port, METADATA, 1, struct.pack(">i", 1) + string(name)), {}
+    for _ in response.items():
+        (node,) = response.take("i")
+        response.skip_string()
+        (ports[node],) = response.take("i")
+        response.skip_string()
+    response.take("iih")
+    response.skip_string()
+    response.take("?")
+    leaders: Leaders = {}
+    for _ in response.items():
+        _error, partition, leader = response.take("hii")
+        for _replicas_and_in_sync in range(2):
+            response.take(f"{len(response.items())}i")
+        if leader in ports:
+            leaders.setdefault(ports[leader], []).append(partition)
+    return {leader: sorted(led) for leader, led in leaders.items()}
+
+
+def serves(port: int, name: str, partitions: list[int]) -> bool:
+    latest = b"".join(struct.pack(">iq", partition, -1) for partition in partitions)
+    response = call(port, LIST_OFFSETS, 1, struct.pack(">ii", -1, 1) + string(name) + struct.pack(">i", len(partitions)) + latest)
+    response.take("i")
+    response.skip_string()
+    return all(response.take("ihqq")[1] == 0 for _ in response.items())
