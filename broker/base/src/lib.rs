@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+pub mod by_partition;
 pub mod capacity;
 pub mod ids;
 pub mod limits;
