@@ -126,4 +126,13 @@ pub trait Map: Send + Sync {
     /// Loads a range into memory, or returns the error that a bad sector causes. Without this, reading the map would raise
     /// SIGBUS later.
     fn populate(&self, position: u64, length: usize) -> io::Result<()>;
+    /// Copies a range that was written. For a few bytes, that is cheaper than counting a reference to the map.
+    fn copy_to(&self, position: u64, buffer: &mut [u8]) {
+        buffer.copy_from_slice(&self.slice(position, buffer.len()));
+    }
+    /// The same map, whose slices have a reference count of their own. Threads that take thousands of slices would otherwise
+    /// contend for one cache line. `None` if that gains nothing.
+    fn with_own_count(&self) -> Option<Box<dyn Map>> {
+        None
+    }
 }

@@ -140,6 +140,16 @@ impl Map for FileMap {
         self.whole.slice(start..start + length)
     }
 
+    fn copy_to(&self, position: u64, buffer: &mut [u8]) {
+        let start = usize::try_from(position).expect("invariant: positions in a map fit the address space");
+        buffer.copy_from_slice(&self.whole[start..start + buffer.len()]);
+    }
+
+    fn with_own_count(&self) -> Option<Box<dyn Map>> {
+        let whole = Bytes::from_owner(self.whole.clone());
+        Some(Box::new(FileMap { map: Arc::clone(&self.map), whole, file: Arc::clone(&self.file) }))
+    }
+
     fn populate(&self, position: u64, length: usize) -> io::Result<()> {
         let start = usize::try_from(position).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
         if start.checked_add(length).is_none_or(|end| end > self.whole.len()) {

@@ -123,6 +123,11 @@ impl FrameHeader {
     ///
     /// The payload of a batch must be at least as long as a batch's header; `Log::append` checks that.
     pub fn of(entry: &Entry, prev: u32) -> FrameHeader {
+        FrameHeader::with_bytes(entry, prev).0
+    }
+
+    /// As [`FrameHeader::of`], with the header's bytes: its checksum is computed from them anyway.
+    pub(super) fn with_bytes(entry: &Entry, prev: u32) -> (FrameHeader, [u8; FRAME_HEADER_BYTES]) {
         let payload = &entry.payload[..];
         let payload_crc = match entry.kind {
             Kind::Batch => {
@@ -145,8 +150,9 @@ impl FrameHeader {
             prev,
             crc: 0,
         };
-        header.crc = u32_at(&header.encode(), SUMMED_BYTES);
-        header
+        let bytes = header.encode();
+        header.crc = u32_at(&bytes, SUMMED_BYTES);
+        (header, bytes)
     }
 
     /// The header's bytes, with a new checksum.

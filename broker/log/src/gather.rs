@@ -52,8 +52,8 @@ impl Gather {
     /// Adds the frame of an entry that follows the chain value `prev`, and returns its header. The first bytes of a batch are
     /// filled in; the entry's payload is not changed.
     pub fn push(&mut self, entry: &Entry, prev: u32) -> FrameHeader {
-        let header = FrameHeader::of(entry, prev);
-        self.copy(&header.encode());
+        let (header, bytes) = FrameHeader::with_bytes(entry, prev);
+        self.copy(&bytes);
         let mut from = 0;
         if header.kind == Kind::Batch {
             self.copy(&header.stamp());

@@ -110,6 +110,11 @@ pub enum ReadLimit {
 }
 
 impl ReadLimit {
+    fn bytes(self) -> usize {
+        let (ReadLimit::About(bytes) | ReadLimit::FirstOrAtMost(bytes) | ReadLimit::AtMost(bytes)) = self;
+        bytes
+    }
+
     /// Whether a batch of `bytes` may follow what has been read.
     pub fn allows(self, read: &ReadBatches, bytes: usize) -> bool {
         match self {
@@ -374,7 +379,7 @@ impl Reader {
         appended: &mut impl FnMut(i64),
     ) -> Result<bool, ReadError> {
         let damaged = |from: Offset, to: Offset| known.from(from).filter(|range| range.first < to);
-        let mut walk = Walk::resume(view, out.next_offset, cold);
+        let mut walk = Walk::resume(view, out.next_offset, limit.bytes().saturating_sub(out.bytes), cold);
         while out.next_offset < until && limit.allows(out, 1) {
             let bad = match walk.step(end)? {
                 Step::Frame { header, position }

@@ -11,13 +11,13 @@ use crate::pages::{From, Pages, is_bad_sector};
 use crate::scan::resync;
 use crate::segment::SEGMENT_HEADER_BYTES;
 use crate::shared::View;
-use crate::{FRAME_HEADER_BYTES, FrameHeader, Tip};
+use crate::{FRAME_HEADER_BYTES, FrameHeader, Map, Tip};
 
 /// How many bytes are loaded into memory at a time.
 const POPULATE_BYTES: u64 = 1024 * 1024;
 
-/// The same if only headers are read: about the distance from one indexed frame to the next.
-const POPULATE_HEADERS_BYTES: u64 = INDEX_STEP_BYTES;
+/// The same after the expected end of a walk: about the distance from one indexed frame to the next.
+const POPULATE_SMALL_BYTES: u64 = INDEX_STEP_BYTES;
 
 /// What the next step finds.
 pub(super) enum Step {
@@ -33,6 +33,8 @@ pub(super) enum Step {
 /// A position between two frames.
 pub(super) struct Walk<'a> {
     view: &'a View,
+    /// Replaces the view's map in a walk that may take many slices.
+    own_map: Option<Box<dyn Map>>,
     position: u64,
     /// The end of the frame before. After an index entry, only the next frame's index and offset are known.
     tip: Tip,
@@ -40,8 +42,8 @@ pub(super) struct Walk<'a> {
     chained: bool,
     /// Whether pages are loaded into memory first.
     cold: bool,
-    /// How many bytes are loaded at a time.
-    ahead: u64,
+    /// Where the walk will probably end. After that, pages are loaded in small steps.
+    expected_end: u64,
     populated: u64,
 }
 
@@ -55,14 +57,17 @@ impl<'a> Walk<'a> {
         Walk::from_entry(view, entry, cold)
     }
 
-    /// From the end of an earlier read that stopped before this offset, or else like [`Walk::from_offset`].
-    pub(super) fn resume(view: &'a View, offset: Offset, cold: bool) -> Walk<'a> {
-        match view.indexes.bookmarks().at(offset) {
+    /// For a read of about `bytes`. It begins at the end of an earlier read that stopped before this offset, or else like
+    /// [`Walk::from_offset`].
+    pub(super) fn resume(view: &'a View, offset: Offset, bytes: usize, cold: bool) -> Walk<'a> {
+        let walk = match view.indexes.bookmarks().at(offset) {
             Some(Bookmark { position, tip }) => {
-                Walk { view, position, tip, chained: true, cold, ahead: POPULATE_BYTES, populated: position }
+                Walk { position, tip, populated: position, ..Walk::from_entry(view, None, cold) }
             }
             None => Walk::from_offset(view, offset, cold),
-        }
+        };
+        let own_map = if cold { view.map.with_own_count() } else { None };
+        Walk { own_map, expected_end: walk.position.saturating_add(bytes as u64), ..walk }
     }
 
     /// The end of the frame that the last step has returned.
@@ -72,7 +77,7 @@ impl<'a> Walk<'a> {
 
     /// Like [`Walk::from_offset`], but for headers without payloads.
     pub(super) fn over_headers(view: &'a View, offset: Offset, cold: bool) -> Walk<'a> {
-        Walk { ahead: POPULATE_HEADERS_BYTES, ..Walk::from_offset(view, offset, cold) }
+        Walk { expected_end: 0, ..Walk::from_offset(view, offset, cold) }
     }
 
     /// From the last indexed frame at or before a position; `None` starts at the first frame.
@@ -88,7 +93,16 @@ impl<'a> Walk<'a> {
             }
             _ => (SEGMENT_HEADER_BYTES, view.base, true),
         };
-        Walk { view, position, tip, chained, cold, ahead: POPULATE_BYTES, populated: position }
+        Walk {
+            view,
+            own_map: None,
+            position,
+            tip,
+            chained,
+            cold,
+            expected_end: view.end,
+            populated: position,
+        }
     }
 
     /// The next frame. The caller knows that more records below `end` exist, so there must be one.
@@ -111,7 +125,8 @@ impl<'a> Walk<'a> {
     pub(super) fn payload(&mut self, header: &FrameHeader, position: u64) -> Result<Bytes, BadPayload> {
         let start = position + FRAME_HEADER_BYTES as u64;
         self.populate(start, u64::from(header.payload_len)).map_err(|_| BadPayload)?;
-        let payload = self.view.map.slice(start, header.payload_len as usize);
+        let map = self.own_map.as_deref().unwrap_or(&*self.view.map);
+        let payload = map.slice(start, header.payload_len as usize);
         if !header.check_payload(&payload) {
             return Err(BadPayload);
         }
@@ -129,7 +144,8 @@ impl<'a> Walk<'a> {
             Err(error) if is_bad_sector(&error) => return Ok(None),
             Err(error) => return Err(error),
         }
-        let bytes = self.view.map.slice(self.position, FRAME_HEADER_BYTES);
+        let mut bytes = [0; FRAME_HEADER_BYTES];
+        self.view.map.copy_to(self.position, &mut bytes);
         let Ok(header) = FrameHeader::parse(&bytes) else { return Ok(None) };
         let follows = if self.chained {
             self.tip.is_followed_by(&header)
@@ -169,7 +185,8 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         let start = position.max(self.populated);
-        let ahead = self.ahead.max(position + length - start).min(self.view.end - start);
+        let step = self.expected_end.saturating_sub(start).min(POPULATE_BYTES) + POPULATE_SMALL_BYTES;
+        let ahead = step.max(position + length - start).min(self.view.end - start);
         match self.view.map.populate(start, ahead as usize) {
             Ok(()) => self.populated = start + ahead,
             // The error may be in the bytes after the range, and not in the range itself.
