@@ -37,6 +37,9 @@ pub const SEGMENT_FIRST_BYTES: u64 = 64 * 1024;
 /// an election takes several rounds, and begins again if they take longer than its timeout.
 pub const LOGS_MADE_AT_ONCE: usize = 32;
 
+/// How much earlier than necessary a journaled segment may grow: at most half its size, and this much.
+pub const EARLY_GROWTH_BYTES_MAX: u64 = 1024 * 1024;
+
 /// How far a durable mark may lag, in ms: within it a damaged frame looks like a torn one.
 pub const DURABLE_MARK_LAG_MS: i64 = 1000;
 

@@ -300,6 +300,7 @@ impl Log {
         let end = self.active.contents.end + bytes;
         // Entries of elections use the room that is kept for them on a full disk. While the disk is not full, more is reserved.
         let spare = (end + self.room_for_elections()).min(limit).max(end);
+        self.grow_early(end);
         let room = self.active.reserve(spare, limit).or_else(|_| self.active.reserve(end, limit));
         let written =
             room.and_then(|()| Gather::shared(|gather| self.active.write(gather, &entries[..count])));

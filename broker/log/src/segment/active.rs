@@ -77,6 +77,8 @@ pub(crate) struct Active {
     pub(crate) base_producers: ProducerFold,
     /// The length of the file, which is the reserved disk space.
     allocated: u64,
+    /// The length that [`Active::try_growing`] last asked for.
+    tried_length: u64,
     /// How many bytes are mapped.
     mapped: u64,
     /// After this position the file contains only zeros.
@@ -120,6 +122,7 @@ impl Active {
             indexed: false,
             base_producers,
             allocated,
+            tried_length: 0,
             mapped,
             written_end,
             zeros_end: 0,
@@ -164,6 +167,14 @@ impl Active {
         // A replay must not need disk space.
         self.copy = None;
         Ok(())
+    }
+
+    /// Reserves disk space that is not needed yet. After a failure it does not try again at this size.
+    pub(crate) fn try_growing(&mut self, length: u64) {
+        if std::mem::replace(&mut self.tried_length, length) != length && self.file.allocate(length).is_ok() {
+            self.allocated = length;
+            self.copy = None;
+        }
     }
 
     /// Maps more bytes, for a frame that is larger than a whole segment.

@@ -3,6 +3,7 @@
 use caudal_broker_base::ids::PartitionId;
 
 use super::Log;
+use crate::limits::{EARLY_GROWTH_BYTES_MAX, LOG_SPARE_BYTES, SEGMENT_FIRST_BYTES};
 use crate::{Fatal, Round, SegmentWrite, SyncFile};
 
 /// Whether the journal may have records for the active segment.
@@ -53,6 +54,25 @@ impl Log {
             SegmentWrite { segment: self.header(self.active.sequence), position, bytes }
         });
         round.sync.push(SyncFile { copy, ..self.sync_file() });
+    }
+
+    /// Doubles the segment's file somewhat before `end` requires it, at a distance that differs between partitions.
+    ///
+    /// A round that follows a growth must sync the segment itself, because a replay of the journal must not need disk space.
+    /// Keys fill the partitions of a topic equally fast, so one round would otherwise have to sync all of them.
+    pub(super) fn grow_early(&mut self, end: u64) {
+        let (allocated, limit) = (self.active.allocated(), self.limit());
+        if self.journaled != Journaled::Possibly || !(SEGMENT_FIRST_BYTES..limit).contains(&allocated) {
+            return;
+        }
+        // Multiples of 2^32 divided by the golden ratio are spread evenly, however many there are.
+        let number =
+            self.partition.partition.cast_unsigned().wrapping_add(self.partition.topic.0.as_u128() as u32);
+        let share = u64::from(number.wrapping_mul(0x9e37_79b9));
+        let early = (share * (allocated / 2).min(EARLY_GROWTH_BYTES_MAX)) >> u32::BITS;
+        if end + LOG_SPARE_BYTES + early > allocated {
+            self.active.try_growing((2 * allocated).min(limit));
+        }
     }
 
     /// Returns whether the round releases this log.

@@ -464,3 +464,22 @@ fn a_log_that_was_copied_with_holes_has_its_room_again() {
     rig.restart();
     assert!(room() >= bytes.len() as u64);
 }
+
+#[test]
+fn journaled_logs_that_fill_equally_fast_grow_in_different_rounds() {
+    let round_of_growth = |partition| {
+        let (mut rig, mut script) = (Rig::new(BIG), Script::start());
+        rig.log.partition.partition = partition;
+        rig.log.use_journal(true);
+        (0..).position(|_| {
+            let entry = script.sized(300);
+            rig.log.reserve(frame_bytes(&entry), RoomFor::Records).unwrap();
+            rig.append(&[entry]);
+            // The disk is not needed: it knows the log by another number.
+            rig.log.plan(0, &mut Round::default());
+            rig.log.round_done(&[]).unwrap();
+            rig.log.active.allocated() > crate::limits::SEGMENT_FIRST_BYTES
+        })
+    };
+    assert_eq!(std::collections::BTreeSet::from_iter((0..8).map(round_of_growth)).len(), 8);
+}
