@@ -113,7 +113,7 @@ impl Broker {
             shard.handle(now, ShardInput::Machine(Input::Shard(message)));
         }
         shard.flush(now, usize::MAX)?;
-        Ok(shard.effects().collect())
+        Ok(std::iter::from_fn(|| shard.next_effect()).collect())
     }
 
     /// Does what the shell does with an effect.

@@ -1,8 +1,7 @@
 //! What comes out of a broker, each as one short line that names its fields.
 
-use caudal_broker::ids::{NodeId, ReplicaId};
 use caudal_broker::log::{Job, MetaField, Reader, Round};
-use caudal_broker::node::{Effect, Published, Receipt, Reply, ShardMessage};
+use caudal_broker::node::{Effect, Published, Receipt, Reply, ShardMessage, Voter};
 use caudal_broker::refusal::Refusal;
 use caudal_broker::runtime::shard::ShardEffect;
 use caudal_broker::state::{Catalog, Reply as ControlReply, TopicConfig};
@@ -98,11 +97,11 @@ fn appended(names: &Names, receipt: &Receipt) -> String {
         "appended {} offsets {base_offset}..={last_offset} index={index} term={term} time=+{} voters={} synced={}",
         names.partition(receipt.partition),
         receipt.append_time - START_MS,
-        replicas(&receipt.voters),
-        replicas(&receipt.synced),
+        replicas(receipt.voters.iter()),
+        replicas(receipt.synced()),
     );
-    if !receipt.written.is_empty() {
-        text += &format!(" written={}", replicas(&receipt.written));
+    if receipt.written().count() > 0 {
+        text += &format!(" written={}", replicas(receipt.written()));
     }
     if receipt.duplicate {
         text += " duplicate";
@@ -111,8 +110,11 @@ fn appended(names: &Names, receipt: &Receipt) -> String {
 }
 
 /// Each as node/replica.
-fn replicas(replicas: &[(NodeId, ReplicaId)]) -> String {
-    let shown: Vec<String> = replicas.iter().map(|(node, replica)| format!("{node}/{replica}")).collect();
+fn replicas<'a>(voters: impl Iterator<Item = &'a Voter>) -> String {
+    let shown: Vec<String> = voters
+        .map(|voter| (voter.node, voter.replica))
+        .map(|(node, replica)| format!("{node}/{replica}"))
+        .collect();
     format!("[{}]", shown.join(","))
 }
 

@@ -385,7 +385,7 @@ impl Broker {
         let shard = &mut self.shards[number];
         shard.flush(now, self.turns)?;
         let more = shard.has_more();
-        let effects: Vec<ShardEffect> = shard.effects().collect();
+        let effects: Vec<ShardEffect> = std::iter::from_fn(|| shard.next_effect()).collect();
         if let Some(round) = shard.take_round(now) {
             let count = |of: fn(&Job) -> bool| round.jobs.iter().filter(|job| of(job)).count();
             self.made.push(count(|job| matches!(job, Job::Create { .. })));
@@ -451,7 +451,7 @@ impl Broker {
                     .handle(now, ShardInput::Machine(Input::Statuses { from, statuses: statuses.clone() }));
                 self.statuses.push(statuses);
             }
-            ShardEffect::Read(read) => self.reads.push(read),
+            ShardEffect::Read(read) => self.reads.push(*read),
         }
     }
 

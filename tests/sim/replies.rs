@@ -44,7 +44,7 @@ impl World {
                 (Some(Waiting::Batch { writer }), Reply::Produced(result)) => {
                     if let Ok(receipt) = &result
                         && self.writers[writer].acks == Acks::All
-                        && receipt.synced.len() <= receipt.voters.len() / 2
+                        && receipt.synced().count() <= receipt.voters.len() / 2
                     {
                         self.coverage.counts.early += 1;
                     }

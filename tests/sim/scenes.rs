@@ -267,7 +267,10 @@ fn memory_is_acknowledged_when_a_majority_has_written_and_outlives_all_processes
     assert_eq!(receipt(&written_everywhere(&mut synced, Acks::All)), None, "written is not synced");
     synced.pulses(3);
     let answers = std::mem::take(&mut synced.answers);
-    assert!(receipt(&answers).is_some_and(|receipt| receipt.synced.len() > 1 && receipt.written.is_empty()));
+    assert!(
+        receipt(&answers)
+            .is_some_and(|receipt| receipt.synced().count() > 1 && receipt.written().count() == 0)
+    );
 
     let mut world = three(true);
     let partition = partition_id(0);
@@ -279,8 +282,8 @@ fn memory_is_acknowledged_when_a_majority_has_written_and_outlives_all_processes
     let before = end(&world, leader);
     let answers = written_everywhere(&mut world, Acks::All);
     let receipt = receipt(&answers).expect("an answer before any sync");
-    assert_eq!((receipt.synced.len(), receipt.voters.len()), (0, 3));
-    assert!(receipt.written.len() > 1, "{receipt:?}");
+    assert_eq!((receipt.synced().count(), receipt.voters.len()), (0, 3));
+    assert!(receipt.written().count() > 1, "{receipt:?}");
     assert_eq!(end(&world, leader), before.plus(1), "readers see it too");
     let offset = receipt.base_offset;
     (0..3).for_each(|at| world.crash_as(at, Crash::ProcessDies));
@@ -317,7 +320,7 @@ fn a_word_of_what_is_written_counts_from_a_voter_in_its_term_and_for_entries_tha
     assert_eq!(told(&mut world, |word| word.from = word.to), 0, "in the leader's own name");
     assert_eq!(told(&mut world, |_| {}), 1);
     let answers = std::mem::take(&mut world.answers);
-    assert_eq!(receipt(&answers).map(|receipt| receipt.written.len()), Some(2), "{answers:?}");
+    assert_eq!(receipt(&answers).map(|receipt| receipt.written().count()), Some(2), "{answers:?}");
 }
 
 #[test]
@@ -329,8 +332,8 @@ fn the_leader_s_own_word_is_enough_for_those_who_ask_for_no_more() {
         world.hand_over(leader, partition_id(0), Acks::Leader);
         world.pass_unsynced(leader);
         let answers = std::mem::take(&mut world.answers);
-        let written = receipt(&answers).expect("an answer").written.clone();
-        assert_eq!(written.iter().map(|(home, _)| *home).collect::<Vec<_>>(), [node(leader)]);
+        let written = receipt(&answers).expect("an answer").written();
+        assert_eq!(written.map(|voter| voter.node).collect::<Vec<_>>(), [node(leader)]);
     }
 }
 

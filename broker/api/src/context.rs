@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use caudal_broker_base::ids::ShardId;
 use caudal_broker_base::usage::Usage;
+use caudal_broker_runtime::background::ReplayThread;
 use caudal_broker_runtime::clock::Clock;
-use caudal_broker_runtime::lifecycle::{Lifecycle, Phase};
+use caudal_broker_runtime::lifecycle::{Lifecycle, Stopping};
 use caudal_broker_runtime::meters::ShardMeter;
 use caudal_broker_runtime::meters::groups::GroupsMeter;
 use caudal_broker_runtime::readers::Readers;
@@ -137,8 +138,12 @@ impl RequestContext {
     }
 
     /// Completes when the broker begins to shut down.
-    pub fn stopping(&self) -> impl Future<Output = ()> + Send + use<> {
-        let life = Arc::clone(&self.life);
-        async move { life.reached(Phase::Stopping).await }
+    pub fn stopping(&self) -> Stopping {
+        self.life.stopping()
+    }
+
+    /// A thread for a connection that replays old records; `None` if there is none.
+    pub fn replay_thread(&self) -> Option<ReplayThread> {
+        self.readers.replay_threads().choose()
     }
 }

@@ -22,9 +22,6 @@ pub const PRODUCE_GRANT_BYTES: u64 = 2 * 1024 * 1024;
 /// Batches that one produce stream may have in flight; until some are answered, the broker reads no more of them.
 pub const PRODUCE_IN_FLIGHT_MAX: usize = 4096;
 
-/// A smaller batch is copied out of the receive buffer: a slice of it would keep the whole buffer in memory.
-pub const COPY_BELOW_BYTES: usize = 4 * 1024;
-
 /// Plain records in one item of a unary produce: the shard's thread encodes them.
 pub const PLAIN_RECORDS_MAX: usize = 100_000;
 
@@ -37,7 +34,10 @@ pub const FETCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// After a read of this size, the next one of the same partition is begun before the client asks. So a fetch begins 64 at most.
 pub const READ_AHEAD_FROM_BYTES: usize = FETCH_BYTES_MAX / 64;
 
-/// How long the result of such a read waits for its fetch.
+/// A connection moves to a replay thread if it fetches this many bytes of old records at once. Less is not worth the move.
+pub const REPLAY_FROM_BYTES: usize = 32 * 1024;
+
+/// How long the result of a read ahead waits for its fetch.
 pub const READ_AHEAD_KEPT_MS: u64 = 1_000;
 
 /// The longest wait of a unary fetch.

@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 pub use caudal_broker_node::Now;
 pub use caudal_broker_runtime::accepting::{Accepted, Greeting};
+pub use caudal_broker_runtime::alarm::Alarm;
+pub use caudal_broker_runtime::background::{ReplayThread, is_replay_thread};
 pub use caudal_broker_runtime::clock::Clock;
 pub use caudal_broker_runtime::config::Config;
 pub use caudal_broker_runtime::connections::Connection;

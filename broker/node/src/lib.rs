@@ -45,11 +45,11 @@ mod stats;
 mod tier_event;
 mod transaction_messages;
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 pub use caudal_broker_balancer as balancer;
+use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{Index, NodeId, PartitionId, ShardId, TopicId};
 use caudal_broker_base::refusal::{GroupRefusal, Refusal};
 use caudal_broker_log::Entry;
@@ -70,7 +70,7 @@ pub use partition::Elsewhere;
 use partition::Partition;
 pub use partition::{producers_of, start_of, voters_of};
 pub use placement::ReplicaPlacement;
-pub use reply::{Published, Receipt, Reply};
+pub use reply::{Published, Receipt, Reply, Voter};
 pub use shard_message::ShardMessage;
 use shard_state::ShardState;
 pub use stats::{Lag, Led, ShardStats};
@@ -113,7 +113,7 @@ pub struct Options {
 /// The state machine of one shard. It passes each input to the partition that it concerns, and decides what concerns several.
 pub struct Node {
     options: Options,
-    partitions: BTreeMap<PartitionId, Partition>,
+    partitions: PartitionMap<Partition>,
     /// What the partitions share.
     shard: ShardState,
     /// The catalog; only on the first shard.
@@ -130,7 +130,7 @@ impl Node {
     /// A state machine without partitions, except for the control partition on the first shard.
     pub fn new(options: Options) -> Node {
         let mut node = Node {
-            partitions: BTreeMap::new(),
+            partitions: PartitionMap::default(),
             shard: ShardState { shards: options.shards, budgets: options.budgets, ..ShardState::default() },
             control: (options.shard == ShardId(0)).then(Control::default),
             incarnations: 0,
@@ -269,6 +269,11 @@ impl Node {
         self.shard.dirty.begin_pass(turns);
     }
 
+    /// Sets whether a round is at the disk. Until it ends, writes that only the next round could complete may wait.
+    pub fn set_round_running(&mut self, is_running: bool) {
+        self.shard.dirty.set_round_running(is_running);
+    }
+
     /// Whether the partition has a replica on this shard.
     pub fn has(&self, partition: PartitionId) -> bool {
         self.partitions.contains_key(&partition)
@@ -323,8 +328,7 @@ impl Node {
         shard.ticked_ms = now.mono_ms;
         shard.is_crowded = self.partitions.len() >= self.options.resting_from;
         if !shard.stopping {
-            let of_groups = |partition| PartitionId { topic: TopicId::GROUPS, partition };
-            for (_, partition) in self.partitions.range_mut(of_groups(0)..=of_groups(i32::MAX)) {
+            for partition in self.partitions.of_topic_mut(TopicId::GROUPS) {
                 partition.tick_coordinator(now, stood_still, shard);
             }
         }

@@ -205,3 +205,12 @@ pub const DEFECTS_SHOWN: usize = 3;
 
 /// The smallest segment that is sealed for `local.retention.bytes` or a nearly full disk: sealing costs several syncs.
 pub const EVICTED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
+
+/// A sole replica with at most this many uncommitted bytes writes once per round. Larger writes overlap with the running sync.
+pub const DEFERRED_WRITE_BYTES_MAX: u64 = 64 * 1024;
+
+/// A smaller batch is copied out of the receive buffer: a slice of it would keep the whole buffer in memory.
+pub const COPY_BELOW_BYTES: usize = 4 * 1024;
+
+/// The largest block for such copies.
+pub const SMALL_BATCHES_BLOCK_BYTES: usize = 16 * 1024;

@@ -3,7 +3,7 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs` |
+//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `small_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
@@ -29,6 +29,7 @@ mod produce;
 mod remote_checks;
 mod repairs;
 mod rest;
+mod small_batches;
 mod snapshot;
 mod status;
 mod tier_schedule;
@@ -62,6 +63,7 @@ use self::log_start::LogStartOffset;
 pub(super) use self::messages::new_message;
 pub use self::repairs::Elsewhere;
 use self::rest::RestOffer;
+use self::small_batches::SmallBatches;
 pub use self::snapshot::{producers_of, start_of, voters_of};
 use self::uncommitted::Uncommitted;
 use self::voter_changes::VoterChanges;
@@ -114,6 +116,7 @@ struct OpenReplica {
     waiters: Waiters,
     participation: transactions::Participation,
     uncommitted: Uncommitted,
+    small_batches: SmallBatches,
     write_progress: WriteProgress,
     voter_changes: VoterChanges,
     full_disks: FullDisks,
@@ -313,6 +316,7 @@ impl OpenReplica {
             waiters: Waiters::default(),
             participation: transactions::Participation::default(),
             uncommitted: Uncommitted::default(),
+            small_batches: SmallBatches::default(),
             write_progress: WriteProgress::new(last),
             voter_changes: VoterChanges::new(replica_start.voters_index),
             full_disks: FullDisks::default(),
@@ -362,11 +366,21 @@ impl OpenReplica {
         now: Now,
         shard: &mut ShardState,
     ) -> Option<Entry> {
+        self.append(proposal, base_offset, now, shard).inspect(|_| shard.dirty.insert(id))
+    }
+
+    /// As [`OpenReplica::propose_at`], but the caller must ask for the partition's turn.
+    fn append(
+        &mut self,
+        proposal: Proposal,
+        base_offset: Offset,
+        now: Now,
+        shard: &mut ShardState,
+    ) -> Option<Entry> {
         let bytes = entry_bytes(proposal.payload.len());
         let entry = self.replica.propose_at(proposal, base_offset, now.wall_ms)?;
         self.uncommitted.add(entry.index, bytes);
         shard.uncommitted_bytes += bytes;
-        shard.dirty.insert(id);
         Some(entry)
     }
 }

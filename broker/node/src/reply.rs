@@ -6,6 +6,7 @@ use caudal_broker_base::ids::{Index, NodeId, Offset, PartitionId, ReplicaId, Ter
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::OffsetRange;
 use caudal_broker_state::{GroupReply, ProducerFrame, Reply as ControlReply};
+use smallvec::SmallVec;
 
 /// An answer of the state machine.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,14 +41,30 @@ pub struct Receipt {
     pub term: Term,
     /// Its index in the Raft log.
     pub index: Index,
-    /// The voters of the partition.
-    pub voters: Vec<(NodeId, ReplicaId)>,
-    /// The replicas that are known to have synced it.
-    pub synced: Vec<(NodeId, ReplicaId)>,
-    /// With `acks=leader` or `durability=memory`: the replicas that are known to have written it.
-    pub written: Vec<(NodeId, ReplicaId)>,
+    /// The voters of the partition. With the usual three replicas, a receipt allocates nothing.
+    pub voters: SmallVec<[Voter; 3]>,
     /// It was in the log already.
     pub duplicate: bool,
+}
+
+impl Receipt {
+    pub fn synced(&self) -> impl Iterator<Item = &Voter> {
+        self.voters.iter().filter(|voter| voter.has_synced)
+    }
+
+    pub fn written(&self) -> impl Iterator<Item = &Voter> {
+        self.voters.iter().filter(|voter| voter.has_written)
+    }
+}
+
+/// A voter, and what the leader knows of its copy of a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Voter {
+    pub node: NodeId,
+    pub replica: ReplicaId,
+    pub has_synced: bool,
+    /// Only set with `acks=leader` or `durability=memory`.
+    pub has_written: bool,
 }
 
 /// The state of a partition that readers see.

@@ -97,6 +97,7 @@ impl CleanerThread {
         let needed = life.needs("the cleaner thread");
         let thread = std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
             let _needed = needed;
+            crate::background::lower_priority();
             worker.serve();
         })?;
         Ok(CleanerThread { views: Arc::clone(views), thread: Some(thread) })

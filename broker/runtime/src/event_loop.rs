@@ -15,9 +15,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId};
 use caudal_broker_log::{Fatal, RoundDone};
-use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published};
+use caudal_broker_node::{Acks, Call, Effect, Input, Now, Published, Reply, Ticket};
 use caudal_broker_state::{Catalog, TopicConfig};
 use caudal_proto::peer::PartitionStatus;
 use tokio::sync::mpsc;
@@ -29,7 +30,7 @@ use super::catch_up::CatchUpReader;
 use super::clock::Clock;
 use super::disk::Rounds;
 use super::elections::Elections;
-use super::handle::ShardCall;
+use super::handle::{ShardCall, Submission};
 use super::lifecycle::Lifecycle;
 use super::mailbox::{Mail, Mailbox};
 use super::meters::ShardMeter;
@@ -38,7 +39,7 @@ use super::peers::{Contact, PeerEvent, Peers, Transport, Undelivered};
 use super::polling::Polling;
 use super::problems::ProblemKind;
 use super::shard::{LogRead, PacedSyncDone, RepairStep, Shard, ShardEffect, ShardInput};
-use super::tickets::Tickets;
+use super::tickets::{ReplyTo, Tickets};
 use super::uploads;
 use super::views::Views;
 use crate::limits;
@@ -70,9 +71,11 @@ pub struct EventLoop {
     tickets: Tickets,
     elections: Elections,
     ticks: u64,
-    own: BTreeMap<PartitionId, Arc<PartitionView>>,
+    own: PartitionMap<Arc<PartitionView>>,
     outgoing: Vec<Vec<Mail>>,
     calls: Vec<ShardCall>,
+    /// The replies of the current pass.
+    replies: Vec<(Ticket, Reply)>,
     assignments: Assignments,
     /// The paced sync that runs, if there is one.
     paced_sync: JoinSet<Result<PacedSyncDone, Fatal>>,
@@ -91,9 +94,10 @@ impl EventLoop {
             ticks: 0,
             parts,
             tickets: Tickets::default(),
-            own: BTreeMap::new(),
+            own: PartitionMap::default(),
             outgoing,
             calls: Vec::new(),
+            replies: Vec::new(),
             assignments: Assignments::default(),
             paced_sync: JoinSet::new(),
             pass_micros: 0,
@@ -167,7 +171,7 @@ impl EventLoop {
             result = done.recv() => finished = result,
             _ = tick.tick() => self.ticked = true,
             // A closed inbox would be ready for ever.
-            count = inbox.recv_many(&mut self.calls, limits::INPUTS_PER_PASS_MAX), if !self.stopping || !inbox.is_empty() => {
+            count = inbox.recv_many(&mut self.calls, 1), if !self.stopping || !inbox.is_empty() => {
                 if count == 0 {
                     self.stopping = true;
                 }
@@ -179,8 +183,10 @@ impl EventLoop {
         if finished.is_none() {
             finished = done.try_recv().ok();
         }
-        while self.calls.len() < limits::INPUTS_PER_PASS_MAX {
+        let mut inputs: usize = self.calls.iter().map(ShardCall::inputs).sum();
+        while inputs < limits::INPUTS_PER_PASS_MAX {
             let Ok(call) = inbox.try_recv() else { break };
+            inputs += call.inputs();
             self.calls.push(call);
         }
         if !self.calls.is_empty() {
@@ -230,11 +236,7 @@ impl EventLoop {
             }
         }
         let mut calls = std::mem::take(&mut self.calls);
-        for call in calls.drain(..) {
-            if let Some(input) = self.input(call) {
-                self.parts.shard.handle(now, input);
-            }
-        }
+        calls.drain(..).for_each(|call| self.handle_call(now, call));
         self.calls = calls;
         self.parts.shard.flush(now, limits::TURNS_PER_PASS_MAX)?;
         let speaks = self.hand_out();
@@ -258,34 +260,39 @@ impl EventLoop {
         }
     }
 
-    fn input(&mut self, call: ShardCall) -> Option<ShardInput> {
-        Some(match call {
-            ShardCall::Machine(call, reply) => {
-                let waits_for_commit = matches!(call, Call::Produce { acks: Acks::All, .. });
-                let ticket = self.tickets.issue_at(reply, waits_for_commit.then_some(self.pass_micros));
-                ShardInput::Machine(Input::Call(ticket, call))
+    fn handle_call(&mut self, now: Now, call: ShardCall) {
+        match call {
+            ShardCall::Machine(call, reply) => self.call(now, call, reply),
+            ShardCall::Batches(batches, outcomes) => {
+                for Submission { partition, batch, acks, number } in batches {
+                    let reply = ReplyTo::Stream { to: Arc::clone(&outcomes), number };
+                    self.call(now, Call::Produce { partition, batch, acks }, reply);
+                }
             }
             ShardCall::Stop => {
                 self.stopping = true;
                 self.parts.inbox.close();
-                ShardInput::Machine(Input::Stop)
+                self.parts.shard.handle(now, ShardInput::Machine(Input::Stop));
             }
-            ShardCall::Damaged(partition) => ShardInput::Repair(RepairStep::Found { partition }),
-            ShardCall::Stats(to) => {
-                // The caller has given up, and needs no answer.
-                let _ = to.send(self.parts.shard.node().stats());
-                return None;
+            ShardCall::Damaged(partition) => {
+                self.parts.shard.handle(now, ShardInput::Repair(RepairStep::Found { partition }));
             }
-        })
+            // The caller may have given up.
+            ShardCall::Stats(to) => drop(to.send(self.parts.shard.node().stats())),
+        }
+    }
+
+    fn call(&mut self, now: Now, call: Call, reply: ReplyTo) {
+        let waits_for_commit = matches!(call, Call::Produce { acks: Acks::All, .. });
+        let ticket = self.tickets.issue_at(reply, waits_for_commit.then_some(self.pass_micros));
+        self.parts.shard.handle(now, ShardInput::Machine(Input::Call(ticket, call)));
     }
 
     /// Carries out the state machine's outputs. Returns whether a client was answered, or another broker gets a message.
     fn hand_out(&mut self) -> bool {
-        let effects: Vec<ShardEffect> = self.parts.shard.effects().collect();
-        let mut replies = Vec::new();
-        for effect in effects {
+        while let Some(effect) = self.parts.shard.next_effect() {
             match effect {
-                ShardEffect::Machine(Effect::Reply { ticket, reply }) => replies.push((ticket, reply)),
+                ShardEffect::Machine(Effect::Reply { ticket, reply }) => self.replies.push((ticket, reply)),
                 ShardEffect::Machine(Effect::ToShard { shard, message }) => {
                     self.outgoing[shard.0 as usize].push(Mail::Message(message))
                 }
@@ -307,7 +314,7 @@ impl EventLoop {
                     self.parts.views.set_catalog(catalog);
                 }
                 ShardEffect::Machine(Effect::Registered(node)) => self.parts.views.set_node(node),
-                ShardEffect::Read(read) => self.read(read),
+                ShardEffect::Read(read) => self.read(*read),
                 ShardEffect::Tier(task) => uploads::submit(*task, &self.parts.views, &self.parts.mailboxes),
                 ShardEffect::Mended { partition } => {
                     if let Some(view) = self.own.get(&partition) {
@@ -338,12 +345,13 @@ impl EventLoop {
             mailbox.post(mail);
         }
         // Replies are sent last: a client that has its answer must find what was published with it.
-        let answered = !replies.is_empty();
-        for (ticket, reply) in replies {
+        let answered = !self.replies.is_empty();
+        for (ticket, reply) in self.replies.drain(..) {
             if let Some(since) = self.tickets.reply(ticket, reply) {
                 self.parts.meter.commits.observe(self.pass_micros.saturating_sub(since));
             }
         }
+        self.tickets.wake_producers();
         answered || sent
     }
 
@@ -442,7 +450,7 @@ impl EventLoop {
         config: &Arc<TopicConfig>,
     ) -> Arc<PartitionView> {
         let (id, views) = (self.parts.id, &self.parts.views);
-        let view = self.own.entry(partition).or_insert_with(|| {
+        let view = self.own.get_or_insert_with(partition, || {
             let traffic = views.traffic(partition.topic);
             let config = Arc::clone(config);
             let view = Arc::new(PartitionView::new(partition, topic, config, traffic, (id, views.shards)));

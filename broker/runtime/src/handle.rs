@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Waker;
 
 use caudal_broker_base::ids::{NodeId, Offset, PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
@@ -9,9 +10,11 @@ use caudal_broker_log::{OffsetRange, ProducerFrame};
 use caudal_broker_node::{Acks, Batch, Call, Import, Receipt, ShardStats, shard_of};
 use caudal_broker_state::Producer;
 use caudal_broker_state::{GroupReply, GroupRequest, Reply as ControlReply, Request as ControlRequest};
+use smallvec::SmallVec;
 use tokio::sync::{mpsc, oneshot};
 
-use super::tickets::{ReplyTo, Sent};
+use super::outcomes::{Outcome, Outcomes};
+use super::tickets::ReplyTo;
 
 /// A request to a shard.
 #[derive(Debug)]
@@ -22,6 +25,8 @@ use super::tickets::{ReplyTo, Sent};
 pub enum ShardCall {
     /// For its state machine, with the receiver of the reply.
     Machine(Call, ReplyTo),
+    /// The batches of one request, in order. Each gets one outcome.
+    Batches(Submissions, Arc<Outcomes>),
     /// A read found damage that may be repaired.
     Damaged(PartitionId),
     /// Asks for the shard's counters.
@@ -29,6 +34,29 @@ pub enum ShardCall {
     /// Refuse new requests, finish the others, and end.
     Stop,
 }
+
+impl ShardCall {
+    /// How many inputs of the state machine it has.
+    pub(super) fn inputs(&self) -> usize {
+        match self {
+            ShardCall::Batches(batches, _) => batches.len(),
+            _ => 1,
+        }
+    }
+}
+
+/// A batch on its way to its shard.
+#[derive(Debug)]
+pub struct Submission {
+    pub partition: PartitionId,
+    pub batch: Batch,
+    pub acks: Acks,
+    /// Identifies its [`Outcome`].
+    pub number: usize,
+}
+
+/// Batches for one shard. A single one takes no allocation.
+pub type Submissions = SmallVec<[Submission; 1]>;
 
 /// The answer to a batch, once there is one.
 #[derive(Debug)]
@@ -82,20 +110,15 @@ impl Handle {
         Ok(Pending(outcome))
     }
 
-    /// Sends a batch of a stream to its shard. The outcome arrives on `to` as [`Sent`]; the channel must have room for it.
-    ///
-    /// # Errors
-    /// The broker stops.
-    pub async fn submit(
-        &self,
-        partition: PartitionId,
-        batch: Batch,
-        acks: Acks,
-        to: &mpsc::Sender<Sent>,
-        sequence: u64,
-    ) -> Result<(), Refusal> {
-        let reply = ReplyTo::Stream { to: to.clone(), sequence };
-        self.send(partition, ShardCall::Machine(Call::Produce { partition, batch, acks }, reply)).await
+    /// Sends batches to their shard, in one message. Waits only if the shard's inbox is full. Each batch gets an outcome, also
+    /// if the broker stops.
+    pub async fn submit(&self, shard: ShardId, batches: Submissions, to: &Arc<Outcomes>) {
+        let Ok(permit) = self.inboxes[shard.0 as usize].reserve().await else {
+            let outcome =
+                |batch: Submission| Outcome { number: batch.number, result: Err(Refusal::ShuttingDown) };
+            return batches.into_iter().filter_map(|batch| to.push(outcome(batch))).for_each(Waker::wake);
+        };
+        permit.send(ShardCall::Batches(batches, Arc::clone(to)));
     }
 
     /// Sends a request to the control partition.

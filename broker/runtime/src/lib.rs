@@ -17,7 +17,9 @@
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
 pub mod accepting;
+pub mod alarm;
 mod assignments;
+pub mod background;
 pub mod catch_up;
 pub mod cleaner;
 pub mod clock;
@@ -42,6 +44,7 @@ pub mod listener;
 pub mod mailbox;
 pub mod memory;
 pub mod meters;
+pub mod outcomes;
 pub mod partition_view;
 pub mod peers;
 pub mod polling;

@@ -1,10 +1,14 @@
 //! The phase of the broker's life (starting, serving, stopping, failed), which every thread can wait for.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 
 use caudal_broker_log::Fatal;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::futures::OwnedNotified;
+use tokio::sync::{Notify, watch};
 
 /// The phase of a broker. It only moves forward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,8 +41,34 @@ pub enum Failure {
 #[derive(Debug)]
 pub struct Lifecycle {
     phase: watch::Sender<Phase>,
+    /// Whether the phase is at least [`Phase::Stopping`]. It is set before `stopping` is notified, which happens only then.
+    is_stopping: AtomicBool,
+    stopping: Arc<Notify>,
     waits_for: Mutex<String>,
     failure: Mutex<Option<Failure>>,
+}
+
+/// Completes when the broker begins to shut down. It may be polled again after that.
+///
+/// A connection polls it for every request. Only the first poll of a task takes a lock that all threads share.
+pub struct Stopping {
+    life: Arc<Lifecycle>,
+    /// The registration, and the task that it wakes.
+    registered: Option<(Pin<Box<OwnedNotified>>, Waker)>,
+}
+
+impl Future for Stopping {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        if !self.registered.as_ref().is_some_and(|(_, waker)| waker.will_wake(cx.waker())) {
+            let mut notified = Box::pin(Arc::clone(&self.life.stopping).notified_owned());
+            // The flag is read after this, so a notification that came too early is not missed.
+            let _ = notified.as_mut().poll(cx);
+            self.registered = Some((notified, cx.waker().clone()));
+        }
+        if self.life.is_stopping.load(Ordering::SeqCst) { Poll::Ready(()) } else { Poll::Pending }
+    }
 }
 
 /// Held by a thread that the broker cannot do without: if it panics, the broker ends.
@@ -60,6 +90,8 @@ impl Default for Lifecycle {
     fn default() -> Lifecycle {
         Lifecycle {
             phase: watch::Sender::new(Phase::Starting),
+            is_stopping: AtomicBool::new(false),
+            stopping: Arc::default(),
             waits_for: Mutex::new("the broker is starting".to_owned()),
             failure: Mutex::new(None),
         }
@@ -140,12 +172,20 @@ impl Lifecycle {
         let _ = self.phase.subscribe().wait_for(|at| *at >= phase).await;
     }
 
+    pub fn stopping(self: &Arc<Self>) -> Stopping {
+        Stopping { life: Arc::clone(self), registered: None }
+    }
+
     fn move_to(&self, phase: Phase) {
         self.phase.send_if_modified(|at| {
             let moves = *at < phase;
             *at = phase.max(*at);
             moves
         });
+        if phase >= Phase::Stopping {
+            self.is_stopping.store(true, Ordering::SeqCst);
+            self.stopping.notify_waiters();
+        }
     }
 }
 
@@ -165,6 +205,20 @@ mod tests {
         life.reached(Phase::Stopping).await;
         let failure = life.take_failure();
         assert!(matches!(failure, Some(Failure::Disk(fatal)) if fatal.to_string().contains("first")));
+    }
+
+    #[tokio::test]
+    async fn a_shutdown_wakes_the_task_that_polled_last() {
+        let life = Arc::new(Lifecycle::default());
+        let mut stopping = life.stopping();
+        assert!(Pin::new(&mut stopping).poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        let moved = tokio::spawn(stopping);
+        tokio::task::yield_now().await;
+        life.serve();
+        tokio::task::yield_now().await;
+        assert!(!moved.is_finished());
+        life.stop();
+        tokio::time::timeout(std::time::Duration::from_secs(60), moved).await.unwrap().unwrap();
     }
 
     #[test]

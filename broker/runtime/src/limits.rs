@@ -21,6 +21,19 @@ pub const ASSIGNMENTS_PER_PASS_MAX: usize = LOGS_MADE_AT_ONCE;
 /// Threads of the reader pool.
 pub const READER_THREADS: usize = 4;
 
+/// A broker has a replay thread for each core, but at least this many: one of them may be waiting for the disk.
+pub const REPLAY_THREADS_MIN: usize = 2;
+
+/// And at most this many, because each takes four of the reserved file descriptors.
+pub const REPLAY_THREADS_MAX: usize = 16;
+
+/// How much the `nice` value of replays, uploads, downloads and the cleaner is raised. Beside a busy shard they get a quarter of a core,
+/// which lets them catch up.
+pub const BACKGROUND_NICE: i32 = 5;
+
+/// After a shard has sent this much to one client, it serves the others first.
+pub const SEND_STEP_BYTES: usize = 256 * 1024;
+
 /// Reads that may wait for the reader pool, of all shards; further readers wait to enqueue theirs.
 pub const READS_WAITING_MAX: usize = 1024;
 

@@ -148,6 +148,16 @@ impl PartitionView {
         self.config.load_full()
     }
 
+    /// As [`PartitionView::config`], for a brief look: it writes to no memory that other threads use.
+    pub fn with_config<T>(&self, look: impl FnOnce(&TopicConfig) -> T) -> T {
+        look(&self.config.load())
+    }
+
+    /// Whether other brokers have replicas of it.
+    pub fn is_replicated(&self) -> bool {
+        self.state.load().replicas.len() > 1
+    }
+
     /// The log's reader; `None` while the log is not open.
     pub fn reader(&self) -> Option<Arc<Reader>> {
         self.reader.load_full()

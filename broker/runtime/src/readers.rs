@@ -1,7 +1,7 @@
 //! The reader pool: blocking reads outside the shards' threads.
 //!
 //! A shard's thread reads only the recent end of a log by itself, from memory. Everything else is read here, and every batch is
-//! verified each time. Its threads never wait for the remote store: see [`Cold`].
+//! verified each time. A [replay thread](crate::background) reads everything by itself. These threads never wait for the remote store: see [`Cold`].
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,6 +12,7 @@ use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Reader, Visibility};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use super::background::{ReplayThreads, is_replay_thread};
 use super::clock::Clock;
 use crate::cold::{Cold, ColdStats};
 use crate::limits;
@@ -25,6 +26,7 @@ pub struct Readers {
     jobs: mpsc::Sender<Job>,
     clock: Clock,
     cold: Arc<Cold>,
+    replay_threads: Arc<ReplayThreads>,
 }
 
 /// The pool has ended, or the read panicked: the broker's log has the reason.
@@ -44,7 +46,7 @@ impl Readers {
             let waiting = Arc::clone(&waiting);
             std::thread::Builder::new().name(format!("reader-{number}")).spawn(move || serve(&waiting))?;
         }
-        Ok(Readers { jobs, clock, cold: Cold::new(None, clock) })
+        Ok(Readers { jobs, clock, cold: Cold::new(None, clock), replay_threads: Arc::default() })
     }
 
     /// The same pool, with access to the broker's remote store.
@@ -54,6 +56,10 @@ impl Readers {
 
     pub fn cold(&self) -> &Arc<Cold> {
         &self.cold
+    }
+
+    pub fn replay_threads(&self) -> &ReplayThreads {
+        &self.replay_threads
     }
 
     pub fn cold_stats(&self) -> ColdStats {
@@ -103,6 +109,10 @@ impl Readers {
                 reader.read_visible(range, limit, false, visibility)
             } else if (reader.log_start()..reader.local_start()).contains(&from) {
                 Err(ReadError::Remote { offset: from })
+            } else if is_replay_thread() {
+                // The thread's other connections get their turn between two partitions of a fetch.
+                tokio::task::yield_now().await;
+                reader.read_visible(range, limit, true, visibility)
             } else {
                 let reader = Arc::clone(reader);
                 self.run(move || reader.read_visible(range, limit, true, visibility)).await?

@@ -18,6 +18,7 @@ mod opening;
 mod outputs;
 mod paced;
 mod reading;
+mod records;
 mod recovered_groups;
 mod repairs;
 mod replica_start;
@@ -26,10 +27,11 @@ mod rounds;
 mod successors;
 mod tiering;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use caudal_broker_base::by_partition::PartitionSet;
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{
     Fatal, Fs, Log, LogConfig, LogStart, MetaChange, MetaField, OpenError, PartitionMeta, Reader, Recovered,
@@ -40,6 +42,7 @@ use caudal_broker_node::{
 };
 use caudal_broker_state::TopicConfig;
 
+use self::records::{LogState, Records};
 use self::room::Logs;
 use crate::cleaner::CleanTask;
 use crate::limits::{RETENTION_TICKS, SECOND_TICKS};
@@ -87,7 +90,7 @@ pub enum ShardEffect {
         partition: PartitionId,
     },
     /// Work on a log's files that another thread has to do: entries for a follower, or a repair.
-    Read(LogRead),
+    Read(Box<LogRead>),
     /// A new Raft group needs the objects of its predecessors.
     Adopt(Adoption),
     /// A run for the cleaner.
@@ -131,17 +134,8 @@ pub struct Shard {
     control: ReplicaId,
     fs: Arc<dyn Fs>,
     root: PathBuf,
-    /// Boxed: the nodes of the map are half empty, and a log is large.
-    logs: BTreeMap<PartitionId, Box<OpenLog>>,
-    recovered: BTreeMap<PartitionId, (PartitionMeta, Result<Recovered, OpenError>)>,
+    logs: Records,
     deleted: BTreeMap<PartitionId, ReplicaId>,
-    /// Logs that are being created.
-    creating: BTreeMap<PartitionId, Creating>,
-    /// Logs that are being restarted from a leader's snapshot.
-    restarting: BTreeMap<PartitionId, log_restarts::RestartingLog>,
-    /// Logs that are being taken over by another replica id.
-    taking_over: BTreeMap<PartitionId, successors::TakeOver>,
-    adopting: BTreeMap<PartitionId, adoption::Adopting>,
     /// Logs that are being repaired.
     repairs: BTreeMap<PartitionId, repairs::Repair>,
     next_repair: u64,
@@ -157,13 +151,13 @@ pub struct Shard {
     in_flight: Option<InFlight>,
     rounds: u64,
     /// Logs that may have something for the next paced sync.
-    paced_due: BTreeSet<PartitionId>,
+    paced_due: PartitionSet,
     paced_in_flight: bool,
     written_ends: WrittenEnds,
     /// Logs that may have something for the next round.
-    touched: BTreeSet<PartitionId>,
+    touched: PartitionSet,
     /// Logs that have synced since their durable marks were last looked at.
-    unmarked: BTreeSet<PartitionId>,
+    unmarked: PartitionSet,
     /// Logs without space for records, and how many bytes were refused.
     full: BTreeMap<PartitionId, u64>,
     /// Logs whose last entries could not be written for lack of space, to be tried again.
@@ -210,8 +204,6 @@ struct Creating {
     replica: ReplicaId,
     start: LogStart,
     voters: Voters,
-    config: Arc<TopicConfig>,
-    topic: Arc<str>,
     /// The log is created, and that is being recorded.
     made: bool,
     /// The disk had no room for it: it is tried again once a second.
@@ -245,7 +237,7 @@ struct InFlight {
     number: u64,
     owners: Vec<Owner>,
     /// Logs that learn of its end.
-    logs: BTreeSet<PartitionId>,
+    logs: PartitionSet,
     /// Paced logs that have no plan in it, and may wait for its meta changes.
     paced: Vec<PartitionId>,
     /// Replicas whose creation it records.
@@ -255,18 +247,17 @@ struct InFlight {
 impl Shard {
     /// A shard with open logs that has not begun to work.
     pub fn new(options: ShardOptions) -> Shard {
+        let mut logs = Records::default();
+        for (partition, (meta, log)) in options.recovered {
+            logs.set(partition, LogState::found(meta, log));
+        }
         Shard {
             control: options.node.identity.control,
             node: Node::new(options.node),
             fs: options.fs,
             root: options.root,
-            logs: BTreeMap::new(),
-            recovered: options.recovered,
+            logs,
             deleted: options.deleted,
-            creating: BTreeMap::new(),
-            restarting: BTreeMap::new(),
-            taking_over: BTreeMap::new(),
-            adopting: BTreeMap::new(),
             repairs: BTreeMap::new(),
             next_repair: 0,
             compacted: cleaning::CompactedLogs::default(),
@@ -277,11 +268,11 @@ impl Shard {
             owners: Vec::new(),
             in_flight: None,
             rounds: 0,
-            paced_due: BTreeSet::new(),
+            paced_due: PartitionSet::default(),
             paced_in_flight: false,
             written_ends: options.written_ends,
-            touched: BTreeSet::new(),
-            unmarked: BTreeSet::new(),
+            touched: PartitionSet::default(),
+            unmarked: PartitionSet::default(),
             full: BTreeMap::new(),
             unwritten: Vec::new(),
             effects: VecDeque::new(),
@@ -346,8 +337,7 @@ impl Shard {
             }
         }
         if self.ticks.is_multiple_of(RETENTION_TICKS) {
-            let all: Vec<PartitionId> = self.logs.keys().copied().collect();
-            for partition in all {
+            for partition in self.logs.open_partitions() {
                 self.look_at_segments(now, partition);
             }
         }
@@ -391,9 +381,9 @@ impl Shard {
         self.gathering.jobs.len()
     }
 
-    /// What the runtime has to do, in order.
-    pub fn effects(&mut self) -> impl Iterator<Item = ShardEffect> {
-        self.effects.drain(..)
+    /// The next thing that the runtime has to do.
+    pub fn next_effect(&mut self) -> Option<ShardEffect> {
+        self.effects.pop_front()
     }
 
     /// Whether everything that was begun is finished: after [`Input::Stop`] the shard can close.
@@ -413,12 +403,12 @@ impl Shard {
         for (partition, index) in self.node.commits_to_keep() {
             round.meta.push(MetaChange { partition, what: MetaField::Commit(index) });
         }
-        for open in self.logs.values_mut() {
-            open.log.close(&mut round);
+        for partition in self.logs.open_partitions() {
+            self.logs.get_mut(&partition).into_iter().for_each(|open| open.log.close(&mut round));
         }
         let open = self.logs.iter().map(|(id, open)| (*id, &open.meta, &open.log));
-        let unused = self.recovered.iter();
-        let unused = unused.filter_map(|(id, (meta, found))| Some((*id, meta, &found.as_ref().ok()?.log)));
+        let unused = self.logs.found();
+        let unused = unused.filter_map(|(id, found)| Some((id, &found.meta, &found.log.as_ref().ok()?.log)));
         for (partition, meta, log) in open.chain(unused) {
             let (index, term) = log.last_written();
             if meta.guarded && log.synced() == index && !self.written_ends.is_behind(partition, (term, index))

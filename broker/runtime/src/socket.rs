@@ -6,13 +6,15 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use super::background::is_replay_thread;
 use super::meters::ShardMeter;
+use crate::limits::SEND_STEP_BYTES;
 
 /// One end of a TCP connection.
 #[derive(Debug)]
@@ -23,11 +25,13 @@ pub(super) struct Socket {
     meter: Option<Arc<ShardMeter>>,
     /// Set while the socket accepts no bytes: when that has lasted too long.
     stalled: Option<Pin<Box<Sleep>>>,
+    /// What it has sent to a client since its task last yielded.
+    step_bytes: usize,
 }
 
 impl Socket {
     pub(super) fn new(tcp: TcpStream) -> Socket {
-        Socket { tcp: Some(tcp), meter: None, stalled: None }
+        Socket { tcp: Some(tcp), meter: None, stalled: None, step_bytes: 0 }
     }
 
     /// From now on a write fails when the socket has taken nothing for `stall_timeout_ms`.
@@ -54,7 +58,21 @@ impl Socket {
         Ok(Pin::new(self.tcp.as_mut().ok_or(io::ErrorKind::NotConnected)?))
     }
 
+    /// Lets the shard look at its other sockets after each [`SEND_STEP_BYTES`] for a client that reads as fast as it can send.
+    fn poll_step(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.step_bytes < SEND_STEP_BYTES || self.meter.is_none() || is_replay_thread() {
+            return Poll::Ready(());
+        }
+        self.step_bytes = 0;
+        // Its first poll schedules the task behind the next look at the sockets.
+        std::pin::pin!(tokio::task::yield_now()).poll(cx)
+    }
+
     fn wrote(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        self.step_bytes = match result {
+            Poll::Ready(Ok(bytes)) => self.step_bytes.saturating_add(bytes),
+            _ => 0,
+        };
         let Some(meter) = self.meter.as_ref().filter(|_| result.is_pending()) else {
             self.stalled = None;
             return result;
@@ -80,6 +98,7 @@ impl AsyncRead for Socket {
 
 impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        ready!(self.poll_step(cx));
         let result = self.pinned()?.poll_write(cx, bytes);
         self.wrote(cx, result)
     }
@@ -89,6 +108,7 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_step(cx));
         let result = match zero_copy::poll_write(self.tcp()?, cx, slices) {
             Poll::Ready(Some(written)) => Poll::Ready(Ok(written)),
             Poll::Ready(None) => self.pinned()?.poll_write_vectored(cx, slices),

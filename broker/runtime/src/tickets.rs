@@ -1,32 +1,24 @@
 //! The callers that wait for replies of the state machine. Only the shard's thread uses them.
 
+use std::sync::Arc;
+use std::task::Waker;
+
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{OffsetRange, ProducerFrame};
 use caudal_broker_node::{Receipt, Reply, Ticket};
 use caudal_broker_state::{GroupReply, Reply as ControlReply};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
-/// The outcome of one batch of a produce stream.
-#[derive(Debug)]
-pub struct Sent {
-    /// The number that the sender gave the batch.
-    pub sequence: u64,
-    /// Boxed: a channel takes memory for 32 of these at once, and keeps it while its connection is idle.
-    pub outcome: Box<Result<Receipt, Refusal>>,
-}
+use super::outcomes::{Outcome, Outcomes};
 
 /// The receiver of a reply.
 #[derive(Debug)]
 pub enum ReplyTo {
     /// A producer that waits for a batch.
     Produce(oneshot::Sender<Result<Receipt, Refusal>>),
-    /// A stream, whose channel has room for every batch that it may have in flight.
-    Stream {
-        to: mpsc::Sender<Sent>,
-        /// The stream's sequence number of the batch.
-        sequence: u64,
-    },
+    /// A producer with many batches in flight, and its number for this one.
+    Stream { to: Arc<Outcomes>, number: usize },
     /// A request to the control partition.
     Control(oneshot::Sender<Result<ControlReply, Refusal>>),
     /// A request to the coordinator of a group.
@@ -45,17 +37,11 @@ pub enum ReplyTo {
 
 impl ReplyTo {
     /// Sends the reply. A caller that has given up, or asked for something else, gets nothing.
-    fn deliver(self, reply: Reply) {
+    fn deliver(self, reply: Reply, wakers: &mut Vec<Waker>) {
         match (self, reply) {
             (ReplyTo::Produce(to), Reply::Produced(outcome)) => drop(to.send(outcome)),
-            (ReplyTo::Stream { to, sequence }, Reply::Produced(outcome)) => {
-                let sent = Sent { sequence, outcome: Box::new(outcome) };
-                if let Err(mpsc::error::TrySendError::Full(_)) = to.try_send(sent) {
-                    tracing::error!(
-                        sequence,
-                        "a produce stream has more batches in flight than its channel holds"
-                    );
-                }
+            (ReplyTo::Stream { to, number }, Reply::Produced(result)) => {
+                wakers.extend(to.push(Outcome { number, result }));
             }
             (ReplyTo::Control(to), Reply::Control(outcome)) => drop(to.send(outcome)),
             (ReplyTo::Group(to), Reply::Group(outcome)) => drop(to.send(outcome)),
@@ -82,6 +68,8 @@ enum Slot {
 pub struct Tickets {
     slots: Vec<(u32, Slot)>,
     free: Option<u32>,
+    /// The producers that have got outcomes, and still sleep.
+    wakers: Vec<Waker>,
 }
 
 impl Tickets {
@@ -120,8 +108,13 @@ impl Tickets {
         *used = used.wrapping_add(1);
         self.free = Some(at);
         let written = matches!(&reply, Reply::Produced(Ok(receipt)) if !receipt.duplicate);
-        to.deliver(reply);
+        to.deliver(reply, &mut self.wakers);
         since.filter(|_| written)
+    }
+
+    /// Must be called after the last reply of a pass.
+    pub fn wake_producers(&mut self) {
+        self.wakers.drain(..).for_each(Waker::wake);
     }
 }
 

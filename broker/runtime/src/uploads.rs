@@ -14,6 +14,7 @@ use caudal_broker_node::{TierConditions, TierDone, TierFailure, TierWork, shard_
 use parking_lot::Mutex;
 
 pub use self::task::Stage;
+use crate::background::lower_priority;
 use crate::limits::UPLOAD_WORKERS;
 use crate::mailbox::{Mail, Mailbox};
 use crate::problems::ProblemKind;
@@ -98,6 +99,7 @@ struct Worker {
 
 impl Worker {
     fn serve(&self) {
+        lower_priority();
         while let Some(task) = self.views.uploads.next() {
             let result = catch_unwind(AssertUnwindSafe(|| self.run(&task)));
             match result

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use caudal_broker_base::by_partition::PartitionMap;
 use caudal_broker_base::ids::{NodeId, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_node::NO_ROOM_FOR_LOG;
 use caudal_broker_state::{AUDIT_TOPIC, Catalog, Topic};
@@ -39,7 +40,7 @@ pub struct Views {
     pub cleaner: Cleaner,
     /// The jobs of tiered partitions, and their counters.
     pub uploads: Uploads,
-    partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionView>>>,
+    partitions: RwLock<PartitionMap<Arc<PartitionView>>>,
     pub(super) store_check: StoreCheck,
     catalog: ArcSwap<Catalog>,
     node: watch::Sender<Option<NodeId>>,

@@ -33,6 +33,13 @@ impl Watcher {
         hits.append(&mut self.hits.lock());
     }
 
+    /// Forgets earlier changes, so that the watcher can serve another request. None of its watches may be left.
+    pub fn clear(&self) {
+        self.hits.lock().clear();
+        // This takes the stored notification, if there is one.
+        std::pin::pin!(self.woken.notified()).enable();
+    }
+
     fn hit(&self, number: u32) {
         self.hits.lock().push(number);
         self.woken.notify_one();

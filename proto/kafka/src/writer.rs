@@ -1,22 +1,31 @@
 //! Collects frames for a socket. Large values are not copied.
 
+use std::collections::VecDeque;
+use std::io::IoSlice;
+
 use bytes::{BufMut, Bytes};
 
 use crate::field::Field;
 
 /// Shorter values are copied, because a separate slice would cost more in the system call.
-const SLICE_MIN: usize = 4 << 10;
+const SLICE_MIN: usize = 512;
 
 /// Enough for most frames.
 const FRAME_BYTES: usize = 256;
+
+/// The memory that each list keeps for the next frames. An idle connection must stay small.
+const KEPT_BYTES: usize = 1024;
 
 /// Frames to send.
 #[derive(Debug, Default)]
 pub struct Output {
     /// Everything that is not in `slices`.
     bytes: Vec<u8>,
-    /// Values that were not copied, each with the position in `bytes` before which it belongs.
-    slices: Vec<(usize, Bytes)>,
+    /// How much of `bytes` has been sent.
+    sent: usize,
+    /// Unsent values that were not copied, each with the position in `bytes` before which it belongs. Invariant: the positions
+    /// do not decrease, and none is below `sent`.
+    slices: VecDeque<(usize, Bytes)>,
 }
 
 impl Output {
@@ -26,7 +35,7 @@ impl Output {
         self.bytes.reserve(FRAME_BYTES);
         self.bytes.put_i32(0);
         write(&mut self.writer(version, flexible));
-        let sliced: usize = self.slices[slices..].iter().map(|(_, slice)| slice.len()).sum();
+        let sliced: usize = self.slices.range(slices..).map(|(_, slice)| slice.len()).sum();
         let length = (self.bytes.len() - start - 4 + sliced) as i32;
         self.bytes[start..start + 4].copy_from_slice(&length.to_be_bytes());
     }
@@ -43,11 +52,63 @@ impl Output {
 
     /// How many bytes there are to send.
     pub fn len(&self) -> usize {
-        self.bytes.len() + self.slices.iter().map(|(_, slice)| slice.len()).sum::<usize>()
+        self.bytes.len() - self.sent + self.slices.iter().map(|(_, slice)| slice.len()).sum::<usize>()
+    }
+
+    /// What there is to send, if it is one piece of memory.
+    pub fn contiguous(&self) -> Option<&[u8]> {
+        self.slices.is_empty().then(|| &self.bytes[self.sent..])
+    }
+
+    /// Fills `pieces` with the beginning of what there is to send, until they have `bytes` or more. Returns how many it has filled.
+    pub fn pieces<'a>(&'a self, pieces: &mut [IoSlice<'a>], mut bytes: usize) -> usize {
+        let mut count = 0;
+        let mut from = self.sent;
+        let values = self.slices.iter().map(|(at, slice)| (*at, &slice[..]));
+        for (at, value) in values.chain([(self.bytes.len(), &[][..])]) {
+            for piece in [&self.bytes[from..at], value].into_iter().filter(|piece| !piece.is_empty()) {
+                let Some(free) = pieces.get_mut(count).filter(|_| bytes > 0) else { return count };
+                *free = IoSlice::new(piece);
+                count += 1;
+                bytes = bytes.saturating_sub(piece.len());
+            }
+            from = at;
+        }
+        count
+    }
+
+    /// Removes bytes that were sent.
+    ///
+    /// # Panics
+    /// There are fewer.
+    pub fn advance(&mut self, mut count: usize) {
+        while let Some((at, value)) = self.slices.front_mut() {
+            let before = count.min(*at - self.sent);
+            self.sent += before;
+            count -= before;
+            if count < value.len() {
+                return bytes::Buf::advance(value, count);
+            }
+            count -= value.len();
+            self.slices.pop_front();
+        }
+        self.sent += count;
+        assert!(self.sent <= self.bytes.len(), "invariant: no more is sent than there is");
+        if self.sent == self.bytes.len() {
+            self.sent = 0;
+            self.bytes.clear();
+            if self.bytes.capacity() > KEPT_BYTES {
+                self.bytes = Vec::new();
+            }
+            if self.slices.capacity() * size_of::<(usize, Bytes)>() > KEPT_BYTES {
+                self.slices = VecDeque::new();
+            }
+        }
     }
 
     /// Takes everything that was collected, as chunks to send in this order.
     pub fn take(&mut self) -> Vec<Bytes> {
+        debug_assert_eq!(self.sent, 0, "a part has been sent");
         let mut bytes = Bytes::from(std::mem::take(&mut self.bytes));
         let mut chunks = Vec::with_capacity(2 * self.slices.len() + 1);
         let mut cut = 0;
@@ -88,7 +149,7 @@ impl Writer<'_> {
         if bytes.len() < SLICE_MIN {
             self.bytes().put_slice(bytes);
         } else {
-            self.output.slices.push((self.output.bytes.len(), bytes.clone()));
+            self.output.slices.push_back((self.output.bytes.len(), bytes.clone()));
         }
     }
 

@@ -52,6 +52,6 @@ impl Inflating {
             return Ok(());
         }
         let bytes = batch.clone();
-        Ok(self.run(client, move || batch::check_inflated(&bytes, INFLATE_BYTES_MAX)).await??)
+        Ok(Box::pin(self.run(client, move || batch::check_inflated(&bytes, INFLATE_BYTES_MAX))).await??)
     }
 }

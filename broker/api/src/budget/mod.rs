@@ -13,6 +13,7 @@ pub(crate) mod usage;
 
 use std::sync::Arc;
 
+pub use caudal_broker_base::capacity::FreeExcess;
 use caudal_broker_base::refusal::Refusal;
 pub use caudal_broker_base::usage::{SharedBudget, Usage};
 pub use caudal_broker_runtime::stalls::Progress;

@@ -9,16 +9,38 @@ use caudal_broker_base::ids::{PartitionId, ShardId};
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_node::balancer::Status;
 use caudal_broker_node::{Acks, ShardStats};
-use caudal_broker_runtime::handle::{Handle, Pending};
-use caudal_broker_runtime::tickets::Sent;
+use caudal_broker_runtime::handle::{Handle, Pending, Submission, Submissions};
+use caudal_broker_runtime::outcomes::Outcomes;
+use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_broker_state::{GroupReply, GroupRequest, TransactionRequest};
-use tokio::sync::mpsc;
 
 use crate::access::check::Allowed;
 use crate::records::batches::Admitted;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Shards(Handle);
+
+/// Admitted batches that will be sent together, by shard.
+#[derive(Default)]
+pub(crate) struct Gathered(Vec<(ShardId, Submissions)>);
+
+impl Gathered {
+    pub(crate) fn push(&mut self, partition: &PartitionView, admitted: Admitted, acks: Acks, number: usize) {
+        let submission = Submission { partition: partition.id, batch: admitted.batch, acks, number };
+        match self.0.iter_mut().find(|(shard, _)| *shard == partition.shard) {
+            Some((_, batches)) => batches.push(submission),
+            None => {
+                // Most connections never have batches for more than one shard.
+                self.0.reserve_exact(1);
+                self.0.push((partition.shard, Submissions::from_buf([submission])));
+            }
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
 
 impl Shards {
     pub(crate) fn new(handle: Handle) -> Shards {
@@ -39,15 +61,10 @@ impl Shards {
         self.with(admitted.allowed).produce(partition, admitted.batch, acks).await
     }
 
-    pub(crate) async fn submit(
-        &self,
-        partition: PartitionId,
-        admitted: Admitted,
-        acks: Acks,
-        to: &mpsc::Sender<Sent>,
-        number: u64,
-    ) -> Result<(), Refusal> {
-        self.with(admitted.allowed).submit(partition, admitted.batch, acks, to, number).await
+    pub(crate) async fn submit(&self, gathered: &mut Gathered, to: &Arc<Outcomes>) {
+        for (shard, batches) in gathered.0.drain(..) {
+            self.0.submit(shard, batches, to).await;
+        }
     }
 
     /// Every group of a partition: `coordinator::list` leaves out those that its caller may not see.

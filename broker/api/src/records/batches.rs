@@ -55,7 +55,7 @@ async fn checked(
 ) -> Result<Admitted, Refusal> {
     let allowed = context.on_topic(&view.topic)?;
     context.security.charge(&context.caller, Quota::ProduceBytes, bytes.len() as u64);
-    let (config, now) = (*view.config(), context.clock.now());
+    let (config, now) = (view.with_config(|config| *config), context.clock.now());
     let batch = match corrections {
         Some(corrections) => {
             fits(view, bytes.len())?;
@@ -93,7 +93,8 @@ async fn checked(
         }
         inflate_and_check(batch, &config, now)
     };
-    let batch = context.inflating.run(context.caller.address, work).await??;
+    // Boxed, like every rare step here: each batch pays for the size of this future.
+    let batch = Box::pin(context.inflating.run(context.caller.address, work)).await??;
     fits(view, batch.bytes.len())?;
     Ok(Admitted { batch, allowed })
 }
@@ -143,7 +144,7 @@ fn inflate_and_check(batch: Batch, config: &TopicConfig, now: Now) -> Result<Bat
 /// # Errors
 /// The batch is too large.
 pub(crate) fn fits(view: &PartitionView, bytes: usize) -> Result<(), Refusal> {
-    let limit = view.config().max_message_bytes;
+    let limit = view.with_config(|config| config.max_message_bytes);
     if bytes <= limit {
         return Ok(());
     }
@@ -162,10 +163,12 @@ fn check_header(view: &PartitionView, header: Header, bytes: Bytes, now: Now) ->
     if header.is_control() {
         return Err(Refusal::TransactionsUnsupported);
     }
-    if !view.config().takes_newest(header.max_timestamp, now.latest_ms) {
+    if !view.with_config(|config| config.takes_newest(header.max_timestamp, now.latest_ms)) {
         return Err(Refusal::InvalidTimestamp { timestamp_ms: header.max_timestamp, now_ms: now.wall_ms });
     }
-    let bytes = if bytes.len() < limits::COPY_BELOW_BYTES { Bytes::copy_from_slice(&bytes) } else { bytes };
+    // The partition copies a small batch when it appends it, but a transaction's first batches may wait long for that.
+    let may_wait = header.is_transactional() && bytes.len() < limits::COPY_BELOW_BYTES;
+    let bytes = if may_wait { Bytes::copy_from_slice(&bytes) } else { bytes };
     Ok(Batch::new(header, bytes))
 }
 

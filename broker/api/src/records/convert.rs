@@ -1,9 +1,8 @@
 //! Converts between the gRPC messages about records and the broker's types.
 
 use bytes::Bytes;
-use caudal_broker_base::ids::{NodeId, ReplicaId};
 use caudal_broker_log::Visibility;
-use caudal_broker_node::{Acks, Now, Receipt};
+use caudal_broker_node::{Acks, Now, Receipt, Voter};
 use caudal_proto::batch::{self, Builder, Codec};
 use caudal_proto::v1;
 
@@ -84,15 +83,15 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
         append_time_ms: receipt.append_time,
         term: leader_epoch(receipt.term),
         index: receipt.index.0,
-        voters: replicas(&receipt.voters),
-        synced: replicas(&receipt.synced),
-        written: replicas(&receipt.written),
+        voters: replicas(receipt.voters.iter()),
+        synced: replicas(receipt.synced()),
+        written: replicas(receipt.written()),
         duplicate: receipt.duplicate,
     }
 }
 
-fn replicas(replicas: &[(NodeId, ReplicaId)]) -> Vec<v1::ReplicaRef> {
-    replicas.iter().map(|(node, replica)| v1::ReplicaRef { node_id: node.0, replica_id: replica.0 }).collect()
+fn replicas<'a>(voters: impl Iterator<Item = &'a Voter>) -> Vec<v1::ReplicaRef> {
+    voters.map(|voter| v1::ReplicaRef { node_id: voter.node.0, replica_id: voter.replica.0 }).collect()
 }
 
 #[cfg(test)]

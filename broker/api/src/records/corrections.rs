@@ -29,7 +29,7 @@ impl Corrections {
         let (header, bytes) = if self.must_inflate(&sent) {
             self.verified = self.verified.saturating_add(1);
             let work = move || batch::check_and_correct(bytes, Some(INFLATE_BYTES_MAX));
-            context.inflating.run(context.caller.address, work).await??
+            Box::pin(context.inflating.run(context.caller.address, work)).await??
         } else {
             batch::check_and_correct(bytes, None)?
         };

@@ -6,7 +6,7 @@ use caudal_broker_node::Receipt;
 use caudal_broker_runtime::meters::requests::{OK, OTHER};
 use caudal_broker_runtime::partition_view::PartitionView;
 use caudal_broker_state::Quota;
-use caudal_proto::batch::Header;
+use caudal_proto::batch::HEADER_BYTES;
 use caudal_proto::v1::Reason;
 
 use crate::RequestContext;
@@ -55,8 +55,9 @@ impl RequestContext {
 
     /// Counts batches that a consumer gets.
     pub(crate) fn note_fetched(&self, view: &PartitionView, batches: &[Bytes]) {
-        let records = batches.iter().filter_map(|batch| Header::parse(batch).ok());
-        let records = records.map(|header| u64::try_from(header.count).unwrap_or(0)).sum();
+        // The number of records is the last field of a header. These batches are verified, so nothing else is parsed.
+        let count = |batch: &Bytes| Some(u32::from_be_bytes(*batch.get(..HEADER_BYTES)?.last_chunk()?));
+        let records = batches.iter().filter_map(count).map(u64::from).sum();
         let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
         view.traffic.fetched(records, bytes);
         self.security.charge(&self.caller, Quota::FetchBytes, bytes);

@@ -1,6 +1,7 @@
 //! Writes and reads record batches, in partitions that this broker leads.
 
 mod append;
+mod appender;
 pub(crate) mod batches;
 pub(crate) mod cluster_offsets;
 pub mod convert;
@@ -21,6 +22,7 @@ pub(crate) mod reading;
 mod stream;
 mod tiered;
 pub(crate) mod validation;
+mod waiter;
 
 pub use caudal_broker_base::ids::Offset;
 pub use caudal_broker_base::violation::Violation;
@@ -29,7 +31,8 @@ pub use caudal_broker_node::{Acks, FirstSequence, Receipt};
 pub use caudal_broker_runtime::partition_view::Watch;
 pub use caudal_broker_runtime::watcher::Watcher;
 
-pub use self::append::{Appended, Appender, Transaction};
+pub use self::append::Transaction;
+pub use self::appender::{Append, Appended, Appender};
 pub use self::downloads::Downloads;
 pub use self::list_offsets::{Time, Times};
 pub use self::partition::PartitionHandle;
@@ -37,5 +40,6 @@ pub use self::poll::{Item, Poll, PollResult, Sizes};
 pub use self::read_ahead::ReadAhead;
 pub use self::reading::Readable;
 pub use self::stream::{FinishedRead, StreamRead};
+pub use self::waiter::Waiter;
 pub use crate::relay::split::{SplitWrite, Written};
 pub use crate::topics::locate::epoch as leader_epoch;

@@ -50,12 +50,12 @@ impl PartitionHandle {
 
     /// Whether records get the time of their append, and not their producer's.
     pub fn uses_append_time(&self) -> bool {
-        self.0.config().append_time
+        self.0.with_config(|config| config.append_time)
     }
 
     /// Whether other brokers have replicas of it.
     pub fn is_replicated(&self) -> bool {
-        self.0.state().replicas.len() > 1
+        self.0.is_replicated()
     }
 
     /// Whether the topic was deleted, or the replica was moved or replaced.

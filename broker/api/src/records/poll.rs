@@ -1,6 +1,5 @@
 //! The long poll of a fetch: it ends when there are enough records in its partitions, or when its time is over.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,17 +7,17 @@ use bytes::Bytes;
 use caudal_broker_base::ids::Offset;
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_log::{ReadBatches, ReadError, ReadLimit, Visibility};
-use caudal_broker_runtime::lifecycle::Phase;
 use caudal_broker_runtime::partition_view::Watch;
 use caudal_broker_runtime::watcher::Watcher;
 use caudal_broker_state::Quota;
 use caudal_proto::batch::HEADER_BYTES;
-use tokio::time::{Sleep, sleep};
+use tokio::time::sleep;
 
 use super::downloads::Downloads;
 use super::partition::PartitionHandle;
 use super::read_ahead::{ReadAhead, Wanted};
 use super::reading::{self, Failure};
+use super::waiter::Waiter;
 use crate::topics::locate;
 use crate::{RequestContext, limits};
 
@@ -122,15 +121,20 @@ impl Poll<'_> {
     /// Reads until there are enough records, an item is refused, the time is over or the broker stops. A repair of damaged
     /// records is waited for even when `max_wait` is over, and so is a download, except in Kafka's long polls.
     pub async fn run(&self) -> Vec<PollResult> {
-        let over = sleep(self.max_wait);
-        tokio::pin!(over);
-        self.run_beside(&Watcher::default(), over).await.0
+        let mut waiter = Waiter::new(self.context);
+        let deadline = waiter.alarm.after(self.max_wait);
+        self.run_beside(None, &mut waiter, deadline).await.0
     }
 
     /// As [`Poll::run`], for some of the partitions that a client reads. `others` watches the rest, which have no records yet.
     /// Returns `true` if the wait ended because one of those has records now: the results are then not charged to the caller,
-    /// and the poll must be repeated. The wait also ends with `over`.
-    pub async fn run_beside(&self, others: &Watcher, mut over: Pin<&mut Sleep>) -> (Vec<PollResult>, bool) {
+    /// and the poll must be repeated. `deadline` is the end of `max_wait`, by the waiter's alarm.
+    pub async fn run_beside(
+        &self,
+        others: Option<&Watcher>,
+        waiter: &mut Waiter,
+        deadline: u64,
+    ) -> (Vec<PollResult>, bool) {
         let delay = || self.context.security.delay(&self.context.caller, Quota::FetchBytes);
         if let Some(wait) = delay() {
             sleep(wait.min(self.quota_wait)).await;
@@ -138,34 +142,43 @@ impl Poll<'_> {
                 return (self.items.iter().map(Item::unread).collect(), false);
             }
         }
-        let patience = sleep(Duration::from_millis(limits::REPAIR_WAIT_MS));
-        let stopping = self.context.life.reached(Phase::Stopping);
-        tokio::pin!(patience, stopping);
+        let patience = waiter.alarm.after(Duration::from_millis(limits::REPAIR_WAIT_MS));
         let mut downloads = Downloads::default();
         let mut round = self.read_all(&[], &mut downloads).await;
         let waits = self.waits();
-        let (watcher, mut idle, mut woken) = (Watcher::new(), Vec::new(), Vec::new());
+        let (mut watcher, mut idle, mut woken) = (None, Vec::new(), Vec::new());
         while !self.is_enough(&round) && (waits || self.is_held_up(&round)) {
-            // Read again after watching: records that arrived in between wake nothing.
-            let _watches = self.watch(&watcher, &round.found, &mut idle).await;
-            round = self.read_all(&idle, &mut downloads).await;
+            let watcher = watcher.get_or_insert_with(|| waiter.watcher());
+            let _watches = self.watch(watcher, &round.found, &mut idle).await;
+            // Read again after watching: records that arrived in between wake nothing. Idle items were checked after it.
+            let is_idle = |(found, watch): (&PollResult, &Option<Watch>)| {
+                watch.is_some() && matches!(found, PollResult::Nothing) && !round.is_downloading
+            };
+            if !round.found.iter().zip(&idle).all(is_idle) {
+                round = self.read_all(&idle, &mut downloads).await;
+            }
             let held_up = self.is_held_up(&round);
             if self.is_enough(&round) || !(waits || held_up) {
                 break;
             }
-            let has_outage = round.found.iter().any(PollResult::is_outage);
+            let mut until = if held_up { patience } else { deadline };
+            if round.found.iter().any(PollResult::is_outage) {
+                until = until.min(waiter.alarm.after(Duration::from_millis(limits::REMOTE_ERROR_PAUSE_MS)));
+            }
             tokio::select! {
+                biased;
+                () = &mut waiter.stopping => break,
+                () = waiter.alarm.at(until) => break,
                 () = watcher.woken() => watcher.take(&mut woken),
+                () = async { others.unwrap_or(watcher).woken().await }, if others.is_some() => return (round.found, true),
                 _ = downloads.ready() => {}
-                () = async { sleep(Duration::from_millis(limits::REMOTE_ERROR_PAUSE_MS)).await }, if has_outage => break,
-                () = others.woken() => return (round.found, true),
-                () = &mut over, if !held_up => break,
-                () = &mut patience, if held_up => break,
-                () = &mut stopping => break,
             }
             for number in woken.drain(..) {
                 idle[number as usize] = None;
             }
+        }
+        if let Some(ahead) = self.ahead {
+            ahead.note_backlog(round.backlog_bytes, round.is_old);
         }
         for (item, found) in self.items.iter().zip(&round.found) {
             if let (Ok(partition), PollResult::Batches(batches)) = (&item.view, found) {
@@ -236,6 +249,8 @@ impl Poll<'_> {
             is_cold_cut: false,
             is_downloading: false,
             omitted_bytes: 0,
+            backlog_bytes: 0,
+            is_old: false,
             next: Vec::new(),
         };
         let (mut steps, mut misses) = (self.context.steps(), 0);
@@ -326,7 +341,11 @@ impl Poll<'_> {
                 Ok(PollResult::Gap { next: read.next_offset, has_omitted: read.has_omitted })
             }
             Ok(read) => {
-                round.is_cut |= read.bytes > 0 && read.next_offset < readable.end;
+                if read.bytes > 0 && read.next_offset < readable.end {
+                    round.is_cut = true;
+                    round.backlog_bytes += read.bytes;
+                    round.is_old |= !wanted.reader.is_recent(from);
+                }
                 if read.bytes >= limits::READ_AHEAD_FROM_BYTES {
                     round.next.push((Wanted { from: read.next_offset, ..wanted }, readable.end));
                 }
@@ -385,6 +404,9 @@ struct Round {
     is_downloading: bool,
     /// The size of the aborted batches that were passed.
     omitted_bytes: usize,
+    /// What was read of partitions that have more records, and whether some of that is older than their recent tails.
+    backlog_bytes: usize,
+    is_old: bool,
     /// The reads that are worth beginning for the next poll, with their ends.
     next: Vec<(Wanted, Offset)>,
 }

@@ -2,6 +2,7 @@
 //! answer would otherwise wait for the disk and the checksums every time.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::limits::READ_AHEAD_KEPT_MS;
+use crate::limits::{READ_AHEAD_KEPT_MS, REPLAY_FROM_BYTES};
 
 /// A read of one partition.
 pub(super) struct Wanted {
@@ -24,9 +25,12 @@ pub(super) struct Wanted {
     pub visibility: Visibility,
 }
 
-/// The reads that were begun for the next fetch of one connection.
+/// What the last fetch of a connection says about its next one.
 #[derive(Default)]
-pub struct ReadAhead(Mutex<BTreeMap<PartitionId, Begun>>);
+pub struct ReadAhead {
+    begun: Mutex<BTreeMap<PartitionId, Begun>>,
+    is_replaying: AtomicBool,
+}
 
 struct Begun {
     /// Weak: the connection may stay silent for long, and the files of a deleted log must go.
@@ -40,6 +44,17 @@ struct Begun {
 }
 
 impl ReadAhead {
+    /// Whether the consumer is far behind: it has fetched old records in bulk, and has not caught up since.
+    pub fn is_replaying(&self) -> bool {
+        self.is_replaying.load(Ordering::Relaxed)
+    }
+
+    /// Notes how much a fetch has read of partitions that have more, and whether some of it is older than their recent tails.
+    pub(super) fn note_backlog(&self, bytes: usize, is_old: bool) {
+        let is_replaying = bytes >= REPLAY_FROM_BYTES && (is_old || self.is_replaying());
+        self.is_replaying.store(is_replaying, Ordering::Relaxed);
+    }
+
     /// Begins these reads, each up to its end at most, in place of all earlier ones. Only committed records that are local and
     /// not recent are read: they cannot change, and take no memory.
     pub(super) fn begin(&self, readers: &Readers, reads: Vec<(Wanted, Offset)>) {
@@ -63,12 +78,12 @@ impl ReadAhead {
             });
             Some((partition, Begun { reader: weak, from, max_bytes, visibility, ask, task }))
         };
-        *self.0.lock() = reads.into_iter().filter_map(begin).collect();
+        *self.begun.lock() = reads.into_iter().filter_map(begin).collect();
     }
 
     /// The batches of this read, if it was begun lately and has succeeded. A single one may exceed the limit.
     pub(super) async fn take(&self, wanted: &Wanted) -> Option<ReadBatches> {
-        let begun = self.0.lock().remove(&wanted.partition)?;
+        let begun = self.begun.lock().remove(&wanted.partition)?;
         let is_same = begun.reader.as_ptr() == Arc::as_ptr(&wanted.reader)
             && (begun.from, begun.max_bytes, begun.visibility)
                 == (wanted.from, wanted.max_bytes, wanted.visibility);

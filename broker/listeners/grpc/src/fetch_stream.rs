@@ -11,13 +11,14 @@ use std::time::Duration;
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::errors::{Refusal, check_count, invalid, partition_error};
+use caudal_broker_api::listener::Alarm;
 use caudal_broker_api::records::{
     Downloads, FinishedRead, Offset, Readable, StreamRead, Visibility, Watcher, convert,
 };
 use caudal_proto::v1;
 use caudal_proto::v1::fetch_stream_request::Message as Asked;
 use caudal_proto::v1::fetch_stream_response::Message as Told;
-use tokio::time::{Sleep, sleep};
+use tokio::time::sleep;
 use tonic::{Status, Streaming};
 
 use super::answers::Outlet;
@@ -58,7 +59,7 @@ pub(crate) async fn serve(
             (number, result) = &mut stream.read, if stream.reading => stream.finish_read(number, result),
             () = stream.outlet.room(READ_AHEAD), if delay.is_none() && stream.wants_room() => {}
             () = async { sleep(delay.unwrap_or_default()).await }, if delay.is_some() => {}
-            () = &mut stream.heartbeat => stream.beat(),
+            () = stream.alarm.at(stream.heartbeat_micros) => stream.beat(),
             () = &mut stopping => return Err(status(&Refusal::ShuttingDown)),
         }
     }
@@ -88,7 +89,9 @@ struct Stream {
     max_bytes: usize,
     visibility: Visibility,
     silence: Duration,
-    heartbeat: Pin<Box<Sleep>>,
+    alarm: Alarm,
+    /// When the next heartbeat is due.
+    heartbeat_micros: u64,
     /// The current read, while `reading` is set.
     read: Pin<Box<dyn Future<Output = (NextRead, FinishedRead)> + Send>>,
     reading: bool,
@@ -120,6 +123,7 @@ impl Stream {
             bytes => bytes.min(limits::FETCH_STREAM_MESSAGE_BYTES),
         };
         let silence = Duration::from_millis(u64::from(heartbeat_ms));
+        let alarm = Alarm::new(context.clock());
         let stream = Stream {
             outlet,
             watcher,
@@ -130,7 +134,8 @@ impl Stream {
             max_bytes,
             visibility: convert::visibility(open.isolation)?,
             silence,
-            heartbeat: Box::pin(sleep(silence)),
+            heartbeat_micros: alarm.after(silence),
+            alarm,
             read: Box::pin(std::future::pending()),
             reading: false,
             context,
@@ -148,7 +153,7 @@ impl Stream {
     /// Sends a message, and restarts the time until the next heartbeat.
     fn tell(&mut self, message: Told) {
         self.outlet.put(v1::FetchStreamResponse { message: Some(message) });
-        self.heartbeat.set(sleep(self.silence));
+        self.heartbeat_micros = self.alarm.after(self.silence);
     }
 
     fn takes_requests(&self) -> bool {

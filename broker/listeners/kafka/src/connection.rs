@@ -3,25 +3,30 @@
 //!
 //! Only `Produce` requests overlap with each other. Any other request waits until all earlier ones are answered, and is
 //! answered alone. The begun requests of one connection are limited: above the limit its socket is not read.
+//!
+//! `Produce` and `Fetch` are nearly all requests, so they allocate no buffer, future or timer of their own (ADR 51). Between two
+//! requests a connection may move to another thread: a producer to the shard of its partitions (`affinity.rs`), and a consumer
+//! that is far behind to a replay thread, until it has caught up.
 
-use std::io;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use caudal_broker_api::RequestContext;
+use bytes::Bytes;
 use caudal_broker_api::access::ClientConnection;
 use caudal_broker_api::budget::{LOOK, RequestSlot};
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::listener::{Connection, Task};
-use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader, next_request, request_size};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{sleep, timeout};
+use caudal_broker_api::listener::{Alarm, Connection, ReplayThread, Task, is_replay_thread};
+use caudal_broker_api::records::Waiter;
+use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader, request_size};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::affinity::Reservation;
-use super::chunks::Chunks;
-use super::limits::{IDLE_MS, READ_AHEAD_MAX, READ_BYTES};
+use super::incoming::{Incoming, Partial};
+use super::limits::{READ_BYTES, SEND_STEP_BYTES, WRITE_PIECES_MAX};
 use super::produce::Produces;
 use super::throttle::Throttle;
 use super::{Kafka, sasl, share, table};
@@ -57,17 +62,18 @@ pub(super) enum Closed {
 
 /// Serves a connection until it ends.
 pub(super) fn serve(kafka: Kafka, io: Connection, client: ClientConnection) -> Task<()> {
-    let session = Session {
+    let session = Box::new(Session {
         kafka,
         io,
-        received: BytesMut::new(),
+        incoming: Incoming::default(),
         output: Output::default(),
         produces: Produces::default(),
         throttle: Throttle::default(),
-        partial: Partial { client, slot: None, last: None },
+        partial: Partial::new(client),
         answer: None,
+        is_ending: false,
         has_moved: false,
-    };
+    });
     session.into_task()
 }
 
@@ -81,8 +87,7 @@ pub(super) fn log_end(peer: SocketAddr, why: &Closed) {
 struct Session {
     kafka: Kafka,
     io: Connection,
-    /// Bytes that have arrived, of requests that have not begun.
-    received: BytesMut,
+    incoming: Incoming,
     /// Answers that are not sent yet.
     output: Output,
     produces: Produces,
@@ -90,18 +95,42 @@ struct Session {
     partial: Partial,
     /// The slot of the last request that was answered alone; held until its answer is sent.
     answer: Option<RequestSlot>,
+    /// The client disconnected while it waited or is redirected, or the broker stops. Requests that have arrived are carried
+    /// out; nothing more is read.
+    is_ending: bool,
+    /// Whether it has moved to another shard, which it does at most once.
     has_moved: bool,
 }
 
+/// The thread on which a connection continues.
+enum Move {
+    ToShard(Reservation),
+    ToReplay(ReplayThread),
+    FromReplay,
+}
+
 impl Session {
-    fn into_task(mut self) -> Task<()> {
+    fn into_task(mut self: Box<Self>) -> Task<()> {
         Box::pin(async move {
-            match self.run().await {
-                Ok(Some(destination)) => {
-                    return destination.spawn(Session { has_moved: true, ..self }.into_task());
-                }
-                Ok(None) => {}
-                Err(why) => log_end(self.io.peer(), &why),
+            let mut result = self.run(self.has_moved).await;
+            loop {
+                result = match result {
+                    Ok(Some(Move::ToShard(destination))) => {
+                        tracing::debug!(peer = %self.io.peer(), "a Kafka producer has moved to the shard of its partitions");
+                        self.has_moved = true;
+                        return destination.spawn(self.into_task());
+                    }
+                    // This task stays, so that the shard's shutdown waits for the connection.
+                    Ok(Some(Move::ToReplay(thread))) => {
+                        let replay: Task<_> = Box::pin(async move { (self.run(true).await, self) });
+                        let Some((result, session)) = thread.run(replay).await else { return };
+                        self = session;
+                        result
+                    }
+                    Ok(Some(Move::FromReplay)) => self.run(true).await,
+                    Ok(None) => break,
+                    Err(why) => break log_end(self.io.peer(), &why),
+                };
             }
             drop(self.io);
             // Boxed, or every idle connection would carry the memory of this call.
@@ -110,69 +139,85 @@ impl Session {
     }
 
     /// Runs until the client disconnects, the broker stops and all begun requests are answered, or the connection should move.
-    async fn run(&mut self) -> Result<Option<Reservation>, Closed> {
-        if self.has_moved {
+    async fn run(&mut self, is_new_thread: bool) -> Result<Option<Move>, Closed> {
+        if is_new_thread {
             self.io.reattach()?;
-            tracing::debug!(peer = %self.io.peer(), "a Kafka producer has moved to the shard of its partitions");
         }
-        let stopping = self.kafka.context.stopping();
-        tokio::pin!(stopping);
-        // The next request, if it has to wait for earlier ones.
+        let mut waiter = Waiter::new(&self.kafka.context);
+        let mut silence = Alarm::new(self.kafka.context.clock());
+        // The next request, if it has to wait for earlier ones. The connection must not move with it.
         let mut next: Option<SingleRequest> = None;
-        // The client disconnected while it waited or is redirected, or the broker stops. Requests that have arrived are carried
-        // out; nothing more is read.
-        let mut ends = false;
         loop {
             let mut muted = None;
             while next.is_none() && self.produces.has_room() {
+                if is_replay_thread() && self.needs_shard() {
+                    return Ok(Some(Move::FromReplay));
+                }
                 self.check_size()?;
                 muted = self.muted();
                 if muted.is_some() {
                     break;
                 }
-                let Some(frame) = next_request(&mut self.received)? else { break };
-                if frame.len() > READ_AHEAD_MAX {
-                    // The rest of the buffer would keep the memory of the whole request.
-                    self.received = BytesMut::from(&self.received[..]);
-                }
+                let Some(frame) = self.incoming.next_request()? else { break };
                 next = self.begin(frame).await?;
             }
             self.partial.holds(
                 &self.kafka.context,
-                self.received.len() + next.as_ref().map_or(0, SingleRequest::bytes),
+                self.incoming.bytes.len() + next.as_ref().map_or(0, SingleRequest::bytes),
             )?;
-            self.produces.tell(&self.kafka, &mut self.output);
+            self.produces.respond(&self.kafka, &mut self.output);
             // Sent before the next request is answered, which may have to wait for records or for other members of a group.
             self.send().await?;
-            let (is_told, has_room) = (self.produces.is_told(), self.produces.has_room() && muted.is_none());
-            if is_told && let Some(asked) = next.take() {
-                let is_there = self.answer(asked).await?;
-                // If `left` stopped reading early, the client's last requests may still be in the socket.
-                ends |= !is_there && self.received.len() < READ_BYTES;
+            let is_answered = self.produces.is_answered();
+            let has_room = self.produces.has_room() && muted.is_none();
+            if is_answered && let Some(request) = next.take() {
+                let is_there = self.answer(request, &mut waiter).await?;
+                // If reading stopped early, the client's last requests may still be in the socket.
+                self.is_ending |= !is_there && self.incoming.bytes.len() < READ_BYTES;
                 continue;
             }
-            ends |= self.kafka.take_redirect();
-            if ends && is_told && has_room {
+            self.is_ending |= self.kafka.take_redirect();
+            if self.is_ending && is_answered && has_room {
                 return Ok(None);
             }
-            let reads = !ends && next.is_none() && has_room;
-            // A request in `next` would be lost.
-            if reads && let Some(destination) = self.better_shard() {
+            let reads = !self.is_ending && next.is_none() && has_room;
+            if reads && let Some(destination) = self.better_thread() {
                 return Ok(Some(destination));
             }
-            let redirect = self.kafka.redirect_in();
+            // Nothing signals the end of a pause, or that other producers have left room.
+            let pause = (!has_room).then(|| muted.map_or(LOOK, |wait| wait.min(LOOK)));
+            let waits = pause.into_iter().chain(self.kafka.redirect_in());
+            let deadline =
+                waits.map(|wait| waiter.alarm.after(wait)).fold(self.produces.deadline(), u64::min);
             tokio::select! {
                 biased;
-                sent = self.produces.next(&self.kafka) => self.produces.finish(&self.kafka, sent)?,
-                () = &mut stopping, if !ends => ends = true,
-                () = async { sleep(redirect.unwrap_or_default()).await }, if redirect.is_some() => {}
-                () = async { sleep(muted.map_or(LOOK, |wait| wait.min(LOOK))).await }, if !has_room => {}
-                read = read_more(&self.kafka.context, &mut self.io, &mut self.received, &mut self.partial), if reads => {
+                appended = self.produces.next(&self.kafka) => self.produces.finish(&self.kafka, appended)?,
+                () = &mut waiter.stopping, if !self.is_ending => self.is_ending = true,
+                () = waiter.alarm.at(deadline) => {}
+                read = self.incoming.read(&self.kafka.context, &mut self.io, &mut self.partial, &mut silence), if reads => {
                     if read? == 0 {
                         return Ok(None);
                     }
                 }
             }
+        }
+    }
+
+    /// Whether the next request has begun to arrive, and is no `Fetch`. It may open connections to other brokers, which would
+    /// stay on a replay thread.
+    fn needs_shard(&self) -> bool {
+        self.incoming.bytes.get(4..6).is_some_and(|key| key != (Api::Fetch as i16).to_be_bytes())
+    }
+
+    fn better_thread(&mut self) -> Option<Move> {
+        // A client that also produces on this connection must not wait for a thread with a lower priority.
+        let replays =
+            self.kafka.session.ahead.is_replaying() && self.produces.is_unused() && !self.needs_shard();
+        match (is_replay_thread(), replays) {
+            (true, true) => None,
+            (true, false) => Some(Move::FromReplay),
+            (false, true) => self.kafka.context.replay_thread().map(Move::ToReplay),
+            (false, false) => self.better_shard().map(Move::ToShard),
         }
     }
 
@@ -188,7 +233,7 @@ impl Session {
     /// Refuses a large request of a client that must log in first, before it is read.
     fn check_size(&self) -> Result<(), Closed> {
         let must_log_in = self.kafka.context.must_log_in();
-        match request_size(&self.received)? {
+        match request_size(&self.incoming.bytes)? {
             Some(bytes) if must_log_in && bytes > LOGIN_MESSAGE_BYTES_MAX => {
                 Err(Closed::TooLargeForLogin { bytes })
             }
@@ -198,7 +243,7 @@ impl Session {
 
     /// How long the next request must wait for its user's quota. Until one arrives the socket is read, to notice a disconnect.
     fn muted(&self) -> Option<Duration> {
-        if self.received.is_empty() { None } else { self.throttle.wait(&self.kafka.context) }
+        if self.incoming.bytes.is_empty() { None } else { self.throttle.wait(&self.kafka.context) }
     }
 
     /// Begins a `Produce` request. Any other request is returned, to be answered after the earlier ones.
@@ -223,7 +268,7 @@ impl Session {
     }
 
     /// Answers a request; `false` if the client disconnected while it waited.
-    async fn answer(&mut self, asked: SingleRequest) -> Result<bool, Closed> {
+    async fn answer(&mut self, asked: SingleRequest, waiter: &mut Waiter) -> Result<bool, Closed> {
         let (header, body) = match asked {
             SingleRequest::Request(header, body) => (header, body),
             SingleRequest::Newer { correlation_id } => {
@@ -235,7 +280,7 @@ impl Session {
             // Boxed, or every idle connection would carry the memory of a login.
             let user = Box::pin(sasl::log_in(
                 &self.kafka.context,
-                (&mut self.io, &mut self.received),
+                (&mut self.io, self.incoming.for_login()),
                 &header,
                 body,
             ))
@@ -250,24 +295,23 @@ impl Session {
             let has_room = tokio::select! {
                 biased;
                 () = slot.builds(body.len()) => true,
-                () = left(&mut self.io, &mut self.received) => false,
+                () = self.incoming.disconnected(&mut self.io) => false,
             };
             if !has_room {
                 return Ok(false);
             }
             // It counts as an answer now: the client's next large request need not wait for what this one waits for.
-            self.partial.holds(&self.kafka.context, self.received.len())?;
+            self.partial.holds(&self.kafka.context, self.incoming.bytes.len())?;
         }
         if body.len() > READ_BYTES {
             self.kafka.context.end_step().await;
         }
-        // Boxed: otherwise every idle connection would have room for the largest of all handlers.
-        let answering =
-            Box::pin(table::answer(&self.kafka, &header, body, &mut self.output, &mut self.throttle));
         let answered = tokio::select! {
             biased;
-            answered = answering => answered.map(|()| true)?,
-            () = left(&mut self.io, &mut self.received), if table::may_wait(header.api) => false,
+            answered = table::answer(&self.kafka, &header, body, &mut self.output, &mut self.throttle, waiter) => {
+                answered.map(|()| true)?
+            }
+            () = self.incoming.disconnected(&mut self.io), if table::may_wait(header.api) => false,
         };
         self.kafka.order.check()?;
         slot.built(self.output.len());
@@ -279,11 +323,27 @@ impl Session {
         if self.output.is_empty() {
             return Ok(());
         }
-        self.io.write_all_buf(&mut Chunks(self.output.take().into())).await?;
+        while !self.output.is_empty() {
+            match poll_fn(|cx| poll_send(&self.output, &mut self.io, cx)).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                sent => self.output.advance(sent),
+            }
+        }
         self.io.flush().await?;
         self.answer = None;
         Ok(())
     }
+}
+
+/// Sends one step. Stored batches go from the page cache to the socket, without a copy in between.
+fn poll_send(output: &Output, io: &mut Connection, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    if let Some(bytes) = output.contiguous() {
+        return Pin::new(io).poll_write(cx, bytes);
+    }
+    let mut pieces = [IoSlice::new(&[]); WRITE_PIECES_MAX];
+    // Smaller steps cost a tenth more CPU time, which only a shard's other clients are worth.
+    let count = output.pieces(&mut pieces, if is_replay_thread() { usize::MAX } else { SEND_STEP_BYTES });
+    Pin::new(io).poll_write_vectored(cx, &pieces[..count])
 }
 
 /// A request that is answered alone.
@@ -302,128 +362,5 @@ impl SingleRequest {
             SingleRequest::Request(_, body) => body.len(),
             SingleRequest::Newer { .. } => 0,
         }
-    }
-}
-
-/// Reads what has arrived, or waits for it. Returns 0 at the end of the stream.
-async fn read_more(
-    context: &RequestContext,
-    io: &mut Connection,
-    received: &mut BytesMut,
-    partial: &mut Partial,
-) -> Result<usize, Closed> {
-    let whole = request_size(received).ok().flatten().unwrap_or(0);
-    tokio::select! {
-        biased;
-        may = partial.may_grow(context, whole) => may?,
-        () = io.ended() => return Ok(0),
-    }
-    let silence = silence(received.len(), io.stall_timeout());
-    let read = async {
-        if received.is_empty() {
-            // An idle connection holds no buffer.
-            *received = BytesMut::new();
-            io.readable().await?;
-        }
-        make_room(received);
-        io.read_buf(received).await
-    };
-    Ok(timeout(silence, read).await.unwrap_or(Ok(0))?)
-}
-
-/// Makes room for the next bytes. The buffer of a large request grows with the bytes that arrive, up to the request's end.
-fn make_room(received: &mut BytesMut) {
-    let whole = request_size(received).ok().flatten().unwrap_or(0);
-    let (here, missing) = (received.len(), whole.saturating_sub(received.len()));
-    if whole <= READ_AHEAD_MAX {
-        received.reserve(missing.max(READ_BYTES));
-    } else if received.capacity() - here < missing.min(READ_BYTES) {
-        let mut larger = BytesMut::with_capacity((2 * here).max(here + READ_AHEAD_MAX).min(whole));
-        larger.extend_from_slice(received);
-        *received = larger;
-    }
-}
-
-/// How long a client may be silent after it has sent `of_a_request` bytes of a request, which lie in memory. Between two
-/// requests it may be silent much longer.
-fn silence(of_a_request: usize, stall_timeout: Duration) -> Duration {
-    if of_a_request == 0 { Duration::from_millis(IDLE_MS) } else { stall_timeout }
-}
-
-/// Returns when the client has disconnected. Requests that arrive meanwhile are kept, up to a limit.
-async fn left(io: &mut Connection, received: &mut BytesMut) {
-    loop {
-        if received.len() >= READ_BYTES {
-            return io.ended().await;
-        }
-        received.reserve(READ_BYTES);
-        if !matches!(io.read_buf(received).await, Ok(1..)) {
-            return;
-        }
-    }
-}
-
-/// Counts the memory of requests that have arrived but not begun.
-struct Partial {
-    client: ClientConnection,
-    slot: Option<RequestSlot>,
-    /// Held while the client has much in memory, and only this request may be read on.
-    last: Option<OwnedSemaphorePermit>,
-}
-
-impl Partial {
-    /// Takes a slot for a request of this connection.
-    fn slot(&self, context: &RequestContext) -> Result<RequestSlot, Refusal> {
-        let slot = context.take_slot(&self.client)?;
-        slot.used();
-        Ok(slot)
-    }
-
-    /// Sets how many bytes of such requests lie in memory.
-    fn holds(&mut self, context: &RequestContext, bytes: usize) -> Result<(), Refusal> {
-        if bytes <= READ_BYTES {
-            (self.slot, self.last) = (None, None);
-            return Ok(());
-        }
-        if self.slot.is_none() {
-            self.slot = Some(self.slot(context)?);
-        }
-        self.slot.as_ref().map_or(Ok(()), |slot| slot.holds(bytes))
-    }
-
-    /// Waits until more of a large request may be read. `whole` is its size.
-    async fn may_grow(&mut self, context: &RequestContext, whole: usize) -> Result<(), Refusal> {
-        if whole > READ_BYTES && self.slot.is_none() {
-            self.slot = Some(self.slot(context)?);
-        }
-        if let Some(slot) = self.slot.as_ref().filter(|_| self.last.is_none()) {
-            self.last = slot.may_grow().await;
-        }
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_stops_within_a_request_is_waited_for_less_than_who_is_idle() {
-        let (idle, stalled) = (Duration::from_millis(IDLE_MS), Duration::from_secs(30));
-        assert_eq!((silence(0, stalled), silence(1, stalled)), (idle, stalled));
-    }
-
-    #[test]
-    fn a_large_request_takes_as_much_memory_as_it_has_bytes() {
-        let (size, mut received) = (9_000_000_i32, BytesMut::new());
-        received.extend_from_slice(&[&size.to_be_bytes()[..], &[0, 1]].concat());
-        let whole = size as usize + 4;
-        while received.len() < whole {
-            make_room(&mut received);
-            let (here, room) = (received.len(), received.capacity() - received.len());
-            assert!(room > 0 && received.capacity() <= whole.min(2 * here + 2 * READ_AHEAD_MAX), "{here}");
-            received.resize(here + room.min(whole - here), 0);
-        }
-        assert_eq!(received.capacity(), whole);
     }
 }

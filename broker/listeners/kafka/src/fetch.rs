@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility};
+use caudal_broker_api::records::{
+    Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility, Waiter,
+};
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::{ErrorCode, Records, RequestHeader};
 use caudal_proto::batch;
-use tokio::time::sleep;
 
 use super::{Kafka, codes};
 use crate::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, ITEMS_PER_REQUEST_MAX};
@@ -25,7 +26,12 @@ const EMPTY_BATCHES_FROM: i16 = 11;
 const KAFKA_GO_VERSIONS: [i16; 2] = [5, 10];
 
 /// Answers when there are enough bytes, a partition is refused, or the time is over.
-pub(super) async fn fetch(kafka: &Kafka, header: &RequestHeader, request: Request) -> Response {
+pub(super) async fn fetch(
+    kafka: &Kafka,
+    header: &RequestHeader,
+    request: Request,
+    waiter: &mut Waiter,
+) -> Response {
     let partitions: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     // Other brokers do not replicate by this protocol.
     let is_replica = request.replica_id >= 0 || request.replica_state.replica_id >= 0;
@@ -34,7 +40,7 @@ pub(super) async fn fetch(kafka: &Kafka, header: &RequestHeader, request: Reques
     }
     let asked = FetchCall { kafka, header, request: &request };
     if request.session_epoch > 0 {
-        return asked.news().await.unwrap_or_else(refused);
+        return asked.news(waiter).await.unwrap_or_else(refused);
     }
     if request.session_id != 0 {
         drop(kafka.session.take());
@@ -43,7 +49,7 @@ pub(super) async fn fetch(kafka: &Kafka, header: &RequestHeader, request: Reques
     if partitions == 0 {
         return Response::default();
     }
-    let mut response = asked.all().await;
+    let mut response = asked.all(waiter).await;
     if request.session_epoch == 0 {
         response.session_id = kafka.session.begin(asked.is_by_id(), &request.topics, &response.responses);
     }
@@ -68,17 +74,21 @@ impl<'a> FetchCall<'a> {
     }
 
     /// Reads the partitions that the request names.
-    async fn all(&self) -> Response {
+    async fn all(&self, waiter: &mut Waiter) -> Response {
         let FetchCall { kafka, request, .. } = self;
-        let (mut items, mut steps) = (Vec::new(), kafka.context.steps());
+        let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+        let (mut items, mut steps) = (Vec::with_capacity(count), kafka.context.steps());
         for topic in &request.topics {
             let found = topic_lookup::topic(&kafka.context, &topic.topic, topic.topic_id);
-            let view = |wanted: &Partition| topic_lookup::view(&kafka.context, &found, wanted.partition);
-            items.extend(steps.map(&topic.partitions, |wanted| item(view(wanted), wanted)).await);
+            for wanted in &topic.partitions {
+                steps.item().await;
+                items.push(item(topic_lookup::view(&kafka.context, &found, wanted.partition), wanted));
+            }
         }
         let is_due = kafka.session.turns.apply(&mut items);
         let poll = self.poll(items);
-        let found = poll.run().await;
+        let deadline = waiter.alarm.after(poll.max_wait);
+        let (found, _) = poll.run_beside(None, waiter, deadline).await;
         kafka.session.turns.note(&poll.items, &found, is_due);
         let mut found = found.into_iter().zip(&poll.items);
         let mut response =
@@ -97,15 +107,14 @@ impl<'a> FetchCall<'a> {
     }
 
     /// Reads what is new in the partitions of the connection's session. The request names only those whose offset has changed.
-    async fn news(&self) -> Result<Response, ErrorCode> {
+    async fn news(&self, waiter: &mut Waiter) -> Result<Response, ErrorCode> {
         let context = &self.kafka.context;
         let mut session = self.kafka.session.take().ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         session.go_on(self.is_by_id(), self.request)?;
-        let over = sleep(self.max_wait());
-        tokio::pin!(over);
+        let deadline = waiter.alarm.after(self.max_wait());
         let (poll, found) = loop {
             let poll = self.poll(session.items(context));
-            let (found, others) = poll.run_beside(session.watcher(), over.as_mut()).await;
+            let (found, others) = poll.run_beside(Some(session.watcher()), waiter, deadline).await;
             if !others {
                 break (poll, found);
             }

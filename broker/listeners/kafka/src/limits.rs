@@ -4,8 +4,14 @@ use std::ops::RangeInclusive;
 
 pub use caudal_broker_api::limits::*;
 
-/// Bytes that a read makes room for, unless a request is known to need more.
+/// The most bytes that a read makes room for, unless a request is known to need more.
 pub(super) const READ_BYTES: usize = 64 * 1024;
+
+/// The least. A connection keeps a buffer of this size between requests, and no larger one.
+pub(super) const READ_BYTES_MIN: usize = 1024;
+
+/// The most pieces of memory in one write: Linux takes no more.
+pub(super) const WRITE_PIECES_MAX: usize = 1024;
 
 /// The most bytes that are reserved before they have arrived.
 pub(super) const READ_AHEAD_MAX: usize = 1024 * 1024;

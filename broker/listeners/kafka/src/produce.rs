@@ -1,22 +1,20 @@
 //! `Produce`: sends batches to their shards, for all requests of a connection at once, and answers in order.
 
-use std::collections::VecDeque;
-use std::time::Duration;
+mod pending;
 
 use bytes::{Buf, Bytes};
 use caudal_broker_api::access::Quota;
 use caudal_broker_api::budget::LOOK;
 use caudal_broker_api::errors::Refusal;
-use caudal_broker_api::records::{Acks, Appended, Appender, FirstSequence, PartitionHandle, Transaction};
+use caudal_broker_api::records::{Acks, Append, Appended, Appender, PartitionHandle, Transaction};
 use caudal_broker_api::topics::PartitionId;
 use caudal_kafka::messages::leader::NodeEndpoint;
-use caudal_kafka::messages::produce::{
-    Partition, PartitionResult, RecordError, Request, Response, Topic, TopicResult,
-};
+use caudal_kafka::messages::produce::{Partition, PartitionResult, RecordError, Request, Topic};
 use caudal_kafka::{Api, ErrorCode, Output, RequestHeader};
 use caudal_proto::batch;
 use tokio::time::timeout;
 
+use self::pending::{Pending, PendingRequest, Place};
 use super::affinity::Streak;
 use super::connection::Closed;
 use super::first_sequences::{FirstSequences, Position, topic_key};
@@ -32,51 +30,30 @@ pub(super) const VERSION_MIN: i16 = 3;
 /// From this version on, a transactional batch adds its partition to the transaction.
 const ADDS_FROM: i16 = 12;
 
-/// The number of a request, and the position of one of its batches.
-type BatchKey = (u64, usize);
+/// Identifies a batch in flight.
+pub(super) struct BatchKey {
+    place: Place,
+    /// Where its sequences end, if it has a producer.
+    end: Option<Position>,
+}
 
 /// The `Produce` requests of one connection that are under way.
 #[derive(Default)]
 pub(super) struct Produces {
     /// Created for the first batch: most connections never produce.
     appender: Option<Appender<BatchKey>>,
-    /// In order, from the oldest one that is not answered or has a batch under way.
-    begun: VecDeque<PendingResponse>,
-    /// The number of the first request in `begun`.
-    first: u64,
-    /// How many requests have been answered since the connection began.
-    told: u64,
+    pending: Pending,
     refused: Refused,
     first_sequences: FirstSequences,
     pub(super) streak: Streak,
 }
 
-struct PendingResponse {
-    version: i16,
-    correlation_id: i32,
-    acks: Acks,
-    /// When it began, by the broker's clock.
-    since_micros: u64,
-    /// When batches without a result are answered as timed out.
-    due_ms: u64,
-    /// The same, if one of them waits for other replicas.
-    replicas_due_ms: u64,
-    response: Response,
-    sent_batches: Vec<SentBatch>,
-    /// Batches without a result.
-    open: usize,
-    /// How many requests had been answered when this one began.
-    told_before: u64,
-    is_told: bool,
-}
-
-/// A batch that was sent to its shard, and the position of its result.
-struct SentBatch {
-    topic: usize,
-    partition: usize,
-    is_open: bool,
-    /// Where its sequences end, if it has a producer.
-    end: Option<Position>,
+/// What all batches of a request share.
+struct Shared<'a> {
+    /// `None` if the request has an invalid value.
+    acks: Option<Acks>,
+    transaction: Option<Transaction<'a>>,
+    quota: Result<(), Refusal>,
 }
 
 impl Produces {
@@ -86,8 +63,18 @@ impl Produces {
     }
 
     /// Whether all requests are answered.
-    pub(super) fn is_told(&self) -> bool {
-        self.begun.iter().all(|begun| begun.is_told)
+    pub(super) fn is_answered(&self) -> bool {
+        self.pending.oldest().is_none()
+    }
+
+    /// Whether the connection has had no request yet.
+    pub(super) fn is_unused(&self) -> bool {
+        self.pending.answered() == 0 && self.is_answered()
+    }
+
+    /// When the oldest request times out, by the broker's clock; `u64::MAX` if there is none.
+    pub(super) fn deadline(&self) -> u64 {
+        self.pending.oldest().map_or(u64::MAX, |request| request.due_micros)
     }
 
     /// Sends the batches of a request to their shards.
@@ -112,257 +99,193 @@ impl Produces {
             1 => Some(Acks::Leader),
             _ => None,
         };
-        let is_first = self.first == 0 && self.begun.is_empty();
-        let quota = if is_first { check_quota(kafka, acks).await } else { Ok(()) };
-        let clock = kafka.context.clock();
+        let quota = if self.is_unused() { Box::pin(check_quota(kafka, acks)).await } else { Ok(()) };
         let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0).min(PRODUCE_MS_MAX);
-        let now_ms = clock.now().mono_ms;
-        self.begun.push_back(PendingResponse {
+        let since_micros = kafka.context.clock().micros();
+        self.pending.push_request(PendingRequest {
             version,
             correlation_id: header.correlation_id,
             acks: acks.unwrap_or(Acks::All),
-            since_micros: clock.micros(),
-            due_ms: now_ms + timeout_ms.max(PRODUCE_LOCAL_MS),
-            replicas_due_ms: now_ms + timeout_ms,
-            response: Response::default(),
-            sent_batches: Vec::new(),
+            since_micros,
+            due_micros: since_micros + 1000 * timeout_ms.max(PRODUCE_LOCAL_MS),
+            replicas_due_micros: since_micros + 1000 * timeout_ms,
+            answered_before: self.pending.answered(),
             open: 0,
-            told_before: self.told,
-            is_told: false,
+            topics: 0,
+            throttle_time_ms: 0,
+            node_endpoints: Vec::new(),
         });
         let transaction =
             request.transactional_id.as_deref().map(|id| Transaction { id, adds: version >= ADDS_FROM });
+        let shared = Shared { acks, transaction, quota };
+        let mut result = Ok(());
         for topic in request.topic_data {
-            self.begin_topic(kafka, topic, transaction, acks.is_some(), &quota).await?;
+            result = self.begin_topic(kafka, topic, &shared).await;
+            if result.is_err() {
+                break;
+            }
         }
-        self.newest().response.throttle_time_ms = throttle.after(&kafka.context, api);
-        Ok(())
+        // Also if the connection is about to be closed: the batches before a rejected one are written.
+        if let Some(appender) = &mut self.appender {
+            appender.flush(&kafka.context).await;
+        }
+        self.pending.newest().throttle_time_ms = throttle.after(&kafka.context, api);
+        result
     }
 
-    /// Sends the batches of one topic of the newest request.
+    /// Adds the batches of one topic of the newest request.
     ///
     /// # Errors
     /// As [`Produces::finish`].
-    async fn begin_topic(
-        &mut self,
-        kafka: &Kafka,
-        topic: Topic,
-        transaction: Option<Transaction<'_>>,
-        has_valid_acks: bool,
-        quota: &Result<(), Refusal>,
-    ) -> Result<(), Closed> {
+    async fn begin_topic(&mut self, kafka: &Kafka, topic: Topic, shared: &Shared<'_>) -> Result<(), Closed> {
         let found = topic_lookup::topic(&kafka.context, &topic.name, topic.topic_id);
-        self.newest().response.responses.push(TopicResult {
-            name: topic.name.clone(),
-            topic_id: topic.topic_id,
-            partition_responses: Vec::with_capacity(topic.partition_data.len()),
-        });
         let key = topic_key(found.as_ref().map_or(&*topic.name, |found| &*found.name));
+        self.pending.push_topic(topic.name, topic.topic_id);
         for Partition { index, records } in topic.partition_data {
-            let mut result = PartitionResult { index, ..PartitionResult::default() };
             let batch = records.unwrap_or_default();
-            let sequence = self.first_sequences.arrived(key, index, &batch);
-            if !has_valid_acks {
-                (result.error_code, result.base_offset) = (ErrorCode::INVALID_REQUIRED_ACKS, -1);
+            let (first_sequence, end) = self.first_sequences.arrived(key, index, &batch);
+            // This result stays if the request times out. The batch may still be written: a producer that sends it again finds out.
+            let error_code = if shared.acks.is_some() {
+                ErrorCode::REQUEST_TIMED_OUT
             } else {
-                let id = found.as_ref().ok().map(|topic| PartitionId { topic: topic.id, partition: index });
-                let view = topic_lookup::view(&kafka.context, &found, index);
-                let checked = view.as_ref().map_err(Clone::clone).and_then(|view| {
-                    quota.clone()?;
-                    check_single(&batch).map(|()| view)
-                });
-                let sent = match checked {
-                    Ok(view) => self.send(kafka, view, batch, sequence, transaction).await?,
-                    Err(refusal) => {
-                        kafka.context.count_rejected_batch(&refusal);
-                        Err(refusal)
-                    }
-                };
-                if let Err(refusal) = sent {
-                    self.reject(kafka, &mut result, (id, view.as_ref().ok()), refusal)?;
+                ErrorCode::INVALID_REQUIRED_ACKS
+            };
+            let result = PartitionResult { index, error_code, base_offset: -1, ..PartitionResult::default() };
+            let place = self.pending.push_result(result);
+            let Some(acks) = shared.acks else { continue };
+
+            let view = topic_lookup::view(&kafka.context, &found, index);
+            let checked = view.as_ref().map_err(Clone::clone).and_then(|view| {
+                shared.quota.clone()?;
+                check_single(&batch).map(|()| view)
+            });
+            let added = match checked {
+                Ok(partition) => {
+                    self.wait_for_room(kafka).await?;
+                    // As in Kafka, the request's transactional id is not even checked for other batches.
+                    let transaction = shared
+                        .transaction
+                        .filter(|_| batch::Header::parse(&batch).is_ok_and(|it| it.is_transactional()));
+                    let append = Append { partition, batch, acks, first_sequence, transaction };
+                    self.add(kafka, BatchKey { place, end }, append).await
                 }
-            }
-            if let Some(results) = self.newest().response.responses.last_mut() {
-                results.partition_responses.push(result);
+                Err(refusal) => {
+                    kafka.context.count_rejected_batch(&refusal);
+                    Err(refusal)
+                }
+            };
+            if let Err(refusal) = added {
+                let id = found.as_ref().ok().map(|topic| PartitionId { topic: topic.id, partition: index });
+                self.reject(kafka, place, (id, view.as_ref().ok()), refusal)?;
             }
         }
         Ok(())
     }
 
-    /// Sets the result of a batch of the newest request that has not reached its shard.
+    /// One request may have more batches than may be in flight.
+    ///
+    /// # Errors
+    /// As [`Produces::finish`].
+    async fn wait_for_room(&mut self, kafka: &Kafka) -> Result<(), Closed> {
+        while let Some(appender) = self.appender.as_mut().filter(|appender| appender.is_full()) {
+            appender.flush(&kafka.context).await;
+            let appended = appender.next(&kafka.context).await;
+            self.finish(kafka, appended)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a batch of the newest request to those for its shard.
+    async fn add(&mut self, kafka: &Kafka, key: BatchKey, append: Append<'_>) -> Result<(), Refusal> {
+        let waits_for_replicas = append.acks == Acks::All && append.partition.is_replicated();
+        self.streak.note(append.partition.shard(), append.batch.len());
+        let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
+        appender.add(&kafka.context, key, append).await?;
+        let request = self.pending.newest();
+        if waits_for_replicas {
+            request.due_micros = request.replicas_due_micros;
+        }
+        request.open += 1;
+        Ok(())
+    }
+
+    /// Sets the result of a batch that was not written.
     ///
     /// # Errors
     /// Its producer wants no answer.
     fn reject(
         &mut self,
         kafka: &Kafka,
-        result: &mut PartitionResult,
+        place: Place,
         (id, view): (Option<PartitionId>, Option<&PartitionHandle>),
         refusal: Refusal,
     ) -> Result<(), Closed> {
-        if self.newest().acks == Acks::None {
+        let Some((request, result)) = self.pending.get_mut(place) else { return Ok(()) };
+        if request.acks == Acks::None {
             return Err(refusal.into());
         }
-        let order = (self.first + self.begun.len() as u64 - 1, self.newest().told_before);
         let refusal = match id {
-            Some(id) => self.refused.answer(id, order, refusal),
+            Some(id) => self.refused.answer(id, (place.request, request.answered_before), refusal),
             None => refusal,
         };
-        let begun = self.newest();
-        refuse(result, begun.version, kafka, (id, view), &refusal, &mut begun.response.node_endpoints);
+        refuse(result, request.version, kafka, (id, view), &refusal, &mut request.node_endpoints);
         Ok(())
     }
 
-    fn newest(&mut self) -> &mut PendingResponse {
-        self.begun.back_mut().expect("invariant: a request is there before its batches")
-    }
-
-    /// Sends one batch to its shard, or sets the reason why it is refused.
-    ///
-    /// # Errors
-    /// As [`Produces::finish`].
-    async fn send(
-        &mut self,
-        kafka: &Kafka,
-        view: &PartitionHandle,
-        batch: Bytes,
-        (first_sequence, end): (FirstSequence, Option<Position>),
-        transaction: Option<Transaction<'_>>,
-    ) -> Result<Result<(), Refusal>, Closed> {
-        // One request may have more batches than may be under way.
-        while let Some(appender) = self.appender.as_mut().filter(|appender| appender.is_full()) {
-            let appended = appender.next(&kafka.context).await;
-            self.finish(kafka, Some(appended))?;
-        }
-        let key = (self.first + self.begun.len() as u64 - 1, self.newest().sent_batches.len());
-        let acks = self.newest().acks;
-        // As in Kafka, the request's transactional id is not even checked for other batches.
-        let transaction =
-            transaction.filter(|_| batch::Header::parse(&batch).is_ok_and(|it| it.is_transactional()));
-        self.streak.note(view.shard(), batch.len());
-        let appender = self.appender.get_or_insert_with(|| Appender::correcting(&kafka.context));
-        if let Err(refusal) =
-            appender.submit_with(&kafka.context, key, view, batch, acks, (first_sequence, transaction)).await
-        {
-            return Ok(Err(refusal));
-        }
-        let begun = self.newest();
-        let topic = begun.response.responses.len() - 1;
-        let partition = begun.response.responses[topic].partition_responses.len();
-        begun.sent_batches.push(SentBatch { topic, partition, is_open: true, end });
-        if acks == Acks::All && view.is_replicated() {
-            begun.due_ms = begun.replicas_due_ms;
-        }
-        begun.open += 1;
-        Ok(Ok(()))
-    }
-
-    /// Waits for the next result; `None` when the oldest request has timed out. Waits for ever if nothing is under way.
-    pub(super) async fn next(&mut self, kafka: &Kafka) -> Option<Appended<BatchKey>> {
-        let (context, clock) = (&kafka.context, kafka.context.clock());
-        let due_ms = self.begun.iter().find(|begun| !begun.is_told).map(|begun| begun.due_ms);
-        match (&mut self.appender, due_ms) {
-            (Some(appender), Some(due_ms)) => {
-                let left = Duration::from_millis(due_ms.saturating_sub(clock.now().mono_ms));
-                timeout(left, appender.next(context)).await.ok()
-            }
-            (Some(appender), None) => Some(appender.next(context).await),
-            (None, _) => std::future::pending().await,
+    /// Waits for the next outcome, for ever if nothing is under way.
+    pub(super) async fn next(&mut self, kafka: &Kafka) -> Appended<BatchKey> {
+        match &mut self.appender {
+            Some(appender) => appender.next(&kafka.context).await,
+            None => std::future::pending().await,
         }
     }
 
-    /// Takes a result, and any others that have arrived.
+    /// Takes an outcome, and any others that have arrived.
     ///
     /// # Errors
     /// A batch was refused whose producer wants no answer: closing the connection tells it.
-    pub(super) fn finish(&mut self, kafka: &Kafka, sent: Option<Appended<BatchKey>>) -> Result<(), Closed> {
-        let mut next = sent;
-        while let Some(sent) = next {
-            self.finish_one(kafka, sent)?;
-            next = self.appender.as_mut().and_then(|appender| appender.try_next(&kafka.context));
+    pub(super) fn finish(&mut self, kafka: &Kafka, first: Appended<BatchKey>) -> Result<(), Closed> {
+        self.finish_one(kafka, first)?;
+        while let Some(next) = self.appender.as_mut().and_then(|appender| appender.try_next(&kafka.context)) {
+            self.finish_one(kafka, next)?;
         }
         Ok(())
     }
 
-    fn finish_one(&mut self, kafka: &Kafka, sent: Appended<BatchKey>) -> Result<(), Closed> {
-        let Appended { key: (number, position), partition, outcome } = sent;
-        let at = usize::try_from(number - self.first).unwrap_or(usize::MAX);
-        let Some(begun) = self.begun.get_mut(at) else { return Ok(()) };
-        let Some(batch) = begun.sent_batches.get_mut(position) else { return Ok(()) };
-
-        batch.is_open = false;
-        begun.open -= 1;
-        if let Some(end) = batch.end.filter(|_| outcome.is_ok()) {
+    fn finish_one(&mut self, kafka: &Kafka, appended: Appended<BatchKey>) -> Result<(), Closed> {
+        let Appended { key: BatchKey { place, end }, partition, outcome } = appended;
+        if let Some(end) = end.filter(|_| outcome.is_ok()) {
             self.first_sequences.written(end);
         }
-
-        let Response { responses, node_endpoints, .. } = &mut begun.response;
-        // It was answered as timed out: its result has no place any more.
-        let results = responses.get_mut(batch.topic).map(|topic| &mut topic.partition_responses);
-        let Some(result) = results.and_then(|results| results.get_mut(batch.partition)) else {
-            return Ok(());
-        };
+        let Some((request, result)) = self.pending.get_mut(place) else { return Ok(()) };
+        request.open -= 1;
         match outcome {
             Ok(receipt) => {
+                result.error_code = ErrorCode::NONE;
                 result.base_offset = receipt.base_offset.0;
                 result.log_start_offset = partition.log_start().0;
                 // The append time, if the records have that and not their producer's.
                 if partition.uses_append_time() {
                     result.log_append_time_ms = receipt.append_time;
                 }
+                Ok(())
             }
-            Err(refusal) if begun.acks == Acks::None => return Err(refusal.into()),
-            Err(refusal) => {
-                let order = (number, begun.told_before);
-                let refusal = self.refused.answer(partition.id(), order, refusal);
-                refuse(
-                    result,
-                    begun.version,
-                    kafka,
-                    (Some(partition.id()), Some(&partition)),
-                    &refusal,
-                    node_endpoints,
-                );
-            }
+            Err(refusal) => self.reject(kafka, place, (Some(partition.id()), Some(&partition)), refusal),
         }
-        Ok(())
     }
 
-    /// Answers the requests that can be answered, in order.
-    pub(super) fn tell(&mut self, kafka: &Kafka, output: &mut Output) {
-        let clock = kafka.context.clock();
-        for begun in self.begun.iter_mut().filter(|begun| !begun.is_told) {
-            if begun.open > 0 {
-                if clock.now().mono_ms < begun.due_ms {
-                    break;
-                }
-                begun.time_out();
+    /// Answers the requests that are complete or have timed out, in order.
+    pub(super) fn respond(&mut self, kafka: &Kafka, output: &mut Output) {
+        while let Some(request) = self.pending.oldest() {
+            let now_micros = kafka.context.clock().micros();
+            if request.open > 0 && now_micros < request.due_micros {
+                return;
             }
-            if begun.acks != Acks::None {
-                output.response(begun.version, begun.correlation_id, &begun.response);
-            }
-            let micros = clock.micros() - begun.since_micros;
-            kafka.context.meter().kafka.answered(Api::Produce as i16, micros);
-            begun.is_told = true;
-            self.told += 1;
-            begun.response = Response::default();
+            kafka.context.meter().kafka.answered(Api::Produce as i16, now_micros - request.since_micros);
+            self.pending.respond_to_oldest(output);
         }
-        while self.begun.front().is_some_and(|begun| begun.is_told && begun.open == 0) {
-            self.begun.pop_front();
-            self.first += 1;
-        }
-        if self.begun.is_empty() {
+        if self.appender.as_ref().is_none_or(|appender| appender.in_flight() == 0) {
             self.refused.clear();
-        }
-    }
-}
-
-impl PendingResponse {
-    /// Batches without a result may still be written: a producer that sends them again will find out.
-    fn time_out(&mut self) {
-        for batch in self.sent_batches.iter().filter(|batch| batch.is_open) {
-            let result = &mut self.response.responses[batch.topic].partition_responses[batch.partition];
-            (result.error_code, result.base_offset) = (ErrorCode::REQUEST_TIMED_OUT, -1);
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use bytestring::ByteString;
+use caudal_broker_api::records::Waiter;
 use caudal_kafka::messages::api_versions::{ApiRange, Request, Response};
 use caudal_kafka::{Api, Error, ErrorCode, Output, RequestHeader};
 
@@ -30,19 +31,48 @@ macro_rules! throttled {
     }};
 }
 
-/// Declares [`OFFERED`] and [`answer`]. The connection itself answers `Produce`, because those requests overlap, and logins.
+/// Runs a handler, counts its request, and appends its response.
+macro_rules! respond {
+    ($api:ident, $handler:expr, $kafka:ident, $header:ident, $output:ident, $throttle:ident) => {{
+        let (clock, meter) = ($kafka.context.clock(), &$kafka.context.meter().kafka);
+        let since = clock.micros();
+        let response = $handler.await;
+        meter.answered($header.api as i16, clock.micros() - since);
+        let _time_ms = $throttle.after(&$kafka.context, $header.api);
+        let response = throttled!($api, response, _time_ms);
+        $output.response($header.version, $header.correlation_id, &response);
+    }};
+}
+
+/// Answers a request that is in the table.
+///
+/// # Errors
+/// It is malformed.
+pub(super) async fn answer(
+    kafka: &Kafka,
+    header: &RequestHeader,
+    body: bytes::Bytes,
+    output: &mut Output,
+    throttle: &mut Throttle,
+    waiter: &mut Waiter,
+) -> Result<(), Error> {
+    if header.api != Api::Fetch {
+        // Boxed: otherwise every idle connection would have room for the largest of all handlers.
+        return Box::pin(answer_other(kafka, header, body, output, throttle)).await;
+    }
+    respond!(Fetch, fetch::fetch(kafka, header, header.body(body)?, waiter), kafka, header, output, throttle);
+    Ok(())
+}
+
+/// Declares [`OFFERED`] and [`answer_other`]. The connection itself answers `Produce`, because those requests overlap, and logins.
 macro_rules! offered {
     ($( $api:ident $versions:expr, $handler:path; )*) => {
         /// The supported requests and their versions. `Produce` below 3 is listed but refused: otherwise some releases of
         /// librdkafka would not compress.
         pub(super) const OFFERED: &[(Api, RangeInclusive<i16>)] =
-            &[(Api::Produce, 0..=13), (Api::SaslHandshake, 0..=1) $(, (Api::$api, $versions))*];
+            &[(Api::Produce, 0..=13), (Api::Fetch, 4..=18), (Api::SaslHandshake, 0..=1) $(, (Api::$api, $versions))*];
 
-        /// Answers a request that is in the table.
-        ///
-        /// # Errors
-        /// It is malformed.
-        pub(super) async fn answer(
+        async fn answer_other(
             kafka: &Kafka,
             header: &RequestHeader,
             body: bytes::Bytes,
@@ -50,15 +80,7 @@ macro_rules! offered {
             throttle: &mut Throttle,
         ) -> Result<(), Error> {
             match header.api {
-                $( Api::$api => {
-                    let (clock, meter) = (kafka.context.clock(), &kafka.context.meter().kafka);
-                    let since = clock.micros();
-                    let response = $handler(kafka, header, header.body(body)?).await;
-                    meter.answered(header.api as i16, clock.micros() - since);
-                    let _time_ms = throttle.after(&kafka.context, header.api);
-                    let response = throttled!($api, response, _time_ms);
-                    output.response(header.version, header.correlation_id, &response);
-                } )*
+                $( Api::$api => respond!($api, $handler(kafka, header, header.body(body)?), kafka, header, output, throttle), )*
                 _ => {}
             }
             Ok(())
@@ -67,7 +89,6 @@ macro_rules! offered {
 }
 
 offered! {
-    Fetch            4..=18, fetch::fetch;
     ListOffsets      1..=11, list_offsets::list;
     Metadata         0..=13, metadata::tell;
     OffsetCommit     1..=9,  groups::offsets::commit;

@@ -3,23 +3,36 @@
 //! The context of a proposed entry has 29 bytes, little-endian: kind u8, base offset i64, count u32, max timestamp i64, append
 //! time i64. It is empty in entries that Raft makes by itself.
 
-use bytes::Bytes;
+use std::cell::RefCell;
+
+use bytes::{BufMut, BytesMut};
 use caudal_broker_base::ids::{Index, Offset, Term};
 use caudal_broker_log::{Entry, EntryEnd, Kind};
 use raft::eraftpb;
 
 const CONTEXT_BYTES: usize = 29;
 
+/// How many contexts share one allocation. They live only until their entries are written and sent.
+const CONTEXTS_PER_BLOCK: usize = 64;
+
 /// An entry as Raft knows it; Raft gives it index and term.
 pub(super) fn to_raft(entry: &Entry) -> eraftpb::Entry {
-    let mut context = Vec::with_capacity(CONTEXT_BYTES);
-    context.push(entry.kind as u8);
-    context.extend_from_slice(&entry.base_offset.0.to_le_bytes());
-    context.extend_from_slice(&entry.count.to_le_bytes());
-    context.extend_from_slice(&entry.max_timestamp.to_le_bytes());
-    context.extend_from_slice(&entry.append_time.to_le_bytes());
+    thread_local!(static BLOCK: RefCell<BytesMut> = RefCell::default());
+    let mut context = [0; CONTEXT_BYTES];
+    let mut fields = &mut context[..];
+    fields.put_u8(entry.kind as u8);
+    fields.put_i64_le(entry.base_offset.0);
+    fields.put_u32_le(entry.count);
+    fields.put_i64_le(entry.max_timestamp);
+    fields.put_i64_le(entry.append_time);
     let mut raft = stub(entry);
-    raft.context = Bytes::from(context);
+    raft.context = BLOCK.with_borrow_mut(|block| {
+        if block.capacity() < CONTEXT_BYTES {
+            block.reserve(CONTEXTS_PER_BLOCK * CONTEXT_BYTES);
+        }
+        block.extend_from_slice(&context);
+        block.split().freeze()
+    });
     raft.data = entry.payload.clone();
     raft
 }
@@ -76,6 +89,8 @@ pub(super) fn from_raft(raft: &eraftpb::Entry, before: EntryEnd) -> Option<Entry
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn entry(kind: Kind, count: u32) -> Entry {

@@ -4,6 +4,7 @@ use caudal_broker_base::ids::{Index, Offset, ReplicaId, Term};
 use caudal_broker_log::Voters;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Message, MessageType};
 use raft::{ProgressState, SnapshotStatus, StateRole};
+use smallvec::SmallVec;
 
 use super::replica::Replica;
 
@@ -123,22 +124,9 @@ impl Replica {
         self.raw().store().offset_after(index)
     }
 
-    /// The voters and, for a leader, which of them are known to have synced `index`.
-    pub fn synced_at(&self, index: Index) -> (Vec<ReplicaId>, Vec<ReplicaId>) {
-        let tracker = self.raw().raft.prs();
-        let voters: Vec<ReplicaId> = self.voters().voters.iter().map(|id| ReplicaId(*id)).collect();
-        let synced = voters
-            .iter()
-            .copied()
-            .filter(|replica| {
-                if replica.0 == self.raw().raft.id {
-                    self.persisted_index() >= index
-                } else {
-                    tracker.get(replica.0).is_some_and(|progress| progress.matched >= index.0)
-                }
-            })
-            .collect();
-        (voters, synced)
+    /// Whether a replica is known to have synced `index`. Only a leader knows that of others.
+    pub fn has_synced(&self, replica: ReplicaId, index: Index) -> bool {
+        index <= if replica == self.id() { self.persisted_index() } else { self.matched(replica) }
     }
 
     /// The current configuration.
@@ -188,7 +176,7 @@ impl Replica {
     pub fn by_majority(&self, has: impl Fn(ReplicaId) -> Index) -> Index {
         let conf = self.voters();
         let of_half = |half: &Vec<u64>| {
-            let mut all: Vec<Index> = half.iter().map(|id| has(ReplicaId(*id))).collect();
+            let mut all: SmallVec<[Index; 5]> = half.iter().map(|id| has(ReplicaId(*id))).collect();
             all.sort_unstable();
             all.len().checked_sub(1).map(|last| all[last / 2])
         };

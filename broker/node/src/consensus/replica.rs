@@ -106,6 +106,8 @@ pub struct Replica {
     hard_state: (Term, u64),
     /// Offset and time after the last proposed entry, which a `Ready` may not have returned yet.
     proposed: (Offset, i64),
+    /// The size of the proposed entries that Raft has not been asked to send yet. The next `Ready` does that.
+    unsent_bytes: u64,
     draws: Draws,
     /// The replicas that a leader heard from in the previous election timeout.
     heard: BTreeSet<u64>,
@@ -155,6 +157,7 @@ impl Replica {
             catching_up: CatchingUp::new(),
             hard_state,
             proposed,
+            unsent_bytes: 0,
             draws: Draws::new(seed),
             heard: BTreeSet::new(),
             holds_back: false,
@@ -308,12 +311,26 @@ impl Replica {
             append_time: self.append_time(now_ms),
             payload: proposal.payload,
         };
-        let mut message =
-            Message { from: self.raw.raft.id, entries: vec![to_raft(&entry)].into(), ..Default::default() };
-        message.set_msg_type(MessageType::MsgPropose);
-        self.raw.step(message).ok()?;
+        // Raft's `MsgPropose` would build a message for each entry and follower. Here the entries of one turn share theirs, as
+        // long as they certainly fit into one.
+        let bytes = pace::frame_bytes(&entry);
+        if self.unsent_bytes + bytes > PEER_MESSAGE_BYTES_MAX / 2 {
+            self.send_proposed();
+        }
+        let raft = &mut self.raw.raft;
+        if raft.prs().get(raft.id).is_none() || !raft.append_entry(&mut [to_raft(&entry)]) {
+            return None;
+        }
+        self.unsent_bytes += bytes;
         self.proposed = (entry.next_offset(), entry.append_time);
         Some(entry)
+    }
+
+    /// Lets Raft send the entries that were proposed since the last call.
+    fn send_proposed(&mut self) {
+        if std::mem::take(&mut self.unsent_bytes) > 0 && self.is_leader() {
+            self.raw.raft.bcast_append();
+        }
     }
 
     /// Asks a majority whether this replica still leads: another one may have taken over and committed more. Then a
@@ -384,6 +401,7 @@ impl Replica {
         if self.needs_loss_entry() {
             self.propose_loss_entry()?;
         }
+        self.send_proposed();
         if self.raw.has_ready() {
             self.take_ready(&mut out, &mut messages)?;
         }

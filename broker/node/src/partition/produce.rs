@@ -12,7 +12,7 @@ use super::waiters::{AppendedBatch, Awaited};
 use super::{OpenReplica, Partition, ReplicaState, entry_bytes};
 use crate::consensus::Proposal;
 use crate::event::{Acks, Batch, DiskSpace, Now, Ticket};
-use crate::limits::PARTITION_UNCOMMITTED_BYTES_MAX;
+use crate::limits::{DEFERRED_WRITE_BYTES_MAX, PARTITION_UNCOMMITTED_BYTES_MAX};
 use crate::placement::ReplicaPlacement;
 use crate::reply::{Receipt, Reply};
 use crate::shard_state::ShardState;
@@ -49,10 +49,17 @@ impl Partition {
     ) {
         match self.take_batch(now, ticket, batch, acks, disk, shard).transpose() {
             Some(answer) => shard.reply(ticket, Reply::Produced(answer)),
-            None => {
-                shard.dirty.insert(self.id);
-            }
+            None if acks == Acks::All && self.can_defer_write() => shard.dirty.insert_for_next_round(self.id),
+            None => shard.dirty.insert(self.id),
         }
+    }
+
+    /// Whether an earlier write would gain nothing: no follower waits for the entries, no client sees them before their sync,
+    /// and they are too small for the write to be worth overlapping with the running round.
+    fn can_defer_write(&self) -> bool {
+        let is_small = |live: &OpenReplica| live.uncommitted.bytes() <= DEFERRED_WRITE_BYTES_MAX;
+        self.config.durability == Durability::Synced
+            && self.live().is_some_and(|live| live.replica.is_alone() && is_small(live))
     }
 
     /// Appends a batch, and notes the request that waits for it. Returns a receipt at once for a duplicate that is committed.
@@ -90,8 +97,9 @@ impl Partition {
             bytes = batch::date(bytes, header.max_timestamp);
         }
         let (count, max_timestamp) = (header.count as u32, header.max_timestamp);
-        let proposal = Proposal { kind: Kind::Batch, count, max_timestamp, payload: bytes };
-        let entry = live.propose(*id, proposal, now, shard);
+        let proposal =
+            Proposal { kind: Kind::Batch, count, max_timestamp, payload: live.small_batches.keep(bytes) };
+        let entry = live.append(proposal, live.replica.next_offset(), now, shard);
         let entry = entry.ok_or_else(|| not_leader(live, placement))?;
         let Entry { index, term, base_offset, append_time, .. } = entry;
         let appended =

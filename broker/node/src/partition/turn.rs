@@ -39,6 +39,7 @@ impl Partition {
         }
         let (id, incarnation) = (self.id, self.incarnation);
         let mut drained = Drained::default();
+        live.small_batches.end_turn();
         live.replica.set_time(now.wall_ms);
         if self.config.is_paced() {
             live.replica.guard();

@@ -9,7 +9,7 @@ use caudal_broker_state::{Answered, Reply as ControlReply};
 use crate::consensus::Replica;
 use crate::event::Ticket;
 use crate::placement::ReplicaPlacement;
-use crate::reply::{Receipt, Reply};
+use crate::reply::{Receipt, Reply, Voter};
 use crate::shard_state::ShardState;
 
 /// A batch in the log, with what its receipt needs.
@@ -33,12 +33,12 @@ impl AppendedBatch {
         placement: &ReplicaPlacement,
         is_written: impl Fn(ReplicaId) -> bool,
     ) -> Receipt {
-        let located = |ids: &[ReplicaId]| {
-            let node = |id| placement.nodes.get(id).copied().unwrap_or_default();
-            ids.iter().map(|id| (node(id), *id)).collect()
-        };
-        let (voters, synced) = leader.synced_at(self.index);
-        let written: Vec<ReplicaId> = voters.iter().copied().filter(|id| is_written(*id)).collect();
+        let voters = leader.voters().voters.iter().map(|id| ReplicaId(*id)).map(|replica| Voter {
+            node: placement.nodes.get(&replica).copied().unwrap_or_default(),
+            replica,
+            has_synced: leader.has_synced(replica, self.index),
+            has_written: is_written(replica),
+        });
         Receipt {
             partition: self.partition,
             base_offset: self.base_offset,
@@ -46,9 +46,7 @@ impl AppendedBatch {
             append_time: self.append_time,
             term: self.term,
             index: self.index,
-            voters: located(&voters),
-            synced: located(&synced),
-            written: located(&written),
+            voters: voters.collect(),
             duplicate: self.duplicate,
         }
     }
@@ -183,6 +181,10 @@ impl Waiters {
 }
 
 fn insert<W>(queue: &mut VecDeque<W>, waiter: W, index: impl Fn(&W) -> Index) {
+    // Only a duplicate waits for an earlier entry than the last waiter.
+    if queue.back().is_none_or(|last| index(last) <= index(&waiter)) {
+        return queue.push_back(waiter);
+    }
     let at = queue.partition_point(|other| index(other) <= index(&waiter));
     queue.insert(at, waiter);
 }

@@ -57,8 +57,10 @@ impl Pool {
         let mut state = self.state.lock();
         if state.threads <= state.unfinished && state.threads < THREADS_MAX {
             let pool = Arc::clone(self);
-            let started =
-                std::thread::Builder::new().name("cold-reader".to_owned()).spawn(move || pool.serve());
+            let started = std::thread::Builder::new().name("cold-reader".to_owned()).spawn(move || {
+                crate::background::lower_priority();
+                pool.serve();
+            });
             state.threads += usize::from(started.is_ok());
         }
         if state.threads > 0

@@ -2,13 +2,11 @@
 //!
 //! The adopted head is part of the meta record that creates the replica. After a crash before that record, the adoption is repeated.
 
-use std::sync::Arc;
-
 use caudal_broker_base::ids::{PartitionId, ReplicaId, Term};
 use caudal_broker_log::{Epoch, Head, Inherited, LogStart, ReadError, Recovered};
 use caudal_broker_node::consensus::{FIRST_INDEX, FOUNDING_TERM};
 use caudal_broker_node::{AWAITS_ADOPTION, LogEvent, Now};
-use caudal_broker_state::{SuccessorReplica, TopicConfig};
+use caudal_broker_state::SuccessorReplica;
 use caudal_broker_tiered::Adopted;
 
 use super::opening::ReplicaToOpen;
@@ -26,30 +24,20 @@ pub struct Adoption {
 pub(super) struct Adopting {
     pub(super) task: Adoption,
     successor: SuccessorReplica,
-    pub(super) config: Arc<TopicConfig>,
-    topic: Arc<str>,
     is_running: bool,
     error: Option<String>,
 }
 
 impl Shard {
-    pub(super) fn begin_adoption(
-        &mut self,
-        task: Adoption,
-        successor: SuccessorReplica,
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
-    ) {
-        self.adopting.insert(
-            task.partition,
-            Adopting { task, successor, config, topic, is_running: true, error: None },
-        );
+    pub(super) fn begin_adoption(&mut self, task: Adoption, successor: SuccessorReplica) {
+        let adopting = Adopting { task, successor, is_running: true, error: None };
+        self.logs.set_adopting(task.partition, Some(adopting));
         self.effects.push_back(ShardEffect::Adopt(task));
     }
 
     /// Called once a second.
     pub(super) fn retry_adoptions(&mut self) {
-        for adopting in self.adopting.values_mut().filter(|adopting| !adopting.is_running) {
+        for adopting in self.logs.adoptions().filter(|adopting| !adopting.is_running) {
             adopting.is_running = true;
             self.effects.push_back(ShardEffect::Adopt(adopting.task));
         }
@@ -62,7 +50,7 @@ impl Shard {
         result: Result<Option<Adopted>, String>,
     ) {
         let partition = task.partition;
-        let Some(adopting) = self.adopting.get_mut(&partition).filter(|it| it.task == task) else { return };
+        let Some(adopting) = self.logs.adopting_mut(&partition).filter(|it| it.task == task) else { return };
         let adopted = match result {
             Ok(adopted) => adopted,
             Err(why) => {
@@ -73,12 +61,12 @@ impl Shard {
                 return;
             }
         };
-        let Some(Adopting { successor, config, topic, .. }) = self.adopting.remove(&partition) else {
-            return;
-        };
+        let successor = adopting.successor;
+        self.logs.set_adopting(partition, None);
+        let topic = self.logs.topic(&partition).name;
         let end = adopted.map_or(0, |adopted| adopted.head.link.end.0);
         tracing::info!(%partition, %topic, end, "adopted the records in the remote store");
-        self.open(now, partition, ReplicaToOpen::adopter(successor, adopted), config, topic);
+        self.open(now, partition, ReplicaToOpen::adopter(successor, adopted));
     }
 }
 

@@ -112,7 +112,9 @@ impl Shard {
         };
         if open.config.compacts {
             open.log.roll_if_old(now.wall_ms);
-            self.touched.extend(open.log.has_work().then_some(partition));
+            if open.log.has_work() {
+                self.touched.insert(partition);
+            }
         }
         let progress = open.clean_progress(now);
         if self.node.probe(partition).is_none() {
@@ -151,7 +153,9 @@ impl Shard {
             open.log.distrust_clean_files();
         }
         open.log.remove_cleaned(order.remove_to, order.applied);
-        self.touched.extend(open.log.has_work().then_some(partition));
+        if open.log.has_work() {
+            self.touched.insert(partition);
+        }
         let progress = open.clean_progress(now);
         match progress.missing.is_empty() {
             true => self.begin_run(now, partition, &progress),

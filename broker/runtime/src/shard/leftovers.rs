@@ -5,19 +5,21 @@ use caudal_broker_log::paths;
 use caudal_broker_state::Catalog;
 
 use super::Shard;
+use super::records::LogState;
 
 impl Shard {
     pub(super) fn remove_leftovers(&mut self, catalog: &Catalog) {
-        let recorded = self.recovered.iter().map(|(id, (meta, _))| (*id, Some(ReplicaId(meta.replica_id))));
+        let recorded = self.logs.found().map(|(id, found)| (id, Some(ReplicaId(found.meta.replica_id))));
         let unrecorded = self.directories_of_deleted_topics(catalog).into_iter();
-        let unrecorded =
-            unrecorded.filter(|id| !self.recovered.contains_key(id) && !self.deleted.contains_key(id));
+        let is_found = |id: &PartitionId| matches!(self.logs.state(id), LogState::Found(_));
+        let unrecorded = unrecorded.filter(|id| !is_found(id) && !self.deleted.contains_key(id));
         let all = recorded.chain(unrecorded.map(|id| (id, None)));
         let leftovers: Vec<_> =
             all.filter(|(id, replica)| self.node.is_leftover(catalog, *id, *replica)).collect();
         for (partition, replica) in leftovers {
             tracing::info!(%partition, "deleting a leftover log: its topic was deleted, or its replica has moved");
             self.delete(partition, replica.unwrap_or(ReplicaId(0)));
+            self.logs.forget_if_absent(&partition);
         }
     }
 

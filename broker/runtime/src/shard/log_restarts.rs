@@ -7,14 +7,12 @@
 //!
 //! A crash before the record is durable leaves the old log as it was; after that the new one counts.
 
-use std::sync::Arc;
-
-use caudal_broker_base::ids::{Index, PartitionId, Term};
+use caudal_broker_base::ids::{Index, PartitionId, ReplicaId, Term};
 use caudal_broker_log::{Job, JobDone, Jumped, MetaField, PartitionMeta, paths};
 use caudal_broker_node::{LogEvent, Now, producers_of, start_of, voters_of};
-use caudal_broker_state::TopicConfig;
 use caudal_proto::peer;
 
+use super::records::LogState;
 use super::{OpenLog, Owner, Shard};
 
 /// A log that is being replaced.
@@ -22,8 +20,6 @@ pub(super) struct RestartingLog {
     jumped: Jumped,
     meta: PartitionMeta,
     snapshot: Box<peer::Snapshot>,
-    pub(super) config: Arc<TopicConfig>,
-    topic: Arc<str>,
     /// How many jobs are not done.
     jobs: usize,
     /// The disk had no room for one of them: all are tried again once a second.
@@ -34,8 +30,8 @@ pub(super) struct RestartingLog {
 
 impl RestartingLog {
     /// The replica that the log belongs to.
-    pub(super) fn replica(&self) -> u64 {
-        self.meta.replica_id
+    pub(super) fn replica(&self) -> ReplicaId {
+        ReplicaId(self.meta.replica_id)
     }
 
     /// The log's record if the restart is given up: the old one, unless the new one is already being written.
@@ -56,8 +52,8 @@ impl Shard {
         vote: u64,
         snapshot: Box<peer::Snapshot>,
     ) {
-        let Some(open) = self.logs.remove(&partition) else { return };
-        let OpenLog { log, config, topic, meta, .. } = *open;
+        let Some(open) = self.logs.take_open(&partition) else { return };
+        let OpenLog { log, meta, .. } = open;
         drop(log);
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
@@ -71,9 +67,9 @@ impl Shard {
             snapshot: (Index(snapshot.state_index), Term(snapshot.state_term)),
         };
         let mut restarting =
-            RestartingLog { jumped, meta, snapshot, config, topic, jobs: 0, no_room: false, recorded: None };
+            RestartingLog { jumped, meta, snapshot, jobs: 0, no_room: false, recorded: None };
         self.build(partition, &mut restarting);
-        self.restarting.insert(partition, restarting);
+        self.logs.set(partition, LogState::Restarting(Box::new(restarting)));
     }
 
     fn build(&mut self, partition: PartitionId, restarting: &mut RestartingLog) {
@@ -91,7 +87,7 @@ impl Shard {
 
     /// Handles a finished job of a restart. After the last one the record is written.
     pub(super) fn restart_job_done(&mut self, partition: PartitionId, done: &JobDone) {
-        let Some(restarting) = self.restarting.get_mut(&partition) else { return };
+        let Some(restarting) = self.logs.restarting_mut(&partition) else { return };
         restarting.jobs -= 1;
         restarting.no_room |= matches!(done, JobDone::NoSpace);
         if restarting.jobs == 0 && !restarting.no_room {
@@ -103,28 +99,28 @@ impl Shard {
 
     /// Tries again to build logs that the disk had no room for.
     pub(super) fn restart_again(&mut self) {
-        let waiting =
-            self.restarting.iter().filter(|(_, restarting)| restarting.jobs == 0 && restarting.no_room);
-        let waiting: Vec<PartitionId> = waiting.map(|(partition, _)| *partition).collect();
-        for partition in waiting {
-            if let Some(mut restarting) = self.restarting.remove(&partition) {
+        for partition in self.logs.changing() {
+            if self.logs.restarting_mut(&partition).is_some_and(|it| it.jobs == 0 && it.no_room)
+                && let Some(mut restarting) = self.logs.take_restarting(&partition)
+            {
                 restarting.no_room = false;
                 self.build(partition, &mut restarting);
-                self.restarting.insert(partition, restarting);
+                self.logs.set(partition, LogState::Restarting(Box::new(restarting)));
             }
         }
     }
 
     /// Called after each round: opens the logs whose record it wrote.
     pub(super) fn restarts_done(&mut self, now: Now, number: u64) {
-        let done = self
-            .restarting
-            .iter()
-            .filter(|(_, restarting)| restarting.recorded.is_some_and(|at| at <= number));
-        let done: Vec<PartitionId> = done.map(|(partition, _)| *partition).collect();
-        for partition in done {
-            let Some(RestartingLog { jumped, meta, config, topic, .. }) = self.restarting.remove(&partition)
-            else {
+        for partition in self.logs.changing() {
+            if !self
+                .logs
+                .restarting_mut(&partition)
+                .is_some_and(|it| it.recorded.is_some_and(|at| at <= number))
+            {
+                continue;
+            }
+            let Some(RestartingLog { jumped, meta, .. }) = self.logs.take_restarting(&partition) else {
                 continue;
             };
             let (generation, before) = (meta.generation, meta.snapshot_index);
@@ -137,7 +133,7 @@ impl Shard {
                         let files = vec![paths::snapshot_path(&home, Index(before))];
                         self.job(Owner::Nobody, Job::Remove { partition, files, lasting: false });
                     }
-                    self.open_again(now, partition, meta, config, topic);
+                    self.open_again(now, partition, meta);
                 }
                 Err(error) => self.log_event(now, partition, LogEvent::OpenFailed(error.to_string())),
             }

@@ -14,6 +14,7 @@ use caudal_broker_state::{SuccessorReplica, TopicConfig};
 use caudal_broker_tiered::Adopted;
 
 use super::adoption::{Adoption, start_after};
+use super::records::{Found, LogState, Topic};
 use super::replica_start::replica_start;
 use super::{Creating, OpenLog, Owner, Shard, ShardEffect, log_config};
 use crate::limits::STATE_SEGMENT_BYTES;
@@ -61,46 +62,39 @@ type OpenLogBy =
 
 impl Shard {
     /// Opens a log that existed at the start, or creates one.
-    pub(super) fn open(
-        &mut self,
-        now: Now,
-        partition: PartitionId,
-        to_open: ReplicaToOpen,
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
-    ) {
+    pub(super) fn open(&mut self, now: Now, partition: PartitionId, to_open: ReplicaToOpen) {
         let start = to_open.start(partition);
         let ReplicaToOpen { replica, voters, only, successor, adopts, adopted } = to_open;
-        let held = self.held(partition);
+        let held = self.logs.state(&partition).replica();
         if self.deleted.get(&partition).copied().max(held.filter(|held| *held != replica)) >= Some(replica) {
             // This is an old command of the control log: the one that deletes the replica follows.
             return;
         }
         if held == Some(ReplicaId(0)) {
-            return self.open_orphan(now, partition, (replica, only), config, topic);
+            return self.open_orphan(now, partition, (replica, only));
         }
         if let Some((successor, epoch)) = successor.zip(adopts).filter(|_| held != Some(replica)) {
-            return self.begin_adoption(Adoption { partition, replica, epoch }, successor, config, topic);
+            return self.begin_adoption(Adoption { partition, replica, epoch }, successor);
         }
         if let Some(before) = held.filter(|held| *held < replica) {
             if let Some(successor) = successor.filter(|successor| successor.of == Some(before)) {
-                return self.take_over(now, partition, (successor, adopted), config, topic);
+                return self.take_over(now, partition, (successor, adopted));
             }
             // The command that deleted it is older than the snapshot that this start began with.
             self.delete(partition, before);
         }
-        match self.recovered.remove(&partition) {
-            Some((meta, Ok(recovered))) => self.opened(now, partition, meta, recovered, config, topic),
+        match self.logs.take_found(&partition).map(|Found { meta, log }| (meta, log)) {
+            Some((meta, Ok(recovered))) => self.opened(now, partition, meta, recovered),
             Some((meta, Err(error))) if !matches!(error, OpenError::NotMade { .. }) => {
                 self.open_failed(now, partition, &error);
                 // The record stays until the replica is deleted.
-                self.recovered.insert(partition, (meta, Err(error)));
+                self.logs.set(partition, LogState::found(meta, Err(error)));
             }
             // Local retention may have left no entry below the durable mark, but later ones may have been acknowledged.
             Some((meta, Err(error))) if !meta.head.is_empty() => {
                 let why = "the local segments of this tiered replica are missing".to_owned();
                 self.log_event(now, partition, LogEvent::Lost { why, durable: Index(meta.durable_index) });
-                self.recovered.insert(partition, (meta, Err(error)));
+                self.logs.set(partition, LogState::found(meta, Err(error)));
             }
             // Replicas that are older than this broker's records may have existed here.
             None if partition != PartitionId::CONTROL && replica < self.control => {
@@ -110,18 +104,9 @@ impl Shard {
             recorded => {
                 let voters = Voters { voters, ..Voters::default() };
                 let recorded = recorded.map(|(meta, _)| meta);
-                let creating = Creating {
-                    replica,
-                    start,
-                    voters,
-                    config,
-                    topic,
-                    made: false,
-                    no_room: false,
-                    told: false,
-                    recorded,
-                };
-                self.creating.insert(partition, creating);
+                let creating =
+                    Creating { replica, start, voters, made: false, no_room: false, told: false, recorded };
+                self.logs.set(partition, LogState::Creating(Box::new(creating)));
                 self.job(
                     Owner::Create(partition, replica),
                     Job::Create { partition, start, producers: Vec::new() },
@@ -144,10 +129,10 @@ impl Shard {
     /// Opens a new log whose creation was recorded.
     pub(super) fn created(&mut self, now: Now, partition: PartitionId, replica: ReplicaId) {
         // Another replica may be created where this one was deleted.
-        if self.creating.get(&partition).is_none_or(|creating| creating.replica != replica) {
+        if self.logs.creating_mut(&partition).is_none_or(|creating| creating.replica != replica) {
             return;
         }
-        let Some(creating) = self.creating.remove(&partition) else { return };
+        let Some(creating) = self.logs.take_creating(&partition) else { return };
         let what = created_field(&creating);
         let change = MetaChange { partition, what };
         let meta = match creating.recorded.clone().map_or_else(|| PartitionMeta::after(None, &change), Ok) {
@@ -157,36 +142,21 @@ impl Shard {
             }
         };
         // Hundreds may be created at once, and other brokers must hear from this shard meanwhile.
-        self.open_by(Log::open_made, now, partition, meta, creating.config, creating.topic);
+        self.open_by(Log::open_made, now, partition, meta);
     }
 
     /// Opens a log from the disk while the broker runs.
-    pub(super) fn open_again(
-        &mut self,
-        now: Now,
-        partition: PartitionId,
-        meta: PartitionMeta,
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
-    ) {
-        self.open_by(Log::open, now, partition, meta, config, topic);
+    pub(super) fn open_again(&mut self, now: Now, partition: PartitionId, meta: PartitionMeta) {
+        self.open_by(Log::open, now, partition, meta);
         if let Some(open) = self.logs.get_mut(&partition) {
             open.log.note_reopened();
         }
     }
 
-    fn open_by(
-        &mut self,
-        open: OpenLogBy,
-        now: Now,
-        partition: PartitionId,
-        meta: PartitionMeta,
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
-    ) {
-        let of_log = log_config_of(partition, &config);
+    fn open_by(&mut self, open: OpenLogBy, now: Now, partition: PartitionId, meta: PartitionMeta) {
+        let of_log = log_config_of(partition, &self.logs.topic(&partition).config);
         match open(Arc::clone(&self.fs), &self.root, partition, &meta, of_log) {
-            Ok(recovered) => self.opened(now, partition, meta, recovered, config, topic),
+            Ok(recovered) => self.opened(now, partition, meta, recovered),
             Err(error) => self.open_failed(now, partition, &error),
         }
     }
@@ -197,15 +167,14 @@ impl Shard {
         partition: PartitionId,
         mut meta: PartitionMeta,
         mut recovered: Recovered,
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
     ) {
+        let Topic { name: topic, config } = self.logs.topic(&partition);
         let snapshot = match recovered.state(&*self.fs, &self.root, partition, &meta) {
             Ok(snapshot) => snapshot,
             // If the partition has a majority elsewhere, another replica will replace this one.
             Err(error) => {
                 self.open_failed(now, partition, &error);
-                self.recovered.insert(partition, (meta, Err(error)));
+                self.logs.set(partition, LogState::found(meta, Err(error)));
                 return;
             }
         };
@@ -261,7 +230,7 @@ impl Shard {
         self.note_compacted(partition, &open);
         self.tiered.note(partition, &open);
         let missed = replica_start.lost_end && !may_come_back && open.meta.durable_index <= open.written.0.0;
-        self.logs.insert(partition, Box::new(open));
+        self.logs.set(partition, LogState::Open(Box::new(open)));
         if missed {
             // The next start may not notice any more that entries are missing.
             self.change(partition, MetaField::Durable { index: Index(MARK_UNKNOWN), term: Term(0) });
@@ -271,42 +240,32 @@ impl Shard {
 
     /// Opens a log again after the partition's state machine has panicked, or has found entries lost.
     pub(super) fn reopen(&mut self, now: Now, partition: PartitionId) {
-        let Some(open) = self.logs.remove(&partition) else { return };
+        let Some(open) = self.logs.take_open(&partition) else { return };
         drop((open.tail, open.log));
         self.repairs.remove(&partition);
-        self.open_again(now, partition, open.meta, open.config, open.topic);
-    }
-
-    /// The replica of a partition that is on the disk.
-    fn held(&self, partition: PartitionId) -> Option<ReplicaId> {
-        let recovered = self.recovered.get(&partition).map(|(meta, _)| meta.replica_id);
-        let open = self.logs.get(&partition).map(|open| open.meta.replica_id);
-        let restarting = self.restarting.get(&partition).map(super::log_restarts::RestartingLog::replica);
-        let taking_over = self.successor_here(partition);
-        recovered.or(open).or(restarting).map(ReplicaId).or(taking_over)
+        self.open_again(now, partition, open.meta);
     }
 
     pub(super) fn delete(&mut self, partition: PartitionId, replica: ReplicaId) {
-        let creating = self.creating.get(&partition).map(|creating| creating.replica);
-        if self.held(partition).max(creating) > Some(replica) {
+        let creating = self.logs.creating_mut(&partition).map(|creating| creating.replica);
+        if self.logs.state(&partition).replica().max(creating) > Some(replica) {
             // An old command of the control log, applied again at a start: this replica is newer.
             return;
         }
-        if self.adopting.get(&partition).is_some_and(|adopting| adopting.task.replica <= replica) {
-            self.adopting.remove(&partition);
+        if self.logs.adopting_mut(&partition).is_some_and(|adopting| adopting.task.replica <= replica) {
+            self.logs.set_adopting(partition, None);
         }
         let deleted = self.deleted.entry(partition).or_insert(replica);
         *deleted = replica.max(*deleted);
         let in_flight =
             self.in_flight.as_ref().is_some_and(|round| round.created.iter().any(|(id, _)| *id == partition));
-        let creating = self.creating.remove(&partition);
+        let state = self.logs.set(partition, LogState::Absent);
         // Without its segments, the clean files of the only replica still hold records that exist nowhere else.
-        let unread = matches!(self.recovered.get(&partition), Some((meta, Err(error))) if error.is_unread() || meta.is_alone() && self.has_clean_files(partition));
-        let recorded = self.logs.remove(&partition).is_some()
-            | self.recovered.remove(&partition).is_some()
-            | self.restarting.remove(&partition).is_some()
-            | self.drop_take_over(partition)
-            | creating.is_some_and(|creating| in_flight || creating.recorded.is_some());
+        let unread = matches!(&state, LogState::Found(found) if found.log.as_ref().is_err_and(|error| error.is_unread() || found.meta.is_alone() && self.has_clean_files(partition)));
+        let recorded = match state {
+            LogState::Creating(creating) => in_flight || creating.recorded.is_some(),
+            state => state.replica().is_some(),
+        };
         if recorded {
             self.change(partition, MetaField::Removed);
         }

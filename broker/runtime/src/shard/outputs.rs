@@ -5,10 +5,10 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, Term};
 use caudal_broker_log::{Entry, Fatal, Job, MetaChange, MetaField, PartitionMeta, Voters};
 use caudal_broker_node::{Effect, LogEvent, Now, Output};
-use caudal_broker_state::TopicConfig;
 
 use super::opening::ReplicaToOpen;
 use super::reading::{LogRead, Work};
+use super::records::Topic;
 use super::{Owner, Shard, ShardEffect, Snapshotting, Unsynced, log_config};
 use crate::limits::{DISK_STALL_TICKS, TICK_MS};
 
@@ -41,7 +41,8 @@ impl Shard {
             Output::Conf { partition, applied, voters } => self.keep_voters(partition, applied, voters),
             Output::Open { partition, replica, voters, only, successor, adopts, config, topic } => {
                 let replica = ReplicaToOpen { replica, voters, only, successor, adopts, adopted: None };
-                self.open(now, partition, replica, config, topic);
+                self.logs.assign(partition, Topic { name: topic, config });
+                self.open(now, partition, replica);
             }
             Output::WasDurable(partition, index) => {
                 self.change(partition, MetaField::Durable { index, term: Term(0) })
@@ -49,7 +50,7 @@ impl Shard {
             Output::Reopen { partition } => self.reopen(now, partition),
             Output::Closed { partition, why } => tracing::error!(%partition, %why, "the partition is closed"),
             Output::Configure { partition, config } => {
-                self.configure_unopened(partition, &config);
+                self.logs.configure(&partition, &config);
                 if let Some(open) = self.logs.get_mut(&partition) {
                     open.log.set_config(log_config(&config));
                     open.log.use_journal(!config.is_paced());
@@ -59,7 +60,10 @@ impl Shard {
                 }
                 self.effects.push_back(ShardEffect::Configured { partition, config });
             }
-            Output::Delete { partition, replica } => self.delete(partition, replica),
+            Output::Delete { partition, replica } => {
+                self.delete(partition, replica);
+                self.logs.forget_if_absent(&partition);
+            }
             Output::RemoveLeftovers(catalog) => self.remove_leftovers(&catalog),
             Output::SetLogStart { partition, offset, applied } => {
                 self.set_log_start(partition, offset, applied)
@@ -73,14 +77,6 @@ impl Shard {
             Output::DiskStalled(is_stalled) => log_stall(is_stalled),
         }
         Ok(())
-    }
-
-    /// A log that is about to open must do so with the newest configuration.
-    fn configure_unopened(&mut self, partition: PartitionId, config: &Arc<TopicConfig>) {
-        self.adopting.entry(partition).and_modify(|log| log.config = Arc::clone(config));
-        self.creating.entry(partition).and_modify(|log| log.config = Arc::clone(config));
-        self.restarting.entry(partition).and_modify(|log| log.config = Arc::clone(config));
-        self.taking_over.entry(partition).and_modify(|log| log.config = Arc::clone(config));
     }
 
     /// These outputs close a log, and may open it again from the disk.
@@ -134,14 +130,14 @@ impl Shard {
     fn read(&mut self, partition: PartitionId, from: Index, to: Index, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
             let reader = open.log.reader();
-            self.effects.push_back(ShardEffect::Read(LogRead {
+            self.effects.push_back(ShardEffect::Read(Box::new(LogRead {
                 partition,
                 from,
                 to,
                 reader,
                 work,
                 move_rate: None,
-            }));
+            })));
         }
     }
 

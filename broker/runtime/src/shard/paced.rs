@@ -68,7 +68,7 @@ impl Shard {
             return None;
         }
         let (mut files, mut logs) = (Vec::new(), Vec::new());
-        for partition in std::mem::take(&mut self.paced_due) {
+        for partition in std::mem::take(&mut self.paced_due).iter() {
             let Some(open) = self.logs.get_mut(&partition) else { continue };
             let in_round = self.in_flight.as_ref().is_some_and(|round| round.logs.contains(&partition));
             if in_round || !matches!(open.stage, Stage::Idle) {

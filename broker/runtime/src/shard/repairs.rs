@@ -155,14 +155,14 @@ impl Shard {
     pub(super) fn work_on(&mut self, partition: PartitionId, work: Work) {
         if let Some(open) = self.logs.get(&partition) {
             let (from, to, reader) = (Index(0), Index(0), open.log.reader());
-            self.effects.push_back(ShardEffect::Read(LogRead {
+            self.effects.push_back(ShardEffect::Read(Box::new(LogRead {
                 partition,
                 from,
                 to,
                 reader,
                 work,
                 move_rate: None,
-            }));
+            })));
         }
     }
 
@@ -330,7 +330,8 @@ impl Shard {
 
     /// Tries repairs again when another broker comes up: it may have what the others lack.
     pub(super) fn try_repairs_again(&self) {
-        self.logs.values().filter(|open| open.log.is_damaged()).for_each(|open| open.log.try_repairs_again());
+        let damaged = self.logs.iter().filter(|(_, open)| open.log.is_damaged());
+        damaged.for_each(|(_, open)| open.log.try_repairs_again());
     }
 }
 

@@ -6,12 +6,13 @@ use caudal_broker_base::ids::PartitionId;
 use caudal_broker_log::{Fatal, RoomFor};
 use caudal_broker_node::{DiskSpace, LogEvent, Now};
 
-use super::{OpenLog, Shard};
+use super::Shard;
+use super::records::Records;
 use crate::limits::LOG_SPARE_BYTES;
 
 /// The logs of a shard, while its state machine decides.
 pub(super) struct Logs<'a> {
-    pub(super) open: &'a mut BTreeMap<PartitionId, Box<OpenLog>>,
+    pub(super) open: &'a mut Records,
     /// Logs without space for records, and how many bytes were refused.
     pub(super) full: &'a mut BTreeMap<PartitionId, u64>,
 }
@@ -51,7 +52,7 @@ impl Shard {
     /// full, because deleting topics needs its last space.
     pub(super) fn look_for_room(&mut self, now: Now) {
         let mut wanted = self.full.clone();
-        if self.logs.contains_key(&PartitionId::CONTROL) {
+        if self.logs.get(&PartitionId::CONTROL).is_some() {
             wanted.insert(PartitionId::CONTROL, LOG_SPARE_BYTES);
         }
         for (partition, bytes) in wanted {

@@ -1,7 +1,6 @@
 //! Sends rounds to the disk thread, and handles their completion.
 
-use std::collections::BTreeSet;
-
+use caudal_broker_base::by_partition::PartitionSet;
 use caudal_broker_base::ids::{Index, PartitionId, ReplicaId};
 use caudal_broker_log::{Fatal, Job, JobDone, MetaField, Round, RoundDone, paths};
 use caudal_broker_node::{LogEvent, NO_ROOM_FOR_LOG, Now};
@@ -19,23 +18,21 @@ impl Shard {
             return None;
         }
         let mut created = Vec::new();
-        for (partition, creating) in &self.creating {
-            if creating.made && creating.recorded.is_none() {
-                self.gathering.meta.push(caudal_broker_log::MetaChange {
-                    partition: *partition,
-                    what: created_field(creating),
-                });
+        for partition in self.logs.changing() {
+            let Some(creating) = self.logs.creating_mut(&partition).filter(|it| it.made) else { continue };
+            if creating.recorded.is_none() {
+                self.gathering
+                    .meta
+                    .push(caudal_broker_log::MetaChange { partition, what: created_field(creating) });
             }
-            if creating.made {
-                created.push((*partition, creating.replica));
-            }
+            created.push((partition, creating.replica));
         }
         let mut round = std::mem::take(&mut self.gathering);
         let mut owners = std::mem::take(&mut self.owners);
-        let in_use = |partition: PartitionId| self.logs.contains_key(&partition);
+        let in_use = |partition: PartitionId| self.logs.get(&partition).is_some();
         (self.gathering.jobs, self.owners) = put_off(&mut round.jobs, &mut owners, in_use);
-        let (mut logs, mut paced) = (BTreeSet::new(), Vec::new());
-        for partition in std::mem::take(&mut self.touched) {
+        let (mut logs, mut paced) = (PartitionSet::default(), Vec::new());
+        while let Some(partition) = self.touched.pop_first() {
             let Some(open) = self.logs.get_mut(&partition) else { continue };
             let before = round.meta.len();
             match &mut open.stage {
@@ -64,6 +61,7 @@ impl Shard {
         }
         round.number = self.next_round();
         self.in_flight = Some(InFlight { number: round.number, owners, logs, paced, created });
+        self.node.set_round_running(true);
         Some(round)
     }
 
@@ -75,6 +73,7 @@ impl Shard {
         let Some(in_flight) = self.in_flight.take_if(|in_flight| in_flight.number == done.number) else {
             return Ok(());
         };
+        self.node.set_round_running(false);
         for (partition, replica) in in_flight.created {
             self.created(now, partition, replica);
         }
@@ -91,7 +90,7 @@ impl Shard {
         }
         self.restarts_done(now, done.number);
         self.take_overs_done(now, done.number);
-        for partition in in_flight.logs {
+        for partition in in_flight.logs.iter() {
             let jobs = of_logs.remove(&partition).unwrap_or_default();
             self.log_done(now, partition, &jobs)?;
         }
@@ -104,18 +103,18 @@ impl Shard {
     fn tell_durable(&mut self, now: Now, partition: PartitionId) {
         let Some(open) = self.logs.get_mut(&partition) else { return };
         let (synced, number) = (open.log.synced(), self.rounds - u64::from(self.in_flight.is_some()));
-        let mut events = Vec::new();
+        let mut persisted = None;
         while let Some(done) =
             open.unsynced.pop_front_if(|unsynced| unsynced.last <= synced && unsynced.meta_round <= number)
         {
             // The last one stands for all before it.
-            events.clear();
-            events.push(LogEvent::Persisted { incarnation: done.incarnation, ready: done.ready });
+            persisted = Some(LogEvent::Persisted { incarnation: done.incarnation, ready: done.ready });
         }
+        let mut kept = Vec::new();
         while let Some((_, applied)) = open.confs.pop_front_if(|(round, _)| *round <= number) {
-            events.push(LogEvent::ConfKept(applied));
+            kept.push(LogEvent::ConfKept(applied));
         }
-        for event in events {
+        for event in persisted.into_iter().chain(kept) {
             self.log_event(now, partition, event);
         }
     }
@@ -148,7 +147,7 @@ impl Shard {
     }
 
     fn create_done(&mut self, now: Now, partition: PartitionId, replica: ReplicaId, job: &JobDone) {
-        let creating = self.creating.get_mut(&partition).filter(|creating| creating.replica == replica);
+        let creating = self.logs.creating_mut(&partition).filter(|creating| creating.replica == replica);
         let Some(creating) = creating else { return };
         match job {
             JobDone::Done => creating.made = true,
@@ -164,13 +163,10 @@ impl Shard {
 
     /// Tries again to create logs that the disk had no room for.
     pub(super) fn create_again(&mut self) {
-        let mut again = Vec::new();
-        for (partition, creating) in &mut self.creating {
-            if std::mem::take(&mut creating.no_room) {
-                again.push((*partition, creating.replica, creating.start));
-            }
-        }
-        for (partition, replica, start) in again {
+        for partition in self.logs.changing() {
+            let Some(creating) = self.logs.creating_mut(&partition).filter(|it| it.no_room) else { continue };
+            creating.no_room = false;
+            let (replica, start) = (creating.replica, creating.start);
             self.job(
                 Owner::Create(partition, replica),
                 Job::Create { partition, start, producers: Vec::new() },

@@ -12,10 +12,11 @@ use std::sync::Arc;
 use caudal_broker_base::ids::{Index, Offset, PartitionId, ReplicaId, Term, TopicId};
 use caudal_broker_log::{Head, Inherited, Kind, Log, MetaChange, MetaField, PartitionMeta, Recovered};
 use caudal_broker_node::{LogEvent, Now};
-use caudal_broker_state::{SuccessorReplica, TopicConfig};
+use caudal_broker_state::SuccessorReplica;
 use caudal_broker_tiered::Adopted;
 
 use super::opening::{ReplicaToOpen, log_config_of};
+use super::records::{Found, LogState};
 use super::{Shard, adoption, recovered_groups};
 
 /// A log that is being taken over.
@@ -24,18 +25,18 @@ pub(super) struct TakeOver {
     adopted: Option<Adopted>,
     /// The log's record: the old replica's until the successor's is written.
     meta: PartitionMeta,
-    pub(super) config: Arc<TopicConfig>,
-    topic: Arc<str>,
     /// The round that writes the record, once it was sent.
     recorded: Option<u64>,
 }
 
-impl Shard {
+impl TakeOver {
     /// The replica that is taking over the log.
-    pub(super) fn successor_here(&self, partition: PartitionId) -> Option<ReplicaId> {
-        self.taking_over.get(&partition).map(|taking_over| taking_over.successor.replica)
+    pub(super) fn replica(&self) -> ReplicaId {
+        self.successor.replica
     }
+}
 
+impl Shard {
     /// Opens a log whose record was lost, now that its replica is known. If no other broker relies on its votes, the replica
     /// goes on with the log. Otherwise it does not take part any more.
     pub(super) fn open_orphan(
@@ -43,21 +44,19 @@ impl Shard {
         now: Now,
         partition: PartitionId,
         (replica, only): (ReplicaId, bool),
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
     ) {
-        let Some((mut meta, opened)) = self.recovered.remove(&partition) else { return };
+        let Some(Found { mut meta, log: opened }) = self.logs.take_found(&partition) else { return };
         if only || meta.voters.is_some() {
-            self.recovered.insert(partition, (meta, opened));
+            self.logs.set(partition, LogState::found(meta, opened));
             let successor = SuccessorReplica { replica, of: None, term: Term(0), resume_at: Offset(0) };
-            return self.take_over(now, partition, (successor, None), config, topic);
+            return self.take_over(now, partition, (successor, None));
         }
         meta.replica_id = replica.0;
         match opened {
-            Ok(recovered) => self.opened(now, partition, meta, recovered, config, topic),
+            Ok(recovered) => self.opened(now, partition, meta, recovered),
             Err(error) => {
                 self.open_failed(now, partition, &error);
-                self.recovered.insert(partition, (meta, Err(error)));
+                self.logs.set(partition, LogState::found(meta, Err(error)));
             }
         }
     }
@@ -68,18 +67,16 @@ impl Shard {
         now: Now,
         partition: PartitionId,
         (successor, adopted): (SuccessorReplica, Option<Adopted>),
-        config: Arc<TopicConfig>,
-        topic: Arc<str>,
     ) {
-        let open = self.logs.remove(&partition).map(|open| open.meta);
-        let closed = self.recovered.remove(&partition).map(|(meta, _)| meta);
-        let moving = self.restarting.remove(&partition).map(|restarting| restarting.into_meta(partition));
+        let open = self.logs.take_open(&partition).map(|open| open.meta);
+        let closed = self.logs.take_found(&partition).map(|found| found.meta);
+        let moving = self.logs.take_restarting(&partition).map(|restarting| restarting.into_meta(partition));
         let Some(meta) = open.or(closed).or(moving) else { return };
         self.touched.remove(&partition);
         self.unmarked.remove(&partition);
         self.repairs.remove(&partition);
-        self.taking_over
-            .insert(partition, TakeOver { successor, adopted, meta, config, topic, recorded: None });
+        let taking_over = TakeOver { successor, adopted, meta, recorded: None };
+        self.logs.set(partition, LogState::TakingOver(Box::new(taking_over)));
         if self.in_flight.is_none() {
             self.take_over_all(now);
         }
@@ -87,19 +84,18 @@ impl Shard {
 
     /// Reads logs that are to be taken over. Only while no round is at the disk, since that might still change their files.
     pub(super) fn take_over_all(&mut self, now: Now) {
-        let waiting = self.taking_over.iter().filter(|(_, taking_over)| taking_over.recorded.is_none());
-        let waiting: Vec<PartitionId> = waiting.map(|(partition, _)| *partition).collect();
-        for partition in waiting {
+        for partition in self.logs.changing() {
             if let Err(why) = self.record_successor(now, partition) {
-                self.taking_over.remove(&partition);
+                self.logs.take_taking_over(&partition);
                 self.log_event(now, partition, LogEvent::OpenFailed(why));
             }
         }
     }
 
     fn record_successor(&mut self, now: Now, partition: PartitionId) -> Result<(), String> {
-        let Some(taking_over) = self.taking_over.get_mut(&partition) else { return Ok(()) };
-        let config = log_config_of(partition, &taking_over.config);
+        let config = log_config_of(partition, &self.logs.topic(&partition).config);
+        let waiting = self.logs.taking_over_mut(&partition).filter(|it| it.recorded.is_none());
+        let Some(taking_over) = waiting else { return Ok(()) };
         let recovered = Log::open(Arc::clone(&self.fs), &self.root, partition, &taking_over.meta, config)
             .map_err(|error| error.to_string())?;
         recovered.end_here(&*self.fs).map_err(|error| error.to_string())?;
@@ -137,35 +133,28 @@ impl Shard {
         term: Term,
         adopted: Adopted,
     ) {
-        let Some(TakeOver { successor, meta, config, topic, .. }) = self.taking_over.remove(&partition)
-        else {
-            return;
-        };
+        let Some(TakeOver { successor, meta, .. }) = self.logs.take_taking_over(&partition) else { return };
+        let topic = self.logs.topic(&partition).name;
         tracing::warn!(%partition, %topic, "the surviving log is replaced by the records in the remote store");
         let survivor = ReplicaId(meta.replica_id);
-        self.recovered.insert(partition, (meta, Ok(log)));
+        self.logs.set(partition, LogState::found(meta, Ok(log)));
         self.delete(partition, survivor);
         let replica = ReplicaToOpen::adopter(SuccessorReplica { term, ..successor }, Some(adopted));
-        self.open(now, partition, replica, config, topic);
+        self.open(now, partition, replica);
     }
 
     /// Called after each round: opens the logs whose record it wrote, for their successors.
     pub(super) fn take_overs_done(&mut self, now: Now, number: u64) {
-        let done = self
-            .taking_over
-            .iter()
-            .filter(|(_, successor)| successor.recorded.is_some_and(|at| at <= number));
-        let done: Vec<PartitionId> = done.map(|(partition, _)| *partition).collect();
-        for partition in done {
-            if let Some(TakeOver { meta, config, topic, .. }) = self.taking_over.remove(&partition) {
-                self.open_again(now, partition, meta, config, topic);
+        for partition in self.logs.changing() {
+            if self
+                .logs
+                .taking_over_mut(&partition)
+                .is_some_and(|it| it.recorded.is_some_and(|at| at <= number))
+                && let Some(TakeOver { meta, .. }) = self.logs.take_taking_over(&partition)
+            {
+                self.open_again(now, partition, meta);
             }
         }
-    }
-
-    /// Gives up taking over a log. Returns whether that was under way.
-    pub(super) fn drop_take_over(&mut self, partition: PartitionId) -> bool {
-        self.taking_over.remove(&partition).is_some()
     }
 }
 

@@ -47,7 +47,7 @@ impl Shard {
 
     /// Called once a second.
     pub(super) fn look_at_tiered(&mut self, now: Now) {
-        self.tiered.all.retain(|partition| self.logs.contains_key(partition));
+        self.tiered.all.retain(|partition| self.logs.get(partition).is_some());
         for partition in Vec::from_iter(self.tiered.all.iter().copied()) {
             self.report_tier_progress(now, partition);
         }
@@ -90,7 +90,9 @@ impl Shard {
                 if let Some((to, applied)) = order.evict {
                     open.log.evict(to, applied);
                 }
-                self.touched.extend((order.roll || order.evict.is_some()).then_some(partition));
+                if order.roll || order.evict.is_some() {
+                    self.touched.insert(partition);
+                }
                 open.log.set_upload_status(order.status);
                 if let Some(job) = order.job
                     && self.tiered.busy.insert(partition)

@@ -242,3 +242,30 @@ fn consumers_understand_each_other() {
     assert_eq!(consumer_protocol::read(Bytes::from_static(oldest)), Ok(expected));
     assert!(consumer_protocol::read::<Subscription>(Bytes::from_static(b"\0\x01\x7f\xff\xff\xff")).is_err());
 }
+
+#[test]
+fn output_is_sent_whole_and_in_order_however_much_each_write_takes() {
+    let batches = [600, 10, 700, 800].map(|bytes| (0..bytes).map(|at| (at % 251) as u8).collect::<Bytes>());
+    let partition = fetch::PartitionResult { records: Records(batches.into()), ..Default::default() };
+    let topic = fetch::TopicResult { partitions: vec![partition; 2], ..Default::default() };
+    let response = fetch::Response { responses: vec![topic], ..Default::default() };
+    let mut output = Output::default();
+    // In version 4, a value ends the frame.
+    for (version, step) in
+        [4, 16].into_iter().flat_map(|version| [1, 7, 600, 650, 9000].map(|it| (version, it)))
+    {
+        output.response(version, 1, &response);
+        let expected = output.take().concat();
+        output.response(version, 1, &response);
+        let mut sent = Vec::<u8>::new();
+        while !output.is_empty() {
+            assert_eq!(output.len(), expected.len() - sent.len());
+            let mut pieces = [std::io::IoSlice::new(&[]); 3];
+            let count = output.pieces(&mut pieces, 1000);
+            let before = sent.len();
+            sent.extend(pieces[..count].iter().flat_map(|piece| piece.iter()).take(step));
+            output.advance(sent.len() - before);
+        }
+        assert_eq!(sent, expected);
+    }
+}

@@ -1,6 +1,6 @@
 //! Which partitions a waiting poll reads again. The test publishes their state in place of a shard.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{self, Context, Waker};
 
 use caudal_broker_base::ids::{NodeId, PartitionId, ShardId, Term, TopicId};

@@ -163,9 +163,8 @@ fn three_voters_agree_on_entries_offsets_and_times() {
     for other in group.logs.values() {
         assert_eq!(other, log);
     }
-    let (voters, synced) = group.replicas[&leader].synced_at(Index(16));
-    assert_eq!(voters.len(), 3);
-    assert_eq!(synced, voters);
+    let has_synced = |id: &&u64| group.replicas[&leader].has_synced(ReplicaId(**id), Index(16));
+    assert_eq!(group.replicas.keys().filter(has_synced).count(), 3);
 }
 
 #[test]
@@ -189,8 +188,8 @@ fn an_append_answer_waits_for_the_sync() {
     group.sync(followers[1]);
     group.deliver();
     assert_eq!(group.replicas[&leader].commit(), Index(12), "two followers are one");
-    let (_, synced) = group.replicas[&leader].synced_at(Index(12));
-    assert!(!synced.contains(&ReplicaId(leader)), "a receipt names the leader only after its own sync");
+    let has_synced = group.replicas[&leader].has_synced(ReplicaId(leader), Index(12));
+    assert!(!has_synced, "a receipt names the leader only after its own sync");
 }
 
 #[test]

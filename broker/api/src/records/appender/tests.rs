@@ -3,9 +3,10 @@
 use caudal_broker_base::ids::{PartitionId, TopicId};
 use caudal_broker_runtime::handle::{Handle, ShardCall};
 use caudal_broker_runtime::partition_view::PartitionView;
-use caudal_broker_runtime::tickets::ReplyTo;
 use caudal_broker_runtime::tls::Mode;
 use caudal_proto::batch::{Builder, Codec};
+
+use tokio::sync::mpsc;
 
 use super::*;
 use crate::access::Security;
@@ -30,8 +31,8 @@ fn batch(value_bytes: usize) -> Bytes {
 }
 
 fn reject(call: ShardCall, refusal: Refusal) {
-    let ShardCall::Machine(_, ReplyTo::Stream { to, sequence }) = call else { panic!("{call:?}") };
-    to.try_send(Sent { sequence, outcome: Box::new(Err(refusal)) }).unwrap();
+    let ShardCall::Batches(batches, to) = call else { panic!("{call:?}") };
+    let _ = to.push(Outcome { number: batches[0].number, result: Err(refusal) });
 }
 
 #[tokio::test]
@@ -92,4 +93,25 @@ async fn a_listener_that_checks_nothing_cannot_write_for_a_stranger() {
     let single = context.append([Ok((partition, batch(1)))].into_iter(), Acks::All, None).await;
     assert!(matches!(single[..], [Err(Refusal::Access(_))]), "{single:?}");
     assert!(calls.try_recv().is_err(), "nothing has reached the shard");
+}
+
+#[tokio::test]
+async fn added_batches_travel_in_one_message_and_all_fail_if_the_shard_has_stopped() {
+    let (context, partition, mut calls) = broker();
+    let mut appender = Appender::new(&context);
+    for keys in [0..3, 3..5] {
+        for key in keys {
+            let (batch, first_sequence) = (batch(key), FirstSequence::Zero);
+            let append =
+                Append { partition: &partition, batch, acks: Acks::All, first_sequence, transaction: None };
+            appender.add(&context, key, append).await.unwrap();
+        }
+        appender.flush(&context).await;
+        calls.close();
+    }
+    let Ok(ShardCall::Batches(batches, _)) = calls.try_recv() else { panic!("no message") };
+    assert!(batches.iter().map(|it| &it.batch.bytes).eq(&[0, 1, 2].map(batch)));
+    let failed: Vec<_> =
+        std::iter::from_fn(|| appender.try_next(&context)).map(|done| (done.key, done.outcome)).collect();
+    assert_eq!(failed, [3, 4].map(|key| (key, Err(Refusal::ShuttingDown))));
 }
