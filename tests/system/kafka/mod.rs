@@ -7,6 +7,7 @@ mod idle_partitions;
 mod isolation;
 mod metadata;
 mod share_groups;
+mod timeouts;
 mod topics;
 mod transactions;
 

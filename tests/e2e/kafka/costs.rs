@@ -1,0 +1,145 @@
+//! What `Produce` and `Fetch` cost the broker, in allocations and system calls. Unlike times, these hardly depend on the machine.
+//!
+//! The broker is paused while a test sends, so that the requests arrive together as they do under load.
+
+use std::io::Read;
+use std::os::unix::net::UnixStream;
+
+use caudal_harness::Fixture;
+use tempfile::TempDir;
+
+use super::*;
+
+/// A broker that counts, with the topic `t`.
+struct Counted {
+    stage: Stage,
+    directory: TempDir,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Cost {
+    allocations: f64,
+    bytes: f64,
+    /// Calls of `write`, `writev`, `pwritev` and `sendfile`.
+    writes: f64,
+}
+
+impl Counted {
+    async fn start(partitions: i32) -> Counted {
+        let directory = tempfile::tempdir().unwrap();
+        let fixture = Fixture::new().env("ALLOCATIONS_SOCKET", directory.path().join("socket"));
+        let stage = Stage::of(fixture.listener("kafka").setting("shards=2")).await;
+        stage.api.create("t", partitions, &[]).await;
+        Counted { stage, directory }
+    }
+
+    async fn clients(&self, count: usize) -> Vec<Client> {
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            clients.push(Client::connect(&self.stage).await);
+        }
+        clients
+    }
+
+    fn counts(&self) -> [f64; 3] {
+        let mut text = String::new();
+        UnixStream::connect(self.directory.path().join("socket")).unwrap().read_to_string(&mut text).unwrap();
+        let (allocations, bytes) = text.split_once(' ').unwrap();
+        let io = std::fs::read_to_string(format!("/proc/{}/io", self.stage.pid())).unwrap();
+        let writes = io.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap();
+        [allocations, bytes, writes].map(|count| count.parse().unwrap())
+    }
+
+    /// The cost of each of the `items` that `work` has. The first runs fill the broker's buffers, and its periodic tasks only add to
+    /// a run, so the cheapest counts.
+    async fn cost(&self, items: usize, mut work: impl AsyncFnMut()) -> Cost {
+        let mut least = [f64::MAX; 3];
+        for _ in 0..8 {
+            let before = self.counts();
+            work().await;
+            let after = self.counts();
+            least = std::array::from_fn(|at| least[at].min((after[at] - before[at]) / items as f64));
+        }
+        let [allocations, bytes, writes] = least;
+        Cost { allocations, bytes, writes }
+    }
+
+    /// Each client sends its request, and gets no error.
+    async fn produce(&self, clients: &mut [Client], request: impl Fn(i32) -> produce::Request) {
+        self.stage.pause().unwrap();
+        let mut numbers = Vec::new();
+        for (number, client) in (0..).zip(&mut *clients) {
+            numbers.push(client.send(9, &request(number)).await);
+        }
+        self.stage.go_on().unwrap();
+        for (client, number) in clients.iter_mut().zip(numbers) {
+            let response = client.answer::<produce::Request>(9, number).await;
+            assert!(
+                response.responses[0].partition_responses.iter().all(|it| it.error_code == ErrorCode::NONE)
+            );
+        }
+    }
+}
+
+fn record() -> bytes::Bytes {
+    batch(&[&[7; 100]], Codec::None)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_produce_request_allocates_six_times_at_most_and_no_buffer() {
+    let broker = Counted::start(2).await;
+    let mut clients = broker.clients(200).await;
+    let request = |number| produce_request("t", -1, &[(number % 2, record())]);
+    let cost = broker.cost(200, async || broker.produce(&mut clients, request).await).await;
+    assert!(cost.allocations <= 6.0 && cost.bytes <= 4096.0 && cost.writes <= 1.0, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_of_a_wide_request_allocates_three_times_at_most_and_shares_its_write() {
+    let broker = Counted::start(16).await;
+    let mut clients = broker.clients(60).await;
+    let request = produce_request("t", -1, &Vec::from_iter((0..16).map(|partition| (partition, record()))));
+    let cost = broker.cost(60 * 16, async || broker.produce(&mut clients, |_| request.clone()).await).await;
+    assert!(cost.allocations <= 3.0 && cost.writes <= 0.25, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_that_waits_for_a_record_allocates_no_buffer_future_or_timer() {
+    let broker = Counted::start(1).await;
+    let (mut readers, mut writer) = (broker.clients(100).await, broker.clients(1).await.remove(0));
+    let mut offset = 0;
+    let deliver = async || {
+        let mut numbers = Vec::new();
+        for reader in &mut readers {
+            numbers.push(reader.send(12, &fetch_request("t", 0, offset, 60_000)).await);
+        }
+        offset = writer.produce("t", 0, record()).await.base_offset + 1;
+        for (reader, number) in readers.iter_mut().zip(numbers) {
+            let response = reader.answer::<fetch::Request>(12, number).await;
+            assert_eq!(response.responses[0].partitions[0].records.0[0].len(), record().len());
+        }
+    };
+    let cost = broker.cost(100, deliver).await;
+    assert!(cost.allocations <= 15.0 && cost.bytes <= 4096.0, "{cost:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_copies_no_batch_and_changes_no_thread() {
+    const BATCHES: usize = 3000;
+    let mut broker = Counted::start(1).await;
+    let request = produce_request("t", -1, &vec![(0, batch(&[&[7; 1000]], Codec::None)); BATCHES]);
+    broker.clients(1).await[0].ask(9, &request).await;
+    // Nothing is recent after a restart.
+    broker.stage.broker.stop().unwrap();
+    std::fs::remove_file(broker.directory.path().join("socket")).unwrap();
+    broker.stage.restart().await;
+    broker.stage.wait_until_usable();
+    let mut client = broker.clients(1).await.remove(0);
+    let replay = async || {
+        for offset in [0, 1000] {
+            assert!(client.fetch("t", 0, offset, 0).await.records.0[0].len() > 1_000_000);
+        }
+    };
+    let cost = broker.cost(2000, replay).await;
+    assert!(cost.allocations <= 0.1 && cost.bytes <= 400.0 && cost.writes <= 0.02, "{cost:?}");
+}
