@@ -28,6 +28,20 @@ pub fn lower_priority() {
     }
 }
 
+/// Runs brief work on a new thread with the lower priority, and waits for it.
+///
+/// # Errors
+/// The system starts no thread.
+pub fn with_lower_priority<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, || {
+            lower_priority();
+            work()
+        })?;
+        Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
 /// Whether the current thread may wait for the disk.
 pub fn is_replay_thread() -> bool {
     IS_REPLAY_THREAD.get()
@@ -110,6 +124,8 @@ mod tests {
         let there = second.run(async move { (is_replay_thread(), priority()) }).await;
         assert_eq!(there, Some((true, (own + BACKGROUND_NICE).min(19))));
         assert_eq!((is_replay_thread(), priority()), (false, own));
+        let inherited = with_lower_priority(|| with_lower_priority(priority).unwrap()).unwrap();
+        assert_eq!(inherited, (own + BACKGROUND_NICE).min(19), "it is lowered only once");
         assert!(!Arc::ptr_eq(&first.0, &threads.choose().unwrap().0));
         assert_eq!(first.run(async { panic!("on purpose") }).await, None::<()>);
         assert_eq!(third.run(async { 7 }).await, Some(7));

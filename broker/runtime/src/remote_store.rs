@@ -6,6 +6,7 @@ use std::time::Duration;
 use caudal_store::{Location, Settings};
 use parking_lot::Mutex;
 
+use crate::background::with_lower_priority;
 use crate::config::{Remote, RemoteOptions};
 use crate::limits::{REMOTE_RETRIES, REMOTE_TIMEOUT};
 
@@ -79,7 +80,9 @@ impl RemoteStore {
             let settings = Settings::from_environment(REMOTE_TIMEOUT)
                 .with_retries_for(REMOTE_RETRIES)
                 .with_options(&self.options.0);
-            return Location::open(&self.url, &settings).map_err(|error| error.to_string());
+            // The thread that signs, encrypts and sends a bucket's requests is started here, and inherits the priority.
+            let opened = with_lower_priority(|| Location::open(&self.url, &settings));
+            return opened.map_err(|error| error.to_string())?.map_err(|error| error.to_string());
         }
         if !self.url.parent().is_some_and(Path::is_dir) {
             return Err("the data directory does not exist".to_owned());
