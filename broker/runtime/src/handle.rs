@@ -18,10 +18,6 @@ use super::tickets::ReplyTo;
 
 /// A request to a shard.
 #[derive(Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly all are the large one: a box would cost each batch an allocation"
-)]
 pub enum ShardCall {
     /// For its state machine, with the receiver of the reply.
     Machine(Call, ReplyTo),

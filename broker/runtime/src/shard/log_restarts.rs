@@ -113,11 +113,8 @@ impl Shard {
     /// Called after each round: opens the logs whose record it wrote.
     pub(super) fn restarts_done(&mut self, now: Now, number: u64) {
         for partition in self.logs.changing() {
-            if !self
-                .logs
-                .restarting_mut(&partition)
-                .is_some_and(|it| it.recorded.is_some_and(|at| at <= number))
-            {
+            let recorded = self.logs.restarting_mut(&partition).and_then(|it| it.recorded);
+            if recorded.is_none_or(|at| at > number) {
                 continue;
             }
             let Some(RestartingLog { jumped, meta, .. }) = self.logs.take_restarting(&partition) else {
