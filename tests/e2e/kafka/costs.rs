@@ -22,6 +22,8 @@ struct Cost {
     bytes: f64,
     /// Calls of `write`, `writev`, `pwritev` and `sendfile`.
     writes: f64,
+    /// How often threads of the reader pool went back to sleep.
+    pool_switches: f64,
 }
 
 impl Counted {
@@ -41,27 +43,40 @@ impl Counted {
         clients
     }
 
-    fn counts(&self) -> [f64; 3] {
+    fn counts(&self) -> [f64; 4] {
         let mut text = String::new();
         UnixStream::connect(self.directory.path().join("socket")).unwrap().read_to_string(&mut text).unwrap();
         let (allocations, bytes) = text.split_once(' ').unwrap();
         let io = std::fs::read_to_string(format!("/proc/{}/io", self.stage.pid())).unwrap();
         let writes = io.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap();
-        [allocations, bytes, writes].map(|count| count.parse().unwrap())
+        let [allocations, bytes, writes] = [allocations, bytes, writes].map(|count| count.parse().unwrap());
+        [allocations, bytes, writes, self.pool_switches()]
+    }
+
+    fn pool_switches(&self) -> f64 {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.stage.pid())).unwrap().flatten();
+        let statuses =
+            threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+        let switches = |status: String| {
+            status
+                .lines()
+                .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:\t")?.parse::<f64>().ok())
+        };
+        statuses.filter(|status| status.starts_with("Name:\treader-")).filter_map(switches).sum()
     }
 
     /// The cost of each of the `items` that `work` has. The first runs fill the broker's buffers, and its periodic tasks only add to
     /// a run, so the cheapest counts.
     async fn cost(&self, items: usize, mut work: impl AsyncFnMut()) -> Cost {
-        let mut least = [f64::MAX; 3];
+        let mut least = [f64::MAX; 4];
         for _ in 0..8 {
             let before = self.counts();
             work().await;
             let after = self.counts();
             least = std::array::from_fn(|at| least[at].min((after[at] - before[at]) / items as f64));
         }
-        let [allocations, bytes, writes] = least;
-        Cost { allocations, bytes, writes }
+        let [allocations, bytes, writes, pool_switches] = least;
+        Cost { allocations, bytes, writes, pool_switches }
     }
 
     /// Each client sends its request, and gets no error.
@@ -142,4 +157,5 @@ async fn a_replay_copies_no_batch_and_changes_no_thread() {
     };
     let cost = broker.cost(2000, replay).await;
     assert!(cost.allocations <= 0.1 && cost.bytes <= 400.0 && cost.writes <= 0.02, "{cost:?}");
+    assert!(cost.pool_switches == 0.0, "{cost:?}");
 }

@@ -62,7 +62,11 @@ fn large_batches_and_single_logs_are_written_once() {
 
 #[test]
 fn a_small_write_does_not_stand_for_a_large_one_before_it() {
-    assert_survives_power_cut(&[&[APPEND_LARGE], WRITE]);
+    // A write that makes the file grow is synced anyway, and not all of these do.
+    for earlier in 0..4 {
+        let grown = [&[APPEND_LARGE], ROUND].repeat(earlier);
+        assert_survives_power_cut(&[&grown[..], &[&[APPEND_LARGE], WRITE]].concat());
+    }
 }
 
 #[test]
