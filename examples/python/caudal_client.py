@@ -290,9 +290,13 @@ class Member:
             )
         self.handled = {}
 
-    def leave(self):
-        """Commits, also what the last `poll` brought, and lets the others go on at once."""
-        self.handled.update(self.at_hand)
+    def leave(self, finished=False):
+        """Commits, and lets the others go on at once.
+
+        The records of the last `poll` are delivered again unless `finished` is true: a handler may have failed among them.
+        """
+        if finished:
+            self.handled.update(self.at_hand)
         self.commit()
         self.say(
             "ConsumerGroupHeartbeat",

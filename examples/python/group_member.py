@@ -84,7 +84,7 @@ def main():
     check("each member did a third", {who: [w for _, _, w in seen].count(who) for who in ("python", "first", "second")},
           dict.fromkeys(("python", "first", "second"), 2 * RECORDS))
 
-    member.leave()
+    member.leave(finished=True)
     while shares() != [3, 3]:
         pass
     print("ok: the others have its partitions")
