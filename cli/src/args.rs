@@ -13,6 +13,7 @@ use crate::{
 
 const EXAMPLES: &str = "Examples:
   caudal serve
+  caudal dev --topic orders -- pytest
   caudal topic create flights -p 12
   cat flights.csv | caudal produce flights
   caudal consume flights -o start -n 10
@@ -60,7 +61,7 @@ pub(crate) struct Global {
     /// unless other credentials are configured]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cluster_key: Option<PathBuf>,
-    /// Do not look for cluster.key
+    /// Do not look for cluster.key [env: CAUDAL_NO_CLUSTER_KEY]
     #[arg(long, global = true, conflicts_with = "cluster_key")]
     pub(crate) no_cluster_key: bool,
     /// Timeout for each request, including retries [default: 10s]
@@ -93,6 +94,7 @@ pub(crate) enum Form {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Serve(serve::Args),
+    Dev(serve::dev::Args),
     #[command(alias = "topics")]
     Topic(topic::Args),
     Cluster(cluster::Args),

@@ -14,6 +14,9 @@ use crate::values::read_text;
 /// Where the packages keep a broker's configuration, and so its key.
 const PACKAGE_FOLDER: &str = "/etc/caudal";
 
+/// Has the effect of `--no-cluster-key`, unless it is empty.
+pub(crate) const NO_KEY_VARIABLE: &str = "CAUDAL_NO_CLUSTER_KEY";
+
 /// Where the key is.
 #[derive(Debug, Clone)]
 pub(crate) enum KeySource {
@@ -30,7 +33,7 @@ impl KeySource {
         if let Some(text) = profile.cluster_key() {
             return Some(KeySource::Text(Secret::new(text)));
         }
-        if global.no_cluster_key {
+        if global.no_cluster_key || std::env::var_os(NO_KEY_VARIABLE).is_some_and(|value| !value.is_empty()) {
             return None;
         }
         if let Some(text) = std::env::var(KEY_VARIABLE).ok().filter(|text| !text.is_empty()) {

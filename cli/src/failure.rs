@@ -26,6 +26,12 @@ pub(crate) enum Code {
     Disk = 5,
     /// `serve`: a thread panicked. Rust programs end with this code then.
     Panicked = 101,
+    /// `dev` with a command: the cluster has failed. This code and the next two are those of `env` and `timeout`.
+    DevCluster = 125,
+    /// `dev`: the command cannot be run.
+    CannotRun = 126,
+    /// `dev`: the command was not found.
+    CommandNotFound = 127,
     /// Interrupted by a signal. Nothing is printed, because the sender of the signal knows.
     Interrupted = 130,
     /// Nothing reads stdout any more. Nothing is printed, and this is no error.
@@ -69,6 +75,11 @@ impl Failure {
     /// The same failure, with the name of the thing that it is about.
     pub(crate) fn about(self, thing: impl fmt::Display) -> Failure {
         Failure { message: format!("{thing}: {}", self.message), ..self }
+    }
+
+    /// The same failure with another exit code.
+    pub(crate) fn with_code(self, code: Code) -> Failure {
+        Failure { code, ..self }
     }
 
     /// The same failure; if the topic does not exist, it says how to create it, because topics are not created automatically.

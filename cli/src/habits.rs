@@ -67,6 +67,7 @@ const VERBS: &[(&str, &str)] = &[
     ("describe", "use caudal topic describe NAME"),
     ("health", "use caudal cluster health"),
     ("info", "use caudal cluster info"),
+    ("lake", "caudal-lake is a separate program: install it, and run caudal-lake --help"),
     ("list", "use caudal topic list"),
     ("run", "use caudal serve"),
     ("server", "use caudal serve"),
@@ -75,6 +76,16 @@ const VERBS: &[(&str, &str)] = &[
     ("stop", "to stop a broker, press Ctrl-C or send SIGTERM to its process"),
     ("version", "use caudal --version"),
 ];
+
+/// The same for subcommands of `topic`.
+const TOPIC_VERBS: &[(&str, &str)] = &[
+    ("consume", "use caudal consume TOPIC"),
+    ("produce", "use caudal produce TOPIC"),
+    ("purge", PURGE),
+    ("truncate", PURGE),
+];
+
+const PURGE: &str = "to delete all records, use caudal topic trim TOPIC --before-time now";
 
 /// What to use instead of the word that clap does not know, if these lists have it.
 pub(crate) fn instead(error: &clap::Error) -> Option<String> {
@@ -91,7 +102,10 @@ pub(crate) fn instead(error: &clap::Error) -> Option<String> {
             let applies = |commands: &[&str]| commands.iter().any(|prefix| command.starts_with(prefix));
             FLAGS.iter().find(|(flags, commands, _)| flags.contains(&word) && applies(commands))?.2
         }
-        (_, Some(word)) => VERBS.iter().find(|(verb, _)| *verb == word)?.1,
+        (_, Some(word)) => {
+            let of_topic = if command == "topic" { TOPIC_VERBS } else { &[] };
+            of_topic.iter().chain(VERBS).find(|(verb, _)| *verb == word)?.1
+        }
         _ => return None,
     };
     Some(hint.replace("{command}", format!("caudal {command}").trim_end()))

@@ -7,6 +7,7 @@ mod access;
 mod args;
 mod backup;
 mod bench;
+mod child;
 mod clock;
 mod cluster;
 mod cluster_key;
@@ -64,10 +65,12 @@ pub fn main(stamp: (i64, &str)) -> ExitCode {
         Err(error) => return tell_why(&error),
     };
     let with_causes = cli.global.verbose > 0;
-    match run(cli, build) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(with_causes),
-    }
+    let outcome = match cli.command {
+        // It ignores the user's profile and keys, and has the exit code of its command.
+        Command::Dev(args) => serve::dev::run(&cli.global, &args, build),
+        _ => run(cli, build).map(|()| ExitCode::SUCCESS),
+    };
+    outcome.unwrap_or_else(|failure| failure.report(with_causes))
 }
 
 /// Parses the command line. Help and version are returned as errors, because they also end the program.
@@ -112,6 +115,7 @@ fn run(cli: Cli, build: String) -> Result<(), Failure> {
             "--cluster-key and --no-cluster-key are client options: for a broker, use --set security.key=FILE",
         )),
         Command::Serve(args) => serve::run(&context, args, build),
+        Command::Dev(_) => unreachable!("invariant: it runs without a context"),
         Command::Completions(args) => completions::run(&args),
         Command::Log(args) => log::run(&context, args),
         Command::Topic(args) => block_on(interruptible(topic::run(&context, args))),

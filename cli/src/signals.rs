@@ -35,23 +35,29 @@ impl EndSignals {
 
     /// Waits for the first signal, or for another one after it.
     pub(crate) async fn next(&mut self) {
+        self.which().await;
+    }
+
+    /// Like [`EndSignals::next`], and returns the signal.
+    pub(crate) async fn which(&mut self) -> SignalKind {
         loop {
-            tokio::select! {
-                _ = self.terminate.recv() => {}
-                _ = self.interrupt.recv() => {}
+            let kind = tokio::select! {
+                _ = self.terminate.recv() => SignalKind::terminate(),
+                _ = self.interrupt.recv() => SignalKind::interrupt(),
                 () = heard(&mut self.hangup) => {
                     // When a terminal closes, this signal arrives twice: from the shell, and when the shell has ended.
                     if self.first.is_some() {
                         continue;
                     }
+                    SignalKind::hangup()
                 }
-            }
+            };
             match self.first {
                 Some(first) if clock::now() - first < TOGETHER => {}
-                Some(_) => return,
+                Some(_) => return kind,
                 None => {
                     self.first = Some(clock::now());
-                    return;
+                    return kind;
                 }
             }
         }

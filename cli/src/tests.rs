@@ -123,6 +123,14 @@ fn wrong_usage_is_refused() {
         "caudal consume t -o soon",
         "caudal consume t -g group -p 3",
         "caudal consume t --regex",
+        "caudal consume t --exec true",
+        "caudal consume --queue q --exec=",
+        "caudal consume --queue q --stop-on-decode-error",
+        "caudal dev -n 0",
+        "caudal dev --topic t:x",
+        "caudal dev --queue q",
+        "caudal group seek g --to end --dry-run --execute",
+        "caudal queue seek q --to end --dry-run --execute",
         "caudal group seek g",
         "caudal group seek g --to start --to-group h",
         "caudal group seek g --to start --topic t:x",
@@ -149,7 +157,16 @@ fn a_usage_error_is_one_line() {
 
 #[test]
 fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
-    for line in ["caudal topics ls", "caudal topic rm t", "caudal topic show t", "caudal groups list"] {
+    for line in [
+        "caudal topics ls",
+        "caudal topic rm t",
+        "caudal topic show t",
+        "caudal groups list",
+        "caudal topic alter t -c retention.ms=1d",
+        "caudal group seek g --to end --dry-run",
+        "caudal queue seek q --to end --dry-run",
+        "caudal topic trim t --before-time now",
+    ] {
         assert!(try_parse(line).is_ok(), "{line}");
     }
     for (line, ours) in [
@@ -169,6 +186,9 @@ fn the_words_of_other_tools_are_taken_or_answered_with_ours() {
         ("caudal topic alter t -p 5", "caudal topic add-partitions"),
         ("caudal topic add-partitions t 4", "-n N"),
         ("caudal create topic t", "caudal topic create"),
+        ("caudal topic produce t", "use caudal produce TOPIC"),
+        ("caudal topic purge t", "caudal topic trim TOPIC --before-time now"),
+        ("caudal lake run", "caudal-lake"),
         ("caudal status", "caudal cluster health"),
         ("caudal start", "caudal serve"),
         ("caudal serve --port 7171", "grpc.listen"),

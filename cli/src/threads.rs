@@ -54,3 +54,9 @@ where
         .map_err(|error| Failure::io("cannot start a thread", error))?;
     Ok(Running(result))
 }
+
+/// Runs blocking work on a thread that nothing joins.
+pub(crate) fn detach(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
+    let spawned = thread::Builder::new().name(name.to_owned()).spawn(work);
+    spawned.map(drop).map_err(|error| Failure::io("cannot start a thread", error))
+}

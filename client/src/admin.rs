@@ -51,7 +51,7 @@ pub use queue_state::{
 };
 pub use queues::{QueueAlteration, QueueBuilder};
 pub use recovery::{Recovery, RecoveryDetails, RecoveryPlan, ReplicaRemains};
-pub use redrive::Redriven;
+pub use redrive::{DeadLetter, Redriven};
 pub use remote::{
     RecoveredTopic, RemoteOffsets, RemotePreview, RemoteRecovery, RemoteTopic, RemoteTopics,
     RemoteVerification,

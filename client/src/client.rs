@@ -1,6 +1,7 @@
 //! A cluster as a client knows it: addresses, control connections, and calls that any broker answers.
 
 mod builder;
+mod identity;
 mod request;
 
 use std::collections::BTreeMap;
@@ -14,12 +15,13 @@ use caudal_proto::methods;
 use caudal_proto::rpc::{Call, Method, MethodInfo};
 use caudal_proto::v1::{BrokerMetadata, GetMetadataRequest, GetMetadataResponse, TopicRef};
 use prost::Message;
+use tonic::metadata::AsciiMetadataValue;
 
 use crate::admin::Admin;
 use crate::background::Background;
 use crate::clock;
 use crate::config::{BROKERS_DEFAULT, ClientConfig, METADATA_PATIENCE};
-use crate::connection::{self, Connection};
+use crate::connection::Connection;
 use crate::consumer::ConsumerBuilder;
 use crate::error::{Error, ErrorKind};
 use crate::producer::ProducerBuilder;
@@ -48,6 +50,12 @@ struct Inner {
 /// What the client has learned about the cluster.
 #[derive(Default)]
 struct KnownCluster {
+    /// What the first response has reported; see `identity.rs`.
+    cluster_id: Option<AsciiMetadataValue>,
+    /// The address that the only broker advertises, while the broker is reached at a configured one instead.
+    avoided: Option<String>,
+    /// How many connections have turned out to lead to another cluster.
+    misdirected: u64,
     /// Open control connections by address.
     channels: BTreeMap<String, Connection>,
     /// Addresses that brokers have reported.
@@ -180,6 +188,7 @@ impl Client {
     /// Asks any broker for brokers and partition leaders. Also remembers the brokers' addresses.
     pub(crate) async fn get_metadata(&self, topics: Vec<TopicRef>) -> Result<GetMetadataResponse, Error> {
         let response = self.call(methods::GET_METADATA, GetMetadataRequest { topics }).await?;
+        self.check_response(&response.cluster_id)?;
         self.learn(&response.brokers);
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         if partitions.any(|partition| partition.leader_node.is_none()) {
@@ -307,7 +316,8 @@ impl Client {
                 Error::new(ErrorKind::TimedOut, message)
             };
             let until = clock::now() + share;
-            let request = match tokio::time::timeout_at(until.into(), self.connection(address)).await {
+            let request = match tokio::time::timeout_at(until.into(), self.patient_connection(address)).await
+            {
                 Ok(Ok(connection)) => self.try_request(address, connection, attempt),
                 Ok(Err(error)) => {
                     errors.push(error);
@@ -369,10 +379,6 @@ impl Client {
         Ok(channel)
     }
 
-    pub(crate) async fn new_connection(&self, address: &str) -> Result<Connection, Error> {
-        connection::connect(&self.0.config, self.security(), address).await
-    }
-
     /// Every address to try, the most promising first.
     fn addresses(&self, known: &KnownCluster) -> Vec<String> {
         known.in_order(&self.0.config.brokers)
@@ -396,6 +402,10 @@ fn none_reached(addresses: &[String], mut errors: Vec<Error>) -> Error {
             Some(late) => late.clone().followed_by(refused.message()),
             None => refused.clone(),
         };
+    }
+    // The check of a new connection was told to try later.
+    if let Some(busy) = errors.iter().find(|error| error.kind() == ErrorKind::Busy) {
+        return busy.clone();
     }
     let last =
         errors.pop().unwrap_or_else(|| Error::new(ErrorKind::Unreachable, "no broker address is known"));

@@ -46,6 +46,12 @@ pub const FETCH_SILENT_HEARTBEATS: u32 = 3;
 /// If a produce stream gets no response for this long, the client looks up the leader on another broker. If the leader has
 /// changed, the stream is given up. A machine that is cut off from the network does not reset its connections.
 pub const PRODUCE_SILENCE_MAX: Duration = Duration::from_millis(500);
+/// How long the advertised address of a cluster's only broker is tried alone. Then a configured address is tried as well.
+pub(crate) const ADVERTISED_HEAD_START: Duration = Duration::from_millis(250);
+
+/// The reason of a release or a rejection. Brokers keep no more.
+pub(crate) const QUEUE_REASON_BYTES: usize = 512;
+
 /// Any broker can serve metadata from memory. One that does not respond for this long is skipped. The next round
 /// over all brokers waits twice as long.
 pub const METADATA_PATIENCE: Duration = Duration::from_millis(500);

@@ -257,6 +257,7 @@ fn kind_of(reason: Reason) -> ErrorKind {
         | Reason::NotCoordinator
         | Reason::TransactionInProgress
         | Reason::RebalanceUnderWay => ErrorKind::Busy,
+        Reason::WrongCluster => ErrorKind::Unreachable,
         Reason::UnknownOutcome => ErrorKind::UnknownOutcome,
         Reason::TimedOut => ErrorKind::TimedOut,
         Reason::OffsetOutOfRange => ErrorKind::OutOfRange,

@@ -12,7 +12,8 @@
 //! * [`TransactionalProducer`] writes to several partitions atomically. [`Processor`] reads, transforms and writes records
 //!   exactly once.
 //! * [`Admin`] creates, changes and describes topics, and manages consumer groups, queues, transactions, users and ACLs.
-//! * [`SchemaRegistry`] registers and finds Avro, Protobuf and JSON schemas.
+//! * [`SchemaRegistry`] registers and finds Avro, Protobuf and JSON schemas. With the feature `schemas`, its `for_topic` encodes
+//!   and decodes `serde` types.
 //! * [`Error`] describes a failure: [`ErrorKind`] is a closed set.
 //!
 //! # Compatibility
@@ -57,6 +58,8 @@ mod sequence;
 mod topic;
 mod topic_wire;
 mod transaction;
+#[cfg(feature = "schemas")]
+mod typed;
 mod unreached;
 
 pub use admin::schemas::{
@@ -76,7 +79,7 @@ pub use admin::{
     BalancerChange, BalancerMode, BalancerMove, BalancerNode, BalancerStatus, BalancerWait, NodeDetails,
     PartitionPlacement, PinScope, Removal,
 };
-pub use admin::{Credential, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
+pub use admin::{Credential, DeadLetter, IMPORT_SOURCE, ImportedLog, RejectedOffset, TopicImport};
 pub use admin::{ExportedBatches, FormatLevel, PartitionStorage, TopicExport};
 pub use admin::{
     Queue, QueueAlteration, QueueBuilder, QueueCounts, QueueDescription, QueueFinding, QueueHolder,
@@ -108,3 +111,5 @@ pub use topic::{
 pub use transaction::{
     OutputRecord, Processor, ProcessorBuilder, TransactionalProducer, TransactionalProducerBuilder,
 };
+#[cfg(feature = "schemas")]
+pub use typed::{RecordDecoder, RecordSchema};

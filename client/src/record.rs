@@ -80,6 +80,28 @@ impl<'a> NewRecord<'a> {
     pub fn timestamp_ms(self, timestamp_ms: i64) -> Self {
         NewRecord { timestamp_ms: Some(timestamp_ms), ..self }
     }
+
+    /// The record as a consumer would read it from this position, for the unit tests of a handler. Its timestamp is 0 unless
+    /// one is set.
+    ///
+    /// ```
+    /// let record = caudal_client::NewRecord::to("orders").value("x").to_record(0, 17);
+    /// assert_eq!((record.offset, record.value.as_deref()), (17, Some(&b"x"[..])));
+    /// ```
+    pub fn to_record(&self, partition: i32, offset: i64) -> Record {
+        let copy = Bytes::copy_from_slice;
+        let header = |it: &NewHeader<'_>| Header { key: copy(it.key.as_bytes()), value: it.value.map(copy) };
+        Record {
+            topic: self.topic.into(),
+            partition,
+            offset,
+            leader_epoch: 0,
+            timestamp_ms: self.timestamp_ms.unwrap_or(0),
+            key: self.key.map(copy),
+            value: self.value.map(copy),
+            headers: self.headers.iter().map(header).collect(),
+        }
+    }
 }
 
 /// A header of a record that was read.
@@ -116,5 +138,10 @@ impl Record {
     /// Whether it has a key and a null value: in a compacted topic, the key was deleted. An empty value is not null.
     pub fn is_tombstone(&self) -> bool {
         self.key.is_some() && self.value.is_none()
+    }
+
+    /// The value of the last header with this name; `None` if there is none, or its value is null.
+    pub fn header(&self, name: &str) -> Option<&[u8]> {
+        self.headers.iter().rfind(|header| header.key == name.as_bytes())?.value.as_deref()
     }
 }

@@ -48,4 +48,20 @@ impl<'a> Document<'a> {
         let headers = headers.collect();
         Document { topic, partition, offset, timestamp, key, key_encoding, value, value_encoding, headers }
     }
+
+    /// Appends the object. `key` and `value` are JSON that takes the place of those fields, which must be null.
+    pub fn write(&self, [key, value]: [Option<&str>; 2], out: &mut Vec<u8>) -> serde_json::Result<()> {
+        if key.or(value).is_none() {
+            return serde_json::to_writer(out, self);
+        }
+        // Inserted as text, so that numbers keep their digits. The value is first, because the key may contain such a field.
+        let mut text = serde_json::to_string(self)?;
+        for (name, json) in [("value", value), ("key", key)] {
+            let Some(json) = json else { continue };
+            let fields = format!(r#","{name}":{json},"{name}_encoding":"json""#);
+            text = text.replacen(&format!(r#","{name}":null"#), &fields, 1);
+        }
+        out.extend_from_slice(text.as_bytes());
+        Ok(())
+    }
 }

@@ -60,3 +60,14 @@ pub mod tls;
 
 /// The encoded `FileDescriptorSet` of `caudal.v1`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+#[test]
+fn every_file_has_the_same_go_package_and_no_option_for_another_language() {
+    let files = <prost_types::FileDescriptorSet as prost::Message>::decode(DESCRIPTORS).unwrap().file;
+    let options =
+        prost_types::FileOptions { go_package: Some("caudal/v1;caudalv1".to_owned()), ..Default::default() };
+    assert!(files.len() > 10);
+    for file in files {
+        assert_eq!(file.options.as_ref(), Some(&options), "{}", file.name());
+    }
+}

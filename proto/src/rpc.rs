@@ -11,6 +11,9 @@ use tonic::codegen::{Body, StdError, http};
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Status};
 
+/// The header that names the cluster for which a request is meant. A broker of another cluster rejects the request.
+pub const CLUSTER_ID_HEADER: &str = "caudal-cluster-id";
+
 /// The `idempotency_level` option of a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Idempotency {

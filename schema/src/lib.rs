@@ -4,6 +4,7 @@
 //! are for programs that build their own values from records.
 
 pub mod avro;
+mod bare;
 mod binary;
 mod comparison;
 mod compatibility;
@@ -20,9 +21,12 @@ mod schema;
 #[cfg(test)]
 mod tests;
 mod time;
+mod writer;
 
+pub use bare::decode_bare;
 pub use compatibility::{Compatibility, Incompatibility};
 pub use error::{Invalid, Problem, SchemaError};
 pub use frame::{Frame, KEY_SCHEMA_HEADER, Payload, SchemaId, VALUE_SCHEMA_HEADER};
 pub use scalar::Scalar;
-pub use schema::{Encoded, Format, Reference, Schema};
+pub use schema::{Encoded, Format, JsonForm, Reference, Schema};
+pub use writer::{Layout, Writer};

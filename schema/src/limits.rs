@@ -9,6 +9,9 @@ pub const REFERENCES_MAX: usize = 100;
 /// The text of a schema and all its references, which are parsed together.
 pub const SOURCES_BYTES_MAX: usize = 4 << 20;
 
+/// The newest versions of its subject that a value without a schema id may have.
+pub const BARE_VERSIONS_MAX: usize = 20;
+
 /// Nesting in a payload or a JSON document. It bounds every recursion over values.
 pub const DEPTH_MAX: usize = 128;
 

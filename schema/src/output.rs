@@ -10,11 +10,13 @@ pub(crate) struct Output {
     text: String,
     limit: usize,
     pub(crate) is_full: bool,
+    /// Bytes are arrays of numbers, as `serde` expects them.
+    pub(crate) has_byte_arrays: bool,
 }
 
 impl Output {
     pub(crate) fn new(limit: usize) -> Output {
-        Output { text: String::new(), limit, is_full: false }
+        Output { text: String::new(), limit, is_full: false, has_byte_arrays: false }
     }
 
     pub(crate) fn raw(&mut self, text: &str) {
@@ -68,6 +70,7 @@ impl Output {
             Scalar::Double(number) if number.is_nan() => self.string("NaN"),
             Scalar::Double(number) => self.string(if number < 0.0 { "-Infinity" } else { "Infinity" }),
             Scalar::Text(text) => self.string(text),
+            Scalar::Bytes(bytes) if self.has_byte_arrays => self.raw(&format!("{bytes:?}")),
             Scalar::Bytes(bytes) => self.string(&BASE64_STANDARD.encode(bytes)),
         }
     }

@@ -129,7 +129,7 @@ impl Protobuf {
     }
 
     /// The message with this name, or else the first one, and its encoded indexes.
-    fn find(&self, name: Option<&str>) -> Result<(MessageId, Vec<u8>), Invalid> {
+    pub(crate) fn find(&self, name: Option<&str>) -> Result<(MessageId, Vec<u8>), Invalid> {
         let first = *self.roots.first().ok_or_else(|| Invalid::mismatch("the schema declares no message"))?;
         let Some(name) = name.map(|name| name.trim_start_matches('.')) else { return Ok((first, vec![0])) };
         let declared = self.declared();

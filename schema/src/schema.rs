@@ -5,6 +5,7 @@ use std::fmt;
 use crate::avro::Avro;
 use crate::json_schema::JsonSchema;
 use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX, expansion_max};
+use crate::output::Output;
 use crate::protobuf::Protobuf;
 use crate::{Incompatibility, Invalid, Payload, Problem, SchemaError, json};
 
@@ -70,6 +71,22 @@ impl Encoded {
     /// The encoding with Confluent's prefix.
     pub fn framed(&self, id: i32) -> Vec<u8> {
         [&[0][..], &id.to_be_bytes(), &self.message_indexes, &self.bytes].concat()
+    }
+}
+
+/// How [`Schema::decode_as`] writes JSON.
+#[derive(Debug, Clone, Copy)]
+pub struct JsonForm {
+    /// The limit of its size.
+    pub bytes_max: usize,
+    /// Bytes are arrays of numbers, as `serde` expects them, and not strings.
+    pub has_byte_arrays: bool,
+}
+
+impl JsonForm {
+    /// The form for people, in which bytes are strings.
+    pub fn text(bytes_max: usize) -> JsonForm {
+        JsonForm { bytes_max, has_byte_arrays: false }
     }
 }
 
@@ -194,13 +211,36 @@ impl Schema {
     /// Converts a key or a value to one line of JSON, which [`Schema::encode`] accepts. If that would take more than
     /// `bytes_max`, it fails with [`Problem::Expansion`].
     pub fn decode(&self, payload: Payload<'_>, bytes_max: usize) -> Result<String, Invalid> {
-        let bytes_max = bytes_max.min(expansion_max(payload.bytes.len()));
+        self.decode_as(payload, JsonForm::text(bytes_max))
+    }
+
+    /// Like [`Schema::decode`], with a choice of the form.
+    pub fn decode_as(&self, payload: Payload<'_>, form: JsonForm) -> Result<String, Invalid> {
+        let bytes_max = form.bytes_max.min(expansion_max(payload.bytes.len()));
+        let mut out = Output::new(bytes_max);
+        out.has_byte_arrays = form.has_byte_arrays;
         let text = match &self.0 {
-            Parsed::Avro(avro) => avro.to_json(payload.bytes, bytes_max)?,
-            Parsed::Protobuf(protobuf) => protobuf.to_json(payload, bytes_max)?,
+            Parsed::Avro(avro) => avro.to_json(payload.bytes, out)?,
+            Parsed::Protobuf(protobuf) => protobuf.to_json(payload, out)?,
             Parsed::Json(_) => json::parse(payload.bytes)?.to_string(),
         };
         if text.len() > bytes_max { Err(Problem::Expansion { limit: bytes_max }.into()) } else { Ok(text) }
+    }
+
+    /// The encoded value without Protobuf's message indexes.
+    pub fn body<'a>(&self, payload: Payload<'a>) -> Result<&'a [u8], Invalid> {
+        match &self.0 {
+            Parsed::Protobuf(protobuf) => Ok(protobuf.select(payload)?.1.rest),
+            _ => Ok(payload.bytes),
+        }
+    }
+
+    /// The encoded indexes of a Protobuf message type, by default of the first one. Empty for other formats.
+    pub fn message_indexes(&self, message: Option<&str>) -> Result<Vec<u8>, Invalid> {
+        match &self.0 {
+            Parsed::Protobuf(protobuf) => Ok(protobuf.find(message)?.1),
+            _ => Ok(Vec::new()),
+        }
     }
 
     /// Encodes a JSON document. `message` is the name of a Protobuf message type; the default is the first one.

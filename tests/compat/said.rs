@@ -96,6 +96,15 @@ fn fits(kept: &str, now: &BTreeSet<String>) -> bool {
             line.strip_prefix(kept).is_some_and(|more| more.is_empty() || more.starts_with(','))
         });
     }
+    // A flag may gain a short form.
+    if let Some((command, flag)) = kept.split_once(" --").filter(|_| kept.starts_with("caudal ")) {
+        let has_short_form = |line: &String| {
+            let short =
+                line.strip_prefix(command).and_then(|rest| rest.strip_suffix(flag)?.strip_suffix(", --"));
+            short.is_some_and(|short| short.starts_with(" -") && short.len() == 3)
+        };
+        return now.contains(kept) || now.iter().any(has_short_form);
+    }
     let Some((field, form)) = kept.split_once(' ').filter(|(field, _)| field.starts_with('.')) else {
         return now.contains(kept);
     };

@@ -16,7 +16,7 @@ pub const LOGIN_FORM: &str = "type=\"password\"";
 
 #[derive(Clone)]
 pub struct Client {
-    address: SocketAddr,
+    pub address: SocketAddr,
     tls: Option<Arc<ClientConfig>>,
     headers: Vec<(&'static str, String)>,
 }

@@ -64,7 +64,7 @@ impl Setup {
             first_offset,
             last_offset,
             outcome: outcome.into(),
-            duration_ms: None,
+            ..Default::default()
         }];
         let request = v1::SettleRequest { queue: queue.into(), settlements, ..Default::default() };
         self.service().settle(request).await.unwrap().get_ref().failures.iter().map(|it| it.error()).collect()

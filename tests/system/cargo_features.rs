@@ -34,7 +34,9 @@ fn each_package_is_tested_with_the_features_of_the_workspace() {
     let mut differences = Vec::new();
     for name in members.iter().filter_map(|line| line.split(' ').next()) {
         let own = linked(&["--package", name]);
-        differences.extend(own.difference(&workspace).map(|package| format!("{name} gets {package}")));
+        // Only the CLI and the tests select the SDK's feature `schemas`.
+        let different = own.difference(&workspace).filter(|package| !package.starts_with("caudal-client "));
+        differences.extend(different.map(|package| format!("{name} gets {package}")));
     }
     assert!(members.len() > 1, "cargo tree lists the members");
     assert!(
@@ -42,4 +44,13 @@ fn each_package_is_tested_with_the_features_of_the_workspace() {
         "select the missing features in tests/features/Cargo.toml:\n{}",
         differences.join("\n")
     );
+}
+
+#[test]
+fn the_sdk_compiles_no_web_server_and_no_schema_parser_by_default() {
+    let packages =
+        cargo_tree(&["--package", "caudal-client"], &["--edges", "normal", "--format", "{p} with {f}"]);
+    let line = |name: &str| packages.iter().find(|line| line.split(' ').next() == Some(name));
+    assert_eq!([line("axum"), line("caudal-schema")], [None, None]);
+    assert!(!line("tonic").unwrap().contains("server"), "{packages:?}");
 }

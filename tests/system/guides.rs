@@ -53,6 +53,7 @@ guides! {
     containers,
     csv,
     deployment,
+    http,
     kinesis,
     lake,
     migration,
@@ -64,8 +65,10 @@ guides! {
     runbooks,
     schemas,
     security,
+    services,
     standby,
     stream_engines,
+    testing,
     tiered_storage,
     transactions,
 }

@@ -29,6 +29,7 @@ mod growth;
 mod guides;
 mod hostile;
 mod http;
+mod identity;
 mod import;
 mod journal;
 mod kafka;

@@ -34,7 +34,9 @@ fn may_depend(directory: &str, other: &str, is_dev: bool) -> Option<bool> {
         | "cli/stamp"
         | "tests/features"
         | "examples/kafka/rust" => false,
-        "client" | "display" | "store" => other == "caudal-proto",
+        "client" => matches!(other, "caudal-proto" | "caudal-schema"),
+        "examples/orders" => other == "caudal-client",
+        "display" | "store" => other == "caudal-proto",
         "cli/format" => matches!(other, "caudal-display" | "caudal-input"),
         "cli" => matches!(
             other,

@@ -110,6 +110,19 @@ impl RequestContext {
         &self.about.cluster
     }
 
+    /// The addresses at which clients reach this broker's listener of a protocol; none if it is off.
+    pub fn advertised(&self, protocol: &str) -> &[String] {
+        match protocol {
+            "grpc" => std::slice::from_ref(&self.about.address),
+            _ => self.about.endpoints.get(protocol).map_or(&[], Vec::as_slice),
+        }
+    }
+
+    /// Whether the listeners offer TLS.
+    pub fn has_tls(&self) -> bool {
+        self.about.directory.tls().mode() != caudal_broker_runtime::tls::Mode::Open
+    }
+
     pub fn data_dir(&self) -> &Path {
         &self.about.data_dir
     }

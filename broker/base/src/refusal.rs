@@ -88,6 +88,11 @@ pub enum Refusal {
          with `caudal cluster remove {node}`"
     )]
     OldBroker { node: NodeId },
+    /// The header `caudal-cluster-id` has another id.
+    #[error(
+        "this broker does not belong to the cluster that the request names: check that cluster's grpc.advertise"
+    )]
+    WrongCluster,
     /// Nothing of the partition need be given up.
     #[error("{partition} does not need recovery, because a majority of its replicas is intact: {why}")]
     MajorityIntact {

@@ -135,7 +135,7 @@ impl From<PartitionError> for Failure {
             | Reason::UnknownSchema
             | Reason::UnknownTransactionalId
             | Reason::OffsetOutOfRange => StatusCode::NOT_FOUND,
-            Reason::TopicExists | Reason::GroupNotEmpty => StatusCode::CONFLICT,
+            Reason::TopicExists | Reason::QueueExists | Reason::GroupNotEmpty => StatusCode::CONFLICT,
             Reason::Internal | Reason::DataDamaged => StatusCode::INTERNAL_SERVER_ERROR,
             Reason::UnknownOutcome | Reason::TimedOut | Reason::DiskFull => StatusCode::SERVICE_UNAVAILABLE,
             _ if error.retriable => StatusCode::SERVICE_UNAVAILABLE,

@@ -144,9 +144,11 @@ families! {
     GROUP_MEMBERS Gauge "caudal_group_members" "Members of a consumer group that this broker coordinates";
     GROUP_LAG_RECORDS Gauge "caudal_group_lag_records" "Consumer lag: records in the partition that the group has not committed";
     GROUP_LAG_SECONDS Gauge "caudal_group_lag_seconds" "Age of the oldest record that the group has not committed, since the leader appended it; 0 if there is no lag";
+    GROUP_NO_COMMIT Gauge "caudal_group_no_commit" "1 if the group has no committed offset in the partition, so that its lag counts from the log start";
 
     QUEUES Gauge "caudal_queues" "Queues, including share groups, that this broker coordinates";
     QUEUE_LAG Gauge "caudal_queue_lag_records" "Records that the queue has not finished, including those that it has not read yet";
+    QUEUE_DEAD_LETTERS Gauge "caudal_queue_dead_letters" "Records in the queue's dead letter topic that have not been redriven; an upper bound if the topic is shared";
     QUEUE_PARKED_KEYS Gauge "caudal_queue_parked_keys" "Keys of an ordered queue with so many unfinished records that their further ones stay in the log";
     QUEUE_DELIVERIES Counter "caudal_queue_deliveries_total" "Records delivered since the queue was created, including redeliveries";
     QUEUE_OPEN Gauge "caudal_queue_open_records" "Unfinished records that the queue has read, by state: ready, leased, delayed or dead";

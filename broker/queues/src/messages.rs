@@ -152,6 +152,8 @@ messages! {
         duration_ms: Option<u32> = 5 (uint32, optional),
         /// With lease 0: the receiver's leases after this one are not meant.
         newest: Option<u64> = 6 (uint64, optional),
+        /// Never stored: the coordinator's broker removes it before it proposes the request.
+        reason: String = 7 (string),
     }
 
     /// Dead records, in ascending order.

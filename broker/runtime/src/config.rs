@@ -63,6 +63,8 @@ pub struct Config {
     pub kafka_advertise: Vec<String>,
     /// `kafka.auto_create_topics`: whether a topic that a Kafka client names is created if it does not exist.
     pub kafka_auto_create_topics: bool,
+    /// `kafka.initial_rebalance_delay_ms`: how long the first members of a classic group wait for others.
+    pub kafka_initial_rebalance_delay_ms: u64,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
     pub kafka_partitions: i32,
     /// `kinesis.listen`: where Kinesis clients connect, if anywhere.
@@ -261,6 +263,7 @@ impl Draft {
             kafka_by_default: true,
             kafka_advertise: Vec::new(),
             kafka_auto_create_topics: true,
+            kafka_initial_rebalance_delay_ms: 500,
             kafka_partitions: 0,
             kinesis_listen: None,
             registry_listen: None,

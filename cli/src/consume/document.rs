@@ -18,18 +18,7 @@ pub(super) fn write(
         ),
         record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
     );
-    if key.or(value).is_none() {
-        serde_json::to_writer(&mut *out, &document)?;
-    } else {
-        // Inserted as text, so that numbers keep their digits. The value is first, because the key may contain such a field.
-        let mut text = serde_json::to_string(&document)?;
-        for (name, json) in [("value", value), ("key", key)] {
-            let Some(json) = json else { continue };
-            let fields = format!(r#","{name}":{json},"{name}_encoding":"json""#);
-            text = text.replacen(&format!(r#","{name}":null"#), &fields, 1);
-        }
-        out.extend_from_slice(text.as_bytes());
-    }
+    document.write([key, value], out)?;
     out.push(b'\n');
     Ok(())
 }

@@ -4,6 +4,7 @@ mod damage;
 mod decode;
 mod document;
 mod ends;
+mod exec;
 mod growth;
 mod member;
 mod output;
@@ -11,6 +12,7 @@ mod partitions;
 mod plan;
 mod queue;
 mod reader;
+mod script;
 
 use std::str::FromStr;
 
@@ -33,6 +35,7 @@ const EXAMPLES: &str = r"Examples:
   caudal consume 'orders-.*' --regex -g billing -e
   caudal consume orders --decode
   caudal consume --queue jobs
+  caudal consume --queue jobs --exec ./resize.sh
 
 Offsets:
   start, end    N    -N (N before the end)    +N (N after the start)    N:M (M excluded)
@@ -62,6 +65,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "QUEUE")]
     #[arg(conflicts_with_all = ["topics", "partitions", "group", "regex", "offset", "isolation"])]
     queue: Option<String>,
+    /// Run this shell command for each record of the queue, with the value on stdin and CAUDAL_RECORD_* set. Exit code 0
+    /// accepts the record, 65 rejects it, and any other releases it; the last line of stderr is the reason
+    #[arg(long, value_name = "COMMAND", requires = "queue", conflicts_with_all = ["topics", "format", "null"])]
+    #[arg(value_parser = exec::parse_command)]
+    exec: Option<String>,
     /// Treat each TOPIC as a regular expression (RE2) for the whole name; includes topics created later
     #[arg(short, long, requires = "group")]
     regex: bool,
@@ -80,6 +88,9 @@ pub(crate) struct Args {
     /// Print Avro, Protobuf and JSON Schema records as JSON, using the schema registry
     #[arg(long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
     decode: Option<decode::Parts>,
+    /// Release a record of the queue that cannot be decoded, and exit [default: print it as it is, and accept it]
+    #[arg(long, requires_all = ["queue", "decode"], conflicts_with = "topics")]
+    stop_on_decode_error: bool,
     /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Option<String>,
@@ -108,7 +119,7 @@ pub(crate) async fn run(context: &Context, mut args: Args) -> Result<(), Failure
         return Ok(());
     }
     let decoder = match args.decode {
-        Some(parts) => Some(decode::Decoder::new(context.connect().await?, parts)),
+        Some(parts) => Some(decode::Decoder::new(&context.connect().await?, parts)),
         None => None,
     };
     let output = Output::new(form, args.count, decoder);

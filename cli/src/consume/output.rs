@@ -2,9 +2,9 @@
 
 use caudal_client::Record;
 
-use super::decode::Decoder;
+use super::decode::{Decoded, Decoder, position};
 use super::{RecordForm, document};
-use crate::context::{STDOUT_IS_TERMINAL, print, print_exact};
+use crate::context::{STDOUT_IS_TERMINAL, print, print_exact, tell};
 use crate::counted::counted;
 use crate::failure::{Code, Failure};
 use crate::format::View;
@@ -21,24 +21,35 @@ pub(super) struct Output {
     decoder: Option<Decoder>,
     /// Whether the last record still waits for its schema.
     is_decoding: bool,
+    /// The records that were printed although they could not be decoded.
+    undecoded: u64,
 }
 
 impl Output {
     /// Prints at most `count` records.
     pub(super) fn new(form: RecordForm, count: Option<u64>, decoder: Option<Decoder>) -> Output {
-        Output { form, left: count, bytes: Vec::new(), decoder, is_decoding: false }
+        Output { form, left: count, bytes: Vec::new(), decoder, is_decoding: false, undecoded: 0 }
     }
 
     /// Adds a record; it is written with the next flush.
     pub(super) async fn add(&mut self, record: &Record) -> Result<(), Failure> {
-        let mut decoded = [None, None];
-        if let Some(decoder) = &mut self.decoder {
-            self.is_decoding = true;
-            // A group commits the earlier records while this one waits.
-            decoded = decoder.decode(record, &mut || write(&self.form, &mut self.bytes)).await?;
-            self.is_decoding = false;
-        }
-        let [key, value] = decoded.each_ref().map(Option::as_deref);
+        let decoded = self.decode(record).await?;
+        self.add_decoded(record, &decoded)
+    }
+
+    pub(super) async fn decode(&mut self, record: &Record) -> Result<Decoded, Failure> {
+        let Some(decoder) = &self.decoder else { return Ok(Decoded::default()) };
+        self.is_decoding = true;
+        // A group commits the earlier records while this one waits.
+        let decoded = decoder.decode(record, &mut || write(&self.form, &mut self.bytes)).await?;
+        self.is_decoding = false;
+        Ok(decoded)
+    }
+
+    pub(super) fn add_decoded(&mut self, record: &Record, decoded: &Decoded) -> Result<(), Failure> {
+        self.undecoded += u64::from(!decoded.errors.is_empty());
+        decoded.errors.iter().for_each(|error| tell(&format!("error: {}: {error}", position(record))));
+        let (key, value) = (decoded.key.as_deref(), decoded.value.as_deref());
         if let Some(left) = &mut self.left {
             *left -= 1;
         }
@@ -84,8 +95,10 @@ impl Output {
 
     /// Fails if a record could not be decoded.
     pub(super) fn finish(&self) -> Result<(), Failure> {
-        let Some(decoder) = self.decoder.as_ref().filter(|it| it.failures > 0) else { return Ok(()) };
-        let records = counted(decoder.failures, "record");
+        if self.undecoded == 0 {
+            return Ok(());
+        }
+        let records = counted(self.undecoded, "record");
         Err(Failure::new(Code::Partly, format!("{records} printed without decoding; see the errors above")))
     }
 }

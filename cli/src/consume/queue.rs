@@ -1,14 +1,15 @@
-//! Reads as a worker of a queue. A record is accepted only after it was written to stdout.
+//! Reads as a worker of a queue. A record is accepted only after it was written to stdout, or its command has succeeded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caudal_client::ErrorKind::{Busy, TimedOut, UnknownOutcome, Unreachable};
-use caudal_client::{Admin, QueueReceiver};
+use caudal_client::{Admin, QueueMessage, QueueReceiver};
 
+use super::decode::position;
 use super::member::unless_signal;
 use super::output::Output;
-use super::{Args, reader};
+use super::{Args, exec, reader};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::signals::EndSignals;
@@ -28,12 +29,20 @@ pub(super) async fn run(
     let mut signals = EndSignals::listen()?;
     let client = unless_signal(&mut signals, context.connect()).await?;
     let builder = client.queue_receiver(queue).name(format!("caudal-cli-{}", std::process::id()));
+    // A command may take long, and other workers can use the records meanwhile.
+    let builder = if args.exec.is_some() { builder.prefetch(0) } else { builder };
     let receiver = unless_signal(&mut signals, async { Ok(builder.build().await?) }).await?;
-    let outcome = tokio::select! {
-        outcome = print(&receiver, &mut output) => outcome,
-        outcome = reach_ends(client.admin(), queue), if args.exit_at_end => outcome,
-        failure = reader::gone() => Err(failure),
-        () = signals.next() => Err(Failure::interrupted()),
+    let outcome = match &args.exec {
+        Some(command) => {
+            let worker = exec::Worker { args, command, queue, admin: client.admin(), receiver: &receiver };
+            worker.run(context, &mut output, &mut signals).await
+        }
+        None => tokio::select! {
+            outcome = print(&receiver, &mut output, args.stop_on_decode_error) => outcome,
+            outcome = reach_ends(client.admin(), queue), if args.exit_at_end => outcome,
+            failure = reader::gone() => Err(failure),
+            () = signals.next() => Err(Failure::interrupted()),
+        },
     };
     let closed = unless_signal(&mut signals, async { Ok(receiver.close().await?) }).await;
     outcome
@@ -41,12 +50,18 @@ pub(super) async fn run(
         .and(output.finish())
 }
 
-async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Failure> {
+async fn print(receiver: &QueueReceiver, output: &mut Output, stops: bool) -> Result<(), Failure> {
     let mut messages = Vec::new();
     while !output.is_complete() {
         let mut next = Some(receiver.next().await?);
         while let Some(message) = next {
-            output.add(message.record()).await?;
+            let decoded = output.decode(message.record()).await?;
+            if let Some(error) = decoded.errors.first().filter(|_| stops) {
+                output.flush()?;
+                messages.drain(..).for_each(|message: QueueMessage| drop(message.accept()));
+                return Err(stop_at(message, error));
+            }
+            output.add_decoded(message.record(), &decoded)?;
             messages.push(message);
             let is_full = output.is_full() || output.is_complete() || messages.len() == WRITE_RECORDS;
             next = if is_full { None } else { receiver.try_next()? };
@@ -59,8 +74,17 @@ async fn print(receiver: &QueueReceiver, output: &mut Output) -> Result<(), Fail
     Ok(())
 }
 
+/// Stops the worker without using one of the record's attempts: a supervisor that restarts it would otherwise drain the queue.
+/// Closing the receiver waits for the confirmation.
+pub(super) fn stop_at(message: QueueMessage, reason: &str) -> Failure {
+    let failure =
+        Failure::refused(format!("{}: {reason}; the record stays in the queue", position(message.record())));
+    drop(message.put_back());
+    failure
+}
+
 /// Returns when all workers together have finished the records that existed at the first check.
-async fn reach_ends(admin: Admin, queue: &str) -> Result<(), Failure> {
+pub(super) async fn reach_ends(admin: Admin, queue: &str) -> Result<(), Failure> {
     let mut ends = BTreeMap::new();
     loop {
         let partitions = match admin.describe_queue(queue).await {

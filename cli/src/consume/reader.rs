@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
+use std::time::Duration;
 
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
@@ -18,6 +19,11 @@ pub(super) async fn gone() -> Failure {
         return Failure::new(Code::NobodyReads, "");
     }
     std::future::pending().await
+}
+
+/// Whether that has happened already. One turn of the event loop would suffice to notice it.
+pub(super) async fn is_gone() -> bool {
+    tokio::time::timeout(Duration::from_millis(5), gone()).await.is_ok()
 }
 
 /// Stdout as a pipe that is only watched. It stays in blocking mode for the code that writes to it.

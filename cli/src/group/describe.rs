@@ -3,7 +3,7 @@
 use caudal_client::GroupDescription;
 use serde::Serialize;
 
-use super::partition::{PartitionDocument, partition_table};
+use super::partition::{PartitionDocument, partition_table, without_commit};
 use super::{member, words};
 use crate::context::{Context, print, tell};
 use crate::counted::counted;
@@ -50,6 +50,8 @@ struct Found {
     lag_records: i64,
     /// The longest of these lags.
     lag_ms: i64,
+    /// Their lag counts from the log start.
+    partitions_without_commit: usize,
     members: Vec<member::MemberDocument>,
     partitions: Vec<PartitionDocument>,
     error: Option<ErrorDocument>,
@@ -85,6 +87,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
 }
 
 fn found(group: GroupDescription) -> Found {
+    let partitions_without_commit = without_commit(&group.partitions);
     let partitions = PartitionDocument::all(group.partitions);
     Found {
         name: group.summary.name,
@@ -95,6 +98,7 @@ fn found(group: GroupDescription) -> Found {
         assignor: group.assignor,
         lag_records: partitions.iter().filter_map(|p| p.lag_records).sum(),
         lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().unwrap_or(0),
+        partitions_without_commit,
         members: group.members.into_iter().map(member::document).collect(),
         partitions,
         error: None,
@@ -121,6 +125,10 @@ fn show(context: &Context, groups: &[GroupDocument]) -> Result<(), Failure> {
         facts.row(["coordinator".to_owned(), format!("node {}", group.coordinator)]);
         let behind = counted(group.lag_records.unsigned_abs(), "record");
         facts.row(["lag".to_owned(), format!("{behind}, {}", show_duration(group.lag_ms))]);
+        if group.partitions_without_commit > 0 {
+            let partitions = counted(group.partitions_without_commit as u64, "partition");
+            facts.row(["no commit".to_owned(), format!("{partitions}, whose lag counts from the log start")]);
+        }
         context.print_table(&facts)?;
         if !group.members.is_empty() {
             print(b"\n")?;

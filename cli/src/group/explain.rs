@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::partition::without_commit;
 use crate::context::{Context, print};
 use crate::failure::{Failure, one_line};
 
@@ -23,15 +24,19 @@ struct Document {
     name: String,
     cause: String,
     text: String,
+    partitions_without_commit: usize,
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let explained = context.connect().await?.admin().explain_group(&args.name).await?;
+    let admin = context.connect().await?.admin();
+    let explained = admin.explain_group(&args.name).await?;
     if context.json {
+        let partitions_without_commit = without_commit(&admin.describe_group(&args.name).await?.partitions);
         return context.print_json(&Document {
             name: args.name,
             cause: explained.cause,
             text: explained.text,
+            partitions_without_commit,
         });
     }
     // It contains names of members and topics that other users have chosen.

@@ -46,6 +46,11 @@ impl PartitionDocument {
     }
 }
 
+/// The number of partitions that the group reads, and for which it has no committed offset.
+pub(super) fn without_commit(partitions: &[GroupPartition]) -> usize {
+    partitions.iter().filter(|partition| !partition.topic.is_empty() && partition.committed.is_none()).count()
+}
+
 /// An unknown value is a question mark; a missing one is a dash.
 pub(super) fn partition_table(partitions: &[PartitionDocument]) -> Table {
     let columns = ["topic", "partition", "member", "committed", "end", "lag", "lag-time"];

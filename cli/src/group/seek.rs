@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// Apply the plan, without asking for confirmation
     #[arg(long)]
     execute: bool,
+    /// Only show the plan, which is the default
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
 }
 
 #[derive(Serialize)]

@@ -1,14 +1,13 @@
 //! `--encode`: converts JSON keys and values with their schemas.
 
 use caudal_client::{Client, ErrorKind};
-use caudal_schema::{Format, Invalid, Payload, Problem, Schema};
-use serde_json::Value;
+use caudal_schema::{Format, Invalid, Layout, Problem, Writer};
 
 use super::Args;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::format::{Input, InputError};
-use crate::schema::lookup::{self, JSON_BYTES_MAX, Layout, Selector};
+use crate::schema::lookup::{self, Selector};
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Schemas")]
@@ -36,13 +35,8 @@ pub(super) struct Encoder {
 
 /// How keys or values are encoded.
 struct Part {
-    schema: Schema,
-    id: i32,
+    writer: Writer,
     name: String,
-    layout: Layout,
-    /// Whether the types in the JSON were guessed from CSV.
-    coerces: bool,
-    message: Option<String>,
 }
 
 impl Encoder {
@@ -66,11 +60,14 @@ impl Encoder {
             let found = lookup::of_topic(&client, &args.topic).await;
             let (own, layout) = found.map_err(|error| Failure::or_create(error, &args.topic))?;
             let selector = subject.clone().unwrap_or(Selector { subject: own, version: None });
-            let part = Part::load(&client, &selector, layout).await?;
-            if message.is_some() && (part.schema.format(), layout) != (Format::Protobuf, Layout::Framed) {
+            let mut part = Part::load(&client, &selector, layout).await?;
+            if message.is_some()
+                && (part.writer.schema.format(), layout) != (Format::Protobuf, Layout::Framed)
+            {
                 return Err(Failure::usage("--message applies only to Protobuf records with a schema id"));
             }
-            value = Some(Part { message: message.clone(), coerces: args.export.is_csv(), ..part });
+            (part.writer.message, part.writer.coerces) = (message.clone(), args.export.is_csv());
+            value = Some(part);
         }
         Ok(Some(Encoder { key, value, default_key: args.key.clone(), has_tombstones: args.tombstone }))
     }
@@ -94,14 +91,11 @@ impl Encoder {
         };
         let key = input.key.as_deref().or(self.default_key.as_deref().map(str::as_bytes));
         if let (Some(part), Some(key)) = (&self.key, key) {
-            let as_string =
-                || part.encode(Value::from(str::from_utf8(key).ok()?).to_string().as_bytes()).ok();
-            let encoded = part.encode(key).or_else(|why| as_string().ok_or(why));
-            input.key = Some(encoded.map_err(|why| mismatch("key", part, why))?);
+            input.key = Some(part.writer.encode_key(key).map_err(|why| mismatch("key", part, why))?);
         }
         let value = input.value.as_mut().filter(|value| !(self.has_tombstones && value.is_empty()));
         if let (Some(part), Some(value)) = (&self.value, value) {
-            *value = part.encode(value).map_err(|why| mismatch("value", part, why))?;
+            *value = part.writer.encode(value).map_err(|why| mismatch("value", part, why))?;
             if self.has_tombstones && value.is_empty() {
                 let what = "the encoded value is empty, so --tombstone would delete its key".to_owned();
                 return Err(InputError::Mismatch { line, what });
@@ -122,20 +116,6 @@ impl Part {
         })?;
         let name = format!("{}@{}", selector.subject, found.version.as_ref().map_or(0, |it| it.version));
         let schema = lookup::parse(&found).map_err(|why| Failure::refused(why).about(&name))?;
-        Ok(Part { schema, id: found.schema.id, name, layout, coerces: false, message: None })
-    }
-
-    fn encode(&self, json: &[u8]) -> Result<Vec<u8>, Invalid> {
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json).trim_ascii();
-        let encode = if self.coerces { Schema::encode_coercing } else { Schema::encode };
-        let encoded = encode(&self.schema, json, self.message.as_deref())?;
-        Ok(match self.layout {
-            Layout::Framed => encoded.framed(self.id),
-            Layout::Bare => encoded.bytes,
-            Layout::Json if self.coerces => {
-                self.schema.decode(Payload::bare(&encoded.bytes), JSON_BYTES_MAX)?.into_bytes()
-            }
-            Layout::Json => json.to_vec(),
-        })
+        Ok(Part { writer: Writer::new(schema.into(), found.schema.id, layout), name })
     }
 }

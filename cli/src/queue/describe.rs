@@ -53,14 +53,19 @@ struct Receiver {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let (description, owner) =
-        context.connect().await?.admin().describe_queue_with_owner(&args.name, false).await?;
+    let (description, owner, dead_letters) =
+        context.connect().await?.admin().describe_queue_with_dead_letters(&args.name).await?;
     let is_complete = description.lag.is_some();
     if context.json {
-        context.print_json(&document(description, owner))?;
+        context.print_json(&document(description, owner, dead_letters))?;
     } else {
         print(
-            tables(&description, owner).iter().map(Table::render).collect::<Vec<_>>().join("\n").as_bytes(),
+            tables(&description, owner, dead_letters)
+                .iter()
+                .map(Table::render)
+                .collect::<Vec<_>>()
+                .join("\n")
+                .as_bytes(),
         )?;
         for problem in description.findings.iter().filter(|finding| finding.is_problem) {
             context.note(&problem.message);
@@ -87,7 +92,7 @@ fn totals(totals: QueueTotals) -> [(&'static str, u64); 7] {
     ]
 }
 
-fn document(description: QueueDescription, owner: Option<QueueOwner>) -> Document {
+fn document(description: QueueDescription, owner: Option<QueueOwner>, dead_letters: Option<u64>) -> Document {
     let partition = |QueuePartition { topic, partition, start_offset, end_offset, lag, .. }| Partition {
         topic,
         partition,
@@ -97,7 +102,7 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>) -> Documen
     };
     let receiver = |QueueHolder { receiver, records, held_ms, .. }| Receiver { receiver, records, held_ms };
     Document {
-        summary: Summary::new(&description),
+        summary: Summary::new(&description, dead_letters),
         push_host: owner.as_ref().and_then(|owner| owner.push_host.clone()),
         owner: owner.map(|owner| owner.name),
         totals: totals(description.totals).into(),
@@ -107,8 +112,12 @@ fn document(description: QueueDescription, owner: Option<QueueOwner>) -> Documen
     }
 }
 
-fn tables(description: &QueueDescription, owner: Option<QueueOwner>) -> Vec<Table> {
-    let summary = Summary::new(description);
+fn tables(
+    description: &QueueDescription,
+    owner: Option<QueueOwner>,
+    dead_letters: Option<u64>,
+) -> Vec<Table> {
+    let summary = Summary::new(description, dead_letters);
     let mut facts = Table::facts();
     for (name, value) in Summary::COLUMNS.into_iter().zip(summary.cells()) {
         facts.row([name.to_owned(), value]);

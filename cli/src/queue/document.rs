@@ -52,13 +52,14 @@ pub(super) struct Summary {
     delayed: u64,
     dead: u64,
     parked_keys: u64,
+    dead_letters: Option<u64>,
 }
 
 impl Summary {
-    pub(super) const COLUMNS: [&str; 8] =
-        ["queue", "kind", "topics", "lag", "leased", "delayed", "dead", "coordinator"];
+    pub(super) const COLUMNS: [&str; 9] =
+        ["queue", "kind", "topics", "lag", "leased", "delayed", "dead", "coordinator", "dead-letters"];
 
-    pub(super) fn new(description: &QueueDescription) -> Self {
+    pub(super) fn new(description: &QueueDescription, dead_letters: Option<u64>) -> Self {
         let QueueCounts { ready, leased, delayed, dead, parked_keys, .. } = description.counts;
         let QueueDescription { coordinator, lag, .. } = *description;
         Summary {
@@ -70,10 +71,11 @@ impl Summary {
             delayed,
             dead,
             parked_keys,
+            dead_letters,
         }
     }
 
-    pub(super) fn cells(&self) -> [String; 8] {
+    pub(super) fn cells(&self) -> [String; 9] {
         let Definition { name, kind, .. } = &self.definition;
         let [leased, delayed, dead] = [self.leased, self.delayed, self.dead].map(|count| count.to_string());
         [
@@ -85,6 +87,7 @@ impl Summary {
             delayed,
             dead,
             self.coordinator.to_string(),
+            self.dead_letters.map_or("-".to_owned(), |count| count.to_string()),
         ]
     }
 }

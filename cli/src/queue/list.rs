@@ -29,15 +29,16 @@ struct Document {
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let list = context.connect().await?.admin().list_queues(true).await?;
+    let (list, dead_letters) = context.connect().await?.admin().list_queues_with_dead_letters().await?;
     let pattern = args.pattern.as_deref().unwrap_or("*");
-    let queues = list.queues.iter().filter(|listed| matches(pattern, &listed.queue.name)).map(Summary::new);
+    let queues = list.queues.iter().filter(|listed| matches(pattern, &listed.queue.name));
+    let queues = queues.map(|listed| Summary::new(listed, dead_letters.get(&listed.queue.name).copied()));
     let document =
         Document { queues: queues.collect(), errors: list.errors.iter().map(ErrorDocument::new).collect() };
     if context.json {
         context.print_json(&document)?;
     } else {
-        let mut table = Table::new(&Summary::COLUMNS).right(&[3, 4, 5, 6, 7]);
+        let mut table = Table::new(&Summary::COLUMNS).right(&[3, 4, 5, 6, 7, 8]);
         document.queues.iter().for_each(|queue| table.row(queue.cells()));
         context.print_table(&table)?;
     }

@@ -1,7 +1,8 @@
-//! `caudal queue`: create, list, describe, explain, alter, seek, redrive, delete.
+//! `caudal queue`: create, list, describe, explain, alter, seek, dead-letters, redrive, delete.
 
 mod alter;
 mod create;
+mod dead_letters;
 mod delete;
 mod describe;
 mod document;
@@ -39,6 +40,7 @@ enum Command {
     Alter(alter::Args),
     #[command(alias = "reset")]
     Seek(seek::Args),
+    DeadLetters(dead_letters::Args),
     Redrive(redrive::Args),
     Delete(delete::Args),
 }
@@ -52,6 +54,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         Command::Explain(args) => explain::run(context, args).await,
         Command::Alter(args) => alter::run(context, args).await,
         Command::Seek(args) => seek::run(context, args).await,
+        Command::DeadLetters(args) => dead_letters::run(context, args).await,
         Command::Redrive(args) => redrive::run(context, args).await,
         Command::Delete(args) => delete::run(context, args).await,
     }

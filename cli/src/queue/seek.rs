@@ -32,6 +32,9 @@ pub(crate) struct Args {
     /// Apply the plan, without asking for confirmation
     #[arg(long)]
     execute: bool,
+    /// Only show the plan, which is the default
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
 }
 
 pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {

@@ -3,10 +3,7 @@
 use std::str::FromStr;
 
 use caudal_client::{Client, Error, ResolvedSchema};
-use caudal_schema::{Format, Reference, Schema};
-
-/// The JSON of one key or value: four times the largest record.
-pub(crate) const JSON_BYTES_MAX: usize = 64 << 20;
+use caudal_schema::{Format, Layout, Reference, Schema};
 
 /// `SUBJECT[@VERSION]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,28 +37,9 @@ pub(crate) fn parse(resolved: &ResolvedSchema) -> Result<Schema, String> {
     Schema::parse(format, &definition.text, &references).map_err(|error| error.to_string())
 }
 
-/// How a topic stores its values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Layout {
-    /// With a schema id.
-    Framed,
-    /// In the schema's encoding, without an id.
-    Bare,
-    Json,
-}
-
 /// The subject and the layout of a topic's values.
 pub(crate) async fn of_topic(client: &Client, topic: &str) -> Result<(String, Layout), Error> {
     let described = client.admin().describe_topics(&[topic]).await?.pop().map(|(_, it)| it).transpose()?;
-    let setting = |key| {
-        let entry = described.as_ref()?.configs.iter().find(|it| it.key == key && !it.value.is_empty());
-        entry.map(|it| it.value.as_str())
-    };
-    let subject = setting("schema.subject");
-    let layout = match (setting("schema.encoding"), subject) {
-        (Some("json"), _) => Layout::Json,
-        (_, Some(_)) => Layout::Bare,
-        (_, None) => Layout::Framed,
-    };
-    Ok((subject.map_or_else(|| format!("{topic}-value"), str::to_owned), layout))
+    let settings = described.map(|topic| topic.configs).unwrap_or_default();
+    Ok(Layout::of_topic(topic, |key| settings.iter().find(|it| it.key == key).map(|it| it.value.as_str())))
 }

@@ -5,7 +5,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 use std::time::Duration;
@@ -31,6 +31,7 @@ enum Entry {
 pub(super) struct LogLines {
     queue: SyncSender<Entry>,
     lost: Arc<AtomicU64>,
+    is_muted: Arc<AtomicBool>,
 }
 
 /// Flushes when it is dropped. That includes the case that a panic ends the process: the reason is in the last lines.
@@ -57,7 +58,12 @@ impl LogLines {
         thread::Builder::new()
             .name("log".to_owned())
             .spawn(move || write_all(&entries, &counted, notice, out))?;
-        Ok(LogLines { queue, lost })
+        Ok(LogLines { queue, lost, is_muted: Arc::default() })
+    }
+
+    /// Drops all later lines, or stops doing so.
+    pub(super) fn mute(&self, is_muted: bool) {
+        self.is_muted.store(is_muted, Ordering::Relaxed);
     }
 
     /// Waits until all lines so far are written; if that is impossible, only for a short time.
@@ -102,7 +108,9 @@ fn write_all(entries: &Receiver<Entry>, lost: &AtomicU64, notice: fn(u64) -> Str
 
 impl Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.0.queue.try_send(Entry::Line(line.to_vec())).is_err() {
+        if !self.0.is_muted.load(Ordering::Relaxed)
+            && self.0.queue.try_send(Entry::Line(line.to_vec())).is_err()
+        {
             self.0.lost.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
@@ -180,7 +188,7 @@ mod tests {
     #[test]
     fn the_last_lines_are_waited_for_also_where_a_panic_ends_the_process() {
         let (queue, entries) = sync_channel(1);
-        let lines = LogLines { queue, lost: Arc::default() };
+        let lines = LogLines { queue, lost: Arc::default(), is_muted: Arc::default() };
         let ends = thread::spawn(move || {
             let _flushed = FlushAtEnd(lines);
             panic!("on purpose");

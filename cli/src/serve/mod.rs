@@ -1,6 +1,7 @@
 //! `caudal serve`: runs a broker until a signal stops it.
 
 mod check;
+pub(crate) mod dev;
 mod log_lines;
 mod logging;
 mod signals;

@@ -23,7 +23,7 @@ pub(crate) struct Args {
     #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
     names: Vec<String>,
     /// Set a configuration value; units such as 7d and 64MiB are accepted
-    #[arg(long, alias = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
+    #[arg(short = 'c', long, visible_alias = "config", value_name = "KEY=VALUE", value_parser = config_pair)]
     set: Vec<Pair>,
     /// Reset a configuration key to its default
     #[arg(long, value_name = "KEY")]

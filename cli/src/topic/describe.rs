@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use caudal_client::{ConfigSource, PartitionCompaction, PartitionDescription, Problem, TopicDetails};
+use caudal_client::{
+    Admin, ConfigSource, PartitionCompaction, PartitionDescription, PartitionState, Problem, TopicDetails,
+};
 use serde::Serialize;
 
 use super::borrowed;
@@ -19,7 +21,7 @@ const EXAMPLES: &str = "Examples:
   caudal topic describe orders payments
   caudal topic describe flights --output json";
 
-/// Show the configuration, partitions and offsets of topics
+/// Show the partitions, offsets and configuration of topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
@@ -67,6 +69,8 @@ struct PartitionDocument {
     leader: Option<i32>,
     leader_epoch: i32,
     replicas: Vec<i32>,
+    /// `None` if the user may not see them.
+    in_sync_replicas: Option<Vec<i32>>,
     log_start: i64,
     high_watermark: i64,
     bytes: u64,
@@ -117,7 +121,7 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
         topics.push(match tally.take(answer) {
             Ok(topic) => {
                 let remote = storage::load(&admin, &topic.description).await?;
-                found(topic, remote, &problems)
+                found(topic, remote, in_sync(&admin, &name).await?, &problems)
             }
             Err(error) => TopicDocument::Failed { name, error },
         });
@@ -130,9 +134,21 @@ pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
     tally.finish("topics", "described")
 }
 
+/// The in-sync replicas by partition.
+async fn in_sync(admin: &Admin, topic: &str) -> Result<BTreeMap<i32, Vec<i32>>, Failure> {
+    let states = match admin.partition_states(Some(topic), true).await {
+        Err(error) if error.kind() == caudal_client::ErrorKind::Denied => Vec::new(),
+        states => states?,
+    };
+    let nodes =
+        |state: &PartitionState| state.replicas.iter().filter(|it| it.in_step).map(|it| it.node_id).collect();
+    Ok(states.iter().map(|state| (state.partition, nodes(state))).collect())
+}
+
 fn found(
     details: TopicDetails,
     mut remote: BTreeMap<i32, RemoteDocument>,
+    mut in_sync: BTreeMap<i32, Vec<i32>>,
     problems: &[Problem],
 ) -> TopicDocument {
     let TopicDetails { description: topic, mut compaction, .. } = details;
@@ -166,7 +182,10 @@ fn found(
         partitions: topic
             .partitions
             .into_iter()
-            .map(|p| partition(compaction.remove(&p.partition), remote.remove(&p.partition), p))
+            .map(|p| PartitionDocument {
+                in_sync_replicas: in_sync.remove(&p.partition),
+                ..partition(compaction.remove(&p.partition), remote.remove(&p.partition), p)
+            })
             .collect(),
         problems,
         error: None,
@@ -192,6 +211,7 @@ fn partition(
         leader: p.leader_node,
         leader_epoch: p.leader_epoch,
         replicas: p.replicas,
+        in_sync_replicas: None,
         log_start: p.log_start,
         high_watermark: p.high_watermark,
         bytes: p.bytes,
@@ -244,12 +264,6 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
         }
         context.print_table(&facts)?;
         crate::context::print(b"\n")?;
-        let mut table = Table::new(&["config", "value", "source"]);
-        for config in configs {
-            table.row([config.key.clone(), config.value.clone(), config.source.to_owned()]);
-        }
-        context.print_table(&table)?;
-        crate::context::print(b"\n")?;
         context.print_table(&partition_table(partitions))?;
         warn_of_leaderless(context, partitions.iter().filter(|p| p.leader.is_none()).count());
         if partitions.iter().any(|p| p.compaction.is_some()) {
@@ -264,8 +278,18 @@ fn print(context: &Context, topics: &[TopicDocument]) -> Result<(), Failure> {
             crate::context::print(b"\n")?;
             context.print_table(&problem_table(problems))?;
         }
+        crate::context::print(b"\n")?;
+        context.print_table(&config_table(configs))?;
     }
     Ok(())
+}
+
+fn config_table(configs: &[ConfigDocument]) -> Table {
+    let mut table = Table::new(&["config", "value", "source"]);
+    for config in configs {
+        table.row([config.key.clone(), config.value.clone(), config.source.to_owned()]);
+    }
+    table
 }
 
 fn compaction_table(partitions: &[PartitionDocument]) -> Table {
@@ -293,18 +317,31 @@ fn problem_table(problems: &[ProblemDocument]) -> Table {
 }
 
 fn partition_table(partitions: &[PartitionDocument]) -> Table {
-    let columns =
-        ["partition", "leader", "epoch", "replicas", "log-start", "high-watermark", "bytes", "damaged"];
-    let mut table = Table::new(&columns).right(&[0, 1, 2, 4, 5, 6]);
+    let columns = [
+        "partition",
+        "leader",
+        "epoch",
+        "replicas",
+        "in-sync",
+        "log-start",
+        "high-watermark",
+        "bytes",
+        "damaged",
+    ];
+    let mut table = Table::new(&columns).right(&[0, 1, 2, 5, 6, 7]);
+    let nodes = |nodes: &[i32]| match nodes {
+        [] => "none".to_owned(),
+        _ => nodes.iter().map(i32::to_string).collect::<Vec<_>>().join(","),
+    };
     for p in partitions {
-        let replicas: Vec<String> = p.replicas.iter().map(i32::to_string).collect();
         let damaged: Vec<String> =
             p.damaged.iter().map(|range| format!("{}-{}", range.first_offset, range.last_offset)).collect();
         table.row([
             p.partition.to_string(),
             p.leader.map_or("none".to_owned(), |node| node.to_string()),
             p.leader_epoch.to_string(),
-            replicas.join(","),
+            nodes(&p.replicas),
+            p.in_sync_replicas.as_deref().map_or("?".to_owned(), nodes),
             p.log_start.to_string(),
             p.high_watermark.to_string(),
             p.bytes.to_string(),

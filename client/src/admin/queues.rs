@@ -9,6 +9,13 @@ use super::{Admin, SoughtPartition, group_wire, queue_wire as convert};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind};
 
+fn queue_list(response: wire::ListQueuesResponse) -> Result<QueueList, Error> {
+    Ok(QueueList {
+        queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
+        errors: response.errors.into_iter().map(Error::refused).collect(),
+    })
+}
+
 impl Admin {
     /// Describes a queue to create: add its topics, then call [`QueueBuilder::create`].
     pub fn new_queue(&self, name: impl Into<String>) -> QueueBuilder {
@@ -36,11 +43,34 @@ impl Admin {
     /// # Errors
     /// The call failed. Coordinators that could not be reached are listed in the result.
     pub async fn list_queues(&self, with_lag: bool) -> Result<QueueList, Error> {
-        let response = self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag }).await?;
-        Ok(QueueList {
-            queues: response.queues.into_iter().map(convert::description).collect::<Result<_, _>>()?,
-            errors: response.errors.into_iter().map(Error::refused).collect(),
-        })
+        queue_list(self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag }).await?)
+    }
+
+    /// The list with lag, and the dead letters of each queue that have not been redriven. The number is an upper bound if queues
+    /// share a dead letter topic. It is absent if the user may not describe that topic, or the broker is older than 0.5.0.
+    ///
+    /// # Errors
+    /// Those of [`Admin::list_queues`].
+    pub async fn list_queues_with_dead_letters(&self) -> Result<(QueueList, BTreeMap<String, u64>), Error> {
+        let response =
+            self.client().call(methods::LIST_QUEUES, wire::ListQueuesRequest { with_lag: true }).await?;
+        let entry = |it: &wire::QueueDescription| Some((it.queue.as_ref()?.name.clone(), it.dead_letters?));
+        let dead_letters = response.queues.iter().filter_map(entry).collect();
+        Ok((queue_list(response)?, dead_letters))
+    }
+
+    /// Like [`Admin::describe_queue_with_owner`], with the number of [`Admin::list_queues_with_dead_letters`].
+    ///
+    /// # Errors
+    /// `NotFound`, or the call failed.
+    pub async fn describe_queue_with_dead_letters(
+        &self,
+        name: &str,
+    ) -> Result<(QueueDescription, Option<QueueOwner>, Option<u64>), Error> {
+        let request = wire::DescribeQueueRequest { queue: name.to_owned(), with_finished: false };
+        let response = self.client().call(methods::DESCRIBE_QUEUE, request).await?;
+        let (owner, dead_letters) = (convert::owner(&response), response.dead_letters);
+        Ok((convert::description(response)?, owner, dead_letters))
     }
 
     /// A queue's settings, its progress in each partition, its receivers, and what delays it.

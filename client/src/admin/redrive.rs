@@ -2,15 +2,17 @@
 //!
 //! The progress is an annotation of the queue: unlike the offsets of a consumer group, that never expires.
 
+mod dead_letters;
 mod originals;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use caudal_proto::batch::{self, Codec, INFLATE_BYTES_MAX};
-use caudal_proto::redrive::{DIGEST_HEADER, QUEUE_HEADER, digest};
+use caudal_proto::redrive::{DIGEST_HEADER, PROGRESS_ANNOTATION, Progress, QUEUE_HEADER, digest};
 use caudal_proto::v1::Reason;
 
+pub use self::dead_letters::DeadLetter;
 use self::originals::Originals;
 use super::{Admin, TopicExport};
 use crate::clock;
@@ -21,11 +23,7 @@ use crate::error::{Error, ErrorKind};
 use crate::offsets::topic_metadata;
 use crate::producer::Producer;
 use crate::record::{NewHeader, NewRecord};
-use crate::topic::TopicId;
 
-/// Its value is the id of the dead letter topic, followed by ` PARTITION:OFFSET` for each partition that was read, and by
-/// ` uPARTITION:OFFSET` for its first unverified letter.
-const PROGRESS_ANNOTATION: &str = "caudal.redrive";
 const DEAD_LETTER_PREFIX: &str = "__dlq.errors.";
 
 /// The result of [`Admin::redrive_queue`].
@@ -92,7 +90,7 @@ impl Admin {
             with_unverified,
             producer: None,
             progress: Progress::parse(
-                id,
+                id.to_string(),
                 queue.annotations.get(PROGRESS_ANNOTATION).map_or("", String::as_str),
             ),
             result: Redriven { dead_letter_topic: topic.to_owned(), records: 0, skipped: 0 },
@@ -113,34 +111,6 @@ impl Admin {
             redrive.partition(partition, end?.offset.unwrap_or(0)).await?;
         }
         Ok(redrive.result)
-    }
-}
-
-/// The next offset to read in each partition of the dead letter topic.
-#[derive(Debug, PartialEq)]
-struct Progress {
-    topic: TopicId,
-    offsets: BTreeMap<i32, i64>,
-    /// From these offsets on, unverified letters have been skipped.
-    unverified: BTreeMap<i32, i64>,
-}
-
-impl Progress {
-    /// Ignores the offsets of another topic, and anything invalid: that repeats records, but skips none.
-    fn parse(topic: TopicId, text: &str) -> Progress {
-        let entry = |word: &str| {
-            let (partition, offset) = word.split_once(':')?;
-            Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset >= 0)?))
-        };
-        let entries = text.strip_prefix(&topic.to_string()).unwrap_or_default();
-        let unverified = entries.split(' ').filter_map(|word| entry(word.strip_prefix('u')?)).collect();
-        Progress { topic, offsets: entries.split(' ').filter_map(entry).collect(), unverified }
-    }
-
-    fn text(&self) -> String {
-        let entries = self.offsets.iter().map(|(partition, offset)| format!(" {partition}:{offset}"));
-        let unverified = self.unverified.iter().map(|(partition, offset)| format!(" u{partition}:{offset}"));
-        std::iter::once(self.topic.to_string()).chain(entries).chain(unverified).collect()
     }
 }
 
@@ -311,28 +281,4 @@ fn headers_of_copy<'h>(headers: &'h Headers, queue: &'h str) -> Option<Vec<NewHe
     }
     kept.push(NewHeader { key: QUEUE_HEADER, value: Some(queue.as_bytes()) });
     Some(kept)
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
-
-    use super::*;
-
-    proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-        #[test]
-        fn progress_is_read_back_only_for_the_same_topic(
-            offsets in prop::collection::btree_map(0..10_000, 0..i64::MAX, 0..8),
-            unverified in prop::collection::btree_map(0..10_000, 0..i64::MAX, 0..3),
-            noise in "[^0-9]{0,20}",
-        ) {
-            let progress = Progress { topic: TopicId::from_u128(1), offsets, unverified };
-            let text = format!("{} {noise} 0:-1", progress.text());
-            prop_assert!(Progress::parse(TopicId::from_u128(2), &text).offsets.is_empty());
-            prop_assert_eq!(Progress::parse(progress.topic, &text), progress);
-        }
-    }
 }

@@ -22,7 +22,7 @@ use crate::error::Error;
 /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported).
 #[derive(Debug, Clone)]
 pub struct SchemaRegistry {
-    client: Client,
+    pub(crate) client: Client,
 }
 
 impl Client {

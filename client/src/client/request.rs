@@ -4,6 +4,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use caudal_proto::rpc::{Call, Method};
+use caudal_proto::v1::Reason;
 use prost::Message;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
@@ -38,6 +39,7 @@ impl Failed {
     fn or_connection(error: Error, step: fn(Error) -> Failed) -> Failed {
         match cause::<tonic::ConnectError>(&error) {
             Some(failed) => Failed::Connection(cause::<Error>(failed).unwrap_or(&error).clone()),
+            None if error.reason() == Some(Reason::WrongCluster) => Failed::Connection(error),
             None => step(error),
         }
     }
@@ -77,7 +79,8 @@ impl Client {
     }
 
     /// Makes a call or opens a stream. If the broker does not accept the login, as after its restart, the credentials are
-    /// renewed and `attempt` is called once more. A request that is refused for its login has had no effect.
+    /// renewed and `attempt` is called once more. The same happens if it belongs to another cluster, which may be a
+    /// rebuilt one. A request that is refused for either reason has had no effect.
     async fn request<T, Fut>(
         &self,
         address: &str,
@@ -102,21 +105,45 @@ impl Client {
     {
         let failed = |status| Failed::or_connection(Error::status(address, status), Failed::Request);
         let no_login = |error| Failed::or_connection(error, Failed::Login);
-        let Some(security) = self.security() else {
-            return attempt(Channel::new(connection, Authorization::default())).await.map_err(failed);
+        let header = self.headers(address, &connection).await.map_err(no_login)?;
+        let status = match attempt(Channel::new(connection.clone(), header)).await {
+            Ok(response) => return Ok(response),
+            Err(status) => status,
         };
-        // Boxed, so that a login does not enlarge the future of every call.
-        let header = Box::pin(security.authorization(address, &connection)).await.map_err(no_login)?;
-        match attempt(Channel::new(connection.clone(), header)).await {
-            Err(status) if status.code() == Code::Unauthenticated => {}
-            outcome => return outcome.map_err(failed),
-        }
-        let header = Box::pin(security.renew(address, &connection)).await.map_err(no_login)?;
-        if header.is_empty() {
+        let needs_connection = match self.security().filter(|_| status.code() == Code::Unauthenticated) {
             // Only a new connection shows a new certificate.
+            Some(security) => {
+                Box::pin(security.renew(address, &connection)).await.map_err(no_login)?.is_empty()
+            }
+            None => match failed(status) {
+                // The connection was opened again without a check, and a new one gets that check.
+                Failed::Connection(error) if error.reason() == Some(Reason::WrongCluster) => {
+                    self.known().misdirected += 1;
+                    true
+                }
+                other => return Err(other),
+            },
+        };
+        if needs_connection {
             self.known().channels.remove(address);
             connection = Box::pin(self.new_connection(address)).await.map_err(Failed::Connection)?;
         }
+        let header = self.headers(address, &connection).await.map_err(no_login)?;
         attempt(Channel::new(connection, header)).await.map_err(failed)
+    }
+
+    /// A caller that keeps a connection must replace it when this number has changed during a request.
+    pub(crate) fn misdirected_connections(&self) -> u64 {
+        self.known().misdirected
+    }
+
+    /// The login for this broker, and the cluster's id.
+    async fn headers(&self, address: &str, connection: &Connection) -> Result<Authorization, Error> {
+        let login = match self.security() {
+            // Boxed, so that a login does not enlarge the future of every call.
+            Some(security) => Box::pin(security.authorization(address, connection)).await?,
+            None => Authorization::default(),
+        };
+        Ok(login.for_cluster(self.known().cluster_id.clone()))
     }
 }

@@ -37,9 +37,10 @@ impl Link {
         };
         let late =
             |_| Err(Error::new(ErrorKind::TimedOut, format!("{address} did not respond within {limit:.1?}")));
+        let misdirected = self.client.misdirected_connections();
         let call = self.client.call_at(&address, connection, method, request);
         let result = timeout(limit, call).await.unwrap_or_else(late);
-        if result.is_err() {
+        if result.is_err() || self.client.misdirected_connections() != misdirected {
             self.client.doubt(&address);
             self.current.lock().await.take_if(|(current, _)| *current == address);
         }

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::buffer::Leased;
 use super::millis;
+use super::outcomes::Verdict;
 use super::task::{Shared, stopped};
 use crate::config::QUEUE_DELAY_MAX;
 use crate::error::Error;
@@ -41,28 +42,48 @@ impl QueueMessage {
 
     /// Acknowledges the message. Once that is confirmed, only a seek delivers it again.
     pub fn accept(self) -> Confirmation {
-        self.settle(Outcome::Accept, None)
+        self.settle(Outcome::Accept.into())
     }
 
     /// Delivers the message again after the queue's backoff. After its last attempt, it is rejected instead.
     pub fn release(self) -> Confirmation {
-        self.settle(Outcome::Release, None)
+        self.settle(Outcome::Release.into())
+    }
+
+    /// Like [`QueueMessage::release`]. If this was the last attempt, the dead letter gets the first 512 bytes of the reason
+    /// as its header `__dlq.errors.reason`.
+    pub fn release_with(self, reason: impl fmt::Display) -> Confirmation {
+        self.settle(Verdict::with_reason(Outcome::Release, &reason))
     }
 
     /// Like [`QueueMessage::release`], with this delay instead of the backoff. More than 12 hours count as 12 hours.
     pub fn release_after(self, delay: Duration) -> Confirmation {
-        self.settle(Outcome::Release, Some(millis(delay.min(QUEUE_DELAY_MAX))))
+        self.settle(Verdict {
+            duration_ms: Some(millis(delay.min(QUEUE_DELAY_MAX))),
+            ..Outcome::Release.into()
+        })
+    }
+
+    /// Makes the message available again at once. The delivery does not count as an attempt, so use this only if the
+    /// application could not begin to handle it.
+    pub fn put_back(self) -> Confirmation {
+        self.settle(Outcome::Return.into())
     }
 
     /// Moves the message to the dead letter topic. If the queue has none, the message is dropped and counted.
     pub fn reject(self) -> Confirmation {
-        self.settle(Outcome::Reject, None)
+        self.settle(Outcome::Reject.into())
     }
 
-    fn settle(mut self, outcome: Outcome, delay_ms: Option<u32>) -> Confirmation {
+    /// Like [`QueueMessage::reject`]. The dead letter gets the first 512 bytes of the reason as its header `__dlq.errors.reason`.
+    pub fn reject_with(self, reason: impl fmt::Display) -> Confirmation {
+        self.settle(Verdict::with_reason(Outcome::Reject, &reason))
+    }
+
+    fn settle(mut self, verdict: Verdict) -> Confirmation {
         let (sender, result) = oneshot::channel();
         self.is_settled = true;
-        self.shared.update(|state| state.settle(&self.leased, outcome, delay_ms, Some(sender)));
+        self.shared.update(|state| state.settle(&self.leased, verdict, Some(sender)));
         Confirmation { shared: self.shared.clone(), result }
     }
 }
@@ -70,7 +91,7 @@ impl QueueMessage {
 impl Drop for QueueMessage {
     fn drop(&mut self) {
         if !self.is_settled {
-            self.shared.update(|state| state.settle(&self.leased, Outcome::Release, None, None));
+            self.shared.update(|state| state.settle(&self.leased, Outcome::Release.into(), None));
         }
     }
 }

@@ -1,19 +1,45 @@
 //! Outcomes that wait to be sent: merges them into spans, and finds the result of each in the response.
 
+use std::fmt;
+
 use bytes::Bytes;
 use caudal_proto::v1::{Outcome, SettleError, SettleFailure, Settlement};
 use tokio::sync::oneshot;
 
+use crate::config::QUEUE_REASON_BYTES;
 use crate::error::{Error, ErrorKind};
 
 pub(super) type Confirm = oneshot::Sender<Result<(), Error>>;
+
+/// An outcome with its details.
+#[derive(PartialEq, Eq)]
+pub(super) struct Verdict {
+    pub(super) outcome: Outcome,
+    pub(super) duration_ms: Option<u32>,
+    pub(super) reason: String,
+}
+
+impl From<Outcome> for Verdict {
+    fn from(outcome: Outcome) -> Verdict {
+        Verdict { outcome, duration_ms: None, reason: String::new() }
+    }
+}
+
+impl Verdict {
+    pub(super) fn with_reason(outcome: Outcome, reason: &dyn fmt::Display) -> Verdict {
+        let reason = reason.to_string();
+        Verdict {
+            reason: reason[..reason.floor_char_boundary(QUEUE_REASON_BYTES)].to_owned(),
+            ..outcome.into()
+        }
+    }
+}
 
 /// The outcome of one record.
 pub(super) struct Pending {
     pub(super) lease: u64,
     pub(super) offset: i64,
-    pub(super) outcome: Outcome,
-    pub(super) duration_ms: Option<u32>,
+    pub(super) verdict: Verdict,
     pub(super) confirm: Option<Confirm>,
 }
 
@@ -35,17 +61,18 @@ pub(super) struct Span {
 /// The spans of a lease are in offset order, which is also the order of each key.
 pub(super) fn merge(mut records: Vec<Pending>, token: impl Fn(u64) -> Bytes) -> Vec<Span> {
     records.sort_by_key(|record| (record.lease, record.offset));
-    let kind = |record: &Pending| (record.lease, record.outcome, record.duration_ms);
-    let runs = records.chunk_by_mut(|a, b| kind(a) == kind(b) && a.offset + 1 == b.offset);
+    let runs =
+        records.chunk_by_mut(|a, b| a.lease == b.lease && a.verdict == b.verdict && a.offset + 1 == b.offset);
     let span = |run: &mut [Pending]| {
-        let (lease, outcome, duration_ms) = kind(&run[0]);
+        let (lease, Verdict { outcome, duration_ms, reason }) = (run[0].lease, &run[0].verdict);
         let (first_offset, last_offset) = (run[0].offset, run[run.len() - 1].offset);
         let settlement = Settlement {
             token: token(lease),
             first_offset,
             last_offset,
-            outcome: outcome.into(),
-            duration_ms,
+            outcome: (*outcome).into(),
+            duration_ms: *duration_ms,
+            reason: reason.clone(),
         };
         Span { lease, settlement, confirms: run.iter_mut().map(|record| record.confirm.take()).collect() }
     };

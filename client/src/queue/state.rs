@@ -9,7 +9,7 @@ use caudal_proto::v1::Outcome;
 use super::buffer::{Buffer, Leased};
 use super::decode::Decoded;
 use super::millis;
-use super::outcomes::{self, Confirm, Outcomes, Pending, Span};
+use super::outcomes::{self, Confirm, Outcomes, Pending, Span, Verdict};
 use super::prefetch::Prefetch;
 use crate::config::{QUEUE_PREFETCH_AGE_MAX, QUEUE_PREFETCH_BYTES, QUEUE_RECEIVE_RECORDS};
 use crate::error::Error;
@@ -109,8 +109,7 @@ impl State {
                     None => self.finish(Pending {
                         lease,
                         offset,
-                        outcome: Outcome::Release,
-                        duration_ms: None,
+                        verdict: Outcome::Release.into(),
                         confirm: None,
                     }),
                 }
@@ -122,20 +121,9 @@ impl State {
     }
 
     /// Records the application's outcome for a message.
-    pub(super) fn settle(
-        &mut self,
-        leased: &Leased,
-        outcome: Outcome,
-        duration_ms: Option<u32>,
-        confirm: Option<Confirm>,
-    ) {
-        self.finish(Pending {
-            lease: leased.lease,
-            offset: leased.record.offset,
-            outcome,
-            duration_ms,
-            confirm,
-        });
+    pub(super) fn settle(&mut self, leased: &Leased, verdict: Verdict, confirm: Option<Confirm>) {
+        let outcome = verdict.outcome;
+        self.finish(Pending { lease: leased.lease, offset: leased.record.offset, verdict, confirm });
         if outcome == Outcome::Accept {
             self.buffer.advance_key(&leased.record);
         } else {
@@ -154,8 +142,7 @@ impl State {
             let extension = |&offset| Pending {
                 lease: number,
                 offset,
-                outcome: Outcome::Extend,
-                duration_ms,
+                verdict: Verdict { duration_ms, ..Outcome::Extend.into() },
                 confirm: None,
             };
             self.outcomes.records.extend(lease.open.iter().map(extension));
@@ -217,7 +204,7 @@ impl State {
 
     fn return_record(&mut self, leased: &Leased) {
         let (lease, offset) = (leased.lease, leased.record.offset);
-        self.finish(Pending { lease, offset, outcome: Outcome::Return, duration_ms: None, confirm: None });
+        self.finish(Pending { lease, offset, verdict: Outcome::Return.into(), confirm: None });
     }
 
     fn finish(&mut self, record: Pending) {

@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use super::buffer::Leased;
 use super::decode::Decoded;
+use super::outcomes::Verdict;
 use super::state::State;
 use crate::config::{QUEUE_PREFETCH_AGE_MAX, QUEUE_PREFETCH_RECORDS, QUEUE_RECEIVE_RECORDS};
 use crate::{Error, ErrorKind, Record, clock};
@@ -58,7 +59,7 @@ fn only_adjacent_equal_outcomes_are_merged_and_only_open_records_are_extended() 
     for (index, outcome, delay) in
         [(1, Accept, None), (3, Accept, None), (0, Accept, None), (4, Release, None), (5, Release, Some(9))]
     {
-        state.settle(&taken[index], outcome, delay, None);
+        state.settle(&taken[index], Verdict { duration_ms: delay, ..outcome.into() }, None);
     }
     state.maintain(now);
     assert_eq!(sent(&mut state), [(0, 1, Accept), (3, 3, Accept), (4, 4, Release), (5, 5, Release)]);
@@ -72,7 +73,7 @@ fn a_failure_reaches_only_its_own_records() {
     let mut results = Vec::new();
     for leased in take_all(&mut state, now, &[0, 1, 2]) {
         let (confirm, result) = oneshot::channel();
-        state.settle(&leased, Accept, None, Some(confirm));
+        state.settle(&leased, Accept.into(), Some(confirm));
         results.push(result);
     }
     let mut span = state.take_spans().remove(0);
@@ -88,8 +89,8 @@ fn a_key_continues_only_after_an_accept() {
     for outcome in [Release, Reject] {
         let (mut state, now) = holding(true, "aaabbb");
         let first = take_all(&mut state, now, &[0, 3]);
-        state.settle(&first[0], outcome, None, None);
-        state.settle(&first[1], Accept, None, None);
+        state.settle(&first[0], outcome.into(), None);
+        state.settle(&first[1], Accept.into(), None);
         take_all(&mut state, now, &[4]);
         assert_eq!(sent(&mut state), [(0, 0, outcome), (1, 2, Return), (3, 3, Accept)]);
     }
@@ -102,7 +103,7 @@ fn a_redelivery_waits_for_the_handler_that_lost_its_lease() {
     state.return_matching(|leased| leased.lease == first[0].lease);
     state.received(0, vec![lease("a")], LEASE, now);
     take_all(&mut state, now, &[]);
-    state.settle(&first[0], Accept, None, None);
+    state.settle(&first[0], Accept.into(), None);
     take_all(&mut state, now, &[0]);
 }
 
@@ -110,7 +111,7 @@ fn a_redelivery_waits_for_the_handler_that_lost_its_lease() {
 fn a_suspended_process_does_not_get_records_whose_lease_may_have_expired() {
     let (mut state, now) = holding(true, "aaa");
     let first = take_all(&mut state, now, &[0]);
-    state.settle(&first[0], Accept, None, None);
+    state.settle(&first[0], Accept.into(), None);
     take_all(&mut state, now + LEASE, &[]);
     assert_eq!(sent(&mut state), [(0, 0, Accept), (1, 2, Return)]);
 }
@@ -151,4 +152,16 @@ fn the_size_of_requests_follows_the_speed_of_the_handler_and_not_of_the_network(
     assert_eq!(request_size(Duration::from_micros(1)), QUEUE_RECEIVE_RECORDS);
     assert_eq!(request_size(Duration::from_millis(8)), 12);
     assert_eq!(request_size(Duration::from_millis(200)), 1);
+}
+
+#[test]
+fn different_reasons_are_not_merged_and_a_long_one_is_cut_between_characters() {
+    let (mut state, now) = holding(false, "aaaa");
+    let (taken, long) = (take_all(&mut state, now, &[0, 1, 2, 3]), "€".repeat(1000));
+    for (leased, reason) in taken.iter().zip(["x", "x", "y", &long]) {
+        state.settle(leased, Verdict::with_reason(Reject, &reason), None);
+    }
+    let sent =
+        state.take_spans().into_iter().map(|span| (span.settlement.last_offset, span.settlement.reason));
+    assert_eq!(sent.collect::<Vec<_>>(), [(1, "x".to_owned()), (2, "y".to_owned()), (3, "€".repeat(170))]);
 }

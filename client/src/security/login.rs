@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use caudal_proto::scram::{self, Mechanism, ScramError};
 use caudal_proto::secret::Secret;
 use caudal_proto::v1::access_service_client::AccessServiceClient;
@@ -19,9 +20,12 @@ use crate::error::{Error, ErrorKind};
 use crate::topic_wire::malformed;
 use crate::{clock, outgoing};
 
-/// Adds the header to requests, if there is one.
+/// Adds the header to requests, if there is one, and the id of the cluster for which they are meant.
 #[derive(Clone, Default)]
-pub(crate) struct Authorization(Option<AsciiMetadataValue>);
+pub(crate) struct Authorization {
+    login: Option<AsciiMetadataValue>,
+    cluster_id: Option<AsciiMetadataValue>,
+}
 
 impl Authorization {
     /// `None` if the text is not one word of ASCII.
@@ -30,18 +34,24 @@ impl Authorization {
         let mut value = AsciiMetadataValue::try_from(format!("Bearer {token}")).ok().filter(|_| is_word)?;
         // This keeps it out of the logs of HTTP/2.
         value.set_sensitive(true);
-        Some(Authorization(Some(value)))
+        Some(Authorization { login: Some(value), cluster_id: None })
+    }
+
+    pub(crate) fn for_cluster(self, cluster_id: Option<AsciiMetadataValue>) -> Authorization {
+        Authorization { cluster_id, ..self }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_none()
+        self.login.is_none()
     }
 }
 
 impl Interceptor for Authorization {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(value) = &self.0 {
-            request.metadata_mut().insert("authorization", value.clone());
+        for (name, value) in [("authorization", &self.login), (CLUSTER_ID_HEADER, &self.cluster_id)] {
+            if let Some(value) = value {
+                request.metadata_mut().insert(name, value.clone());
+            }
         }
         Ok(request)
     }

@@ -89,7 +89,11 @@ async fn a_moved_leader_is_followed_by_its_hint() {
         soon("flush", producer.flush()).await.unwrap();
     }
     assert_eq!(cluster.values("t", 0), values);
-    assert_eq!(cluster.lock().metadata_calls, calls, "the hints were enough");
+    assert_eq!(
+        cluster.lock().metadata_calls,
+        calls + 2,
+        "the hints were enough, besides the cluster ids of two new brokers"
+    );
 }
 
 #[tokio::test]

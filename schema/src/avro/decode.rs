@@ -8,8 +8,8 @@ use crate::output::Output;
 use crate::{Invalid, Scalar};
 
 impl Avro {
-    pub(crate) fn to_json(&self, payload: &[u8], bytes_max: usize) -> Result<String, Invalid> {
-        let mut printer = Printer { types: &self.types, out: Output::new(bytes_max), closers: Vec::new() };
+    pub(crate) fn to_json(&self, payload: &[u8], out: Output) -> Result<String, Invalid> {
+        let mut printer = Printer { types: &self.types, out, closers: Vec::new() };
         self.read(payload, &mut printer)?;
         printer.out.finish()
     }
@@ -48,7 +48,7 @@ impl Visitor for Printer<'_> {
             (Some(Logical::Uuid), Scalar::Bytes(bytes)) => {
                 out.string(&uuid_text(bytes.try_into().expect("invariant: a UUID has 16 bytes")));
             }
-            (_, Scalar::Bytes(bytes)) => {
+            (_, Scalar::Bytes(bytes)) if !out.has_byte_arrays => {
                 out.string(&bytes.iter().copied().map(char::from).collect::<String>())
             }
             _ => out.scalar(value),

@@ -175,6 +175,10 @@ impl Encoder<'_> {
                 (*coerces, rounding(&self.schema.types[branches[*at]], text))
             });
         }
+        if matches!(value, Json::Array(_)) {
+            // An array of small numbers also stands for bytes, but only if no branch is an array.
+            candidates.sort_by_key(|(at, ..)| !matches!(branch(at).encoding, Encoding::Array(_)));
+        }
         if let Json::Object(members) = value
             && let [(name, content)] = &members[..]
             && !self.is_default
@@ -239,7 +243,9 @@ impl Encoder<'_> {
     fn bytes(&mut self, kind: &Type, value: &Json<'_>) -> Result<Vec<u8>, Invalid> {
         match (kind.logical, value) {
             (_, Json::String(_)) if self.is_default => {}
-            (Some(Logical::Decimal { .. }), Json::Array(bytes)) => {
+            (_, Json::Array(bytes))
+                if !self.is_default || matches!(kind.logical, Some(Logical::Decimal { .. })) =>
+            {
                 self.budget.spend(bytes.len() * VALUE_BYTES)?;
                 return bytes.iter().map(|byte| Ok(byte.to_integer(0..=255, false)? as u8)).collect();
             }

@@ -11,11 +11,10 @@ use crate::time::{SECOND, Temporal};
 use crate::{Invalid, Payload, Scalar};
 
 impl Protobuf {
-    pub(crate) fn to_json(&self, payload: Payload<'_>, bytes_max: usize) -> Result<String, Invalid> {
+    pub(crate) fn to_json(&self, payload: Payload<'_>, out: Output) -> Result<String, Invalid> {
         self.validate(payload)?;
         let (id, message) = self.select(payload)?;
-        let mut printer =
-            Printer { schema: self, decoder: Decoder::new(self, payload), out: Output::new(bytes_max) };
+        let mut printer = Printer { schema: self, decoder: Decoder::new(self, payload), out };
         printer.message(id, &[message], 0)?;
         printer.out.finish()
     }

@@ -241,8 +241,11 @@ fn parts(well_known: Option<WellKnown>, value: &Json<'_>, coerce: bool) -> Resul
     })
 }
 
-/// Either alphabet of Base64, with or without padding.
+/// Either alphabet of Base64, with or without padding, or an array of numbers.
 fn bytes(value: &Json<'_>, coerce: bool) -> Result<Vec<u8>, Invalid> {
+    if let Json::Array(bytes) = value {
+        return bytes.iter().map(|byte| Ok(byte.to_integer(0..=255, false)? as u8)).collect();
+    }
     let text = value.to_text(coerce)?.trim_end_matches('=').replace('-', "+").replace('_', "/");
     BASE64_STANDARD_NO_PAD.decode(text).map_err(|_| value.unexpected("bytes in Base64"))
 }

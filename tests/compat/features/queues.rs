@@ -45,8 +45,14 @@ async fn settle(
     duration_ms: Option<u32>,
 ) {
     let (token, outcome) = (Bytes::copy_from_slice(token), outcome.into());
-    let settlements =
-        vec![v1::Settlement { token, first_offset: offset, last_offset: offset, outcome, duration_ms }];
+    let settlements = vec![v1::Settlement {
+        token,
+        first_offset: offset,
+        last_offset: offset,
+        outcome,
+        duration_ms,
+        ..Default::default()
+    }];
     let request = v1::SettleRequest { queue: queue.to_owned(), settlements, ..Default::default() };
     let mut service = QueueServiceClient::new(site.channel());
     let failures = when_available(async || service.settle(request.clone()).await).await.failures;

@@ -12,10 +12,12 @@ fn the_broker_prints_the_address_and_only_browsers_are_redirected_to_it() {
     let (client, http) = (Client::of(&broker), broker.ready("http").unwrap());
     assert_eq!(broker.ready("console").unwrap(), format!("http://{http}/tools/caudal/"));
     client.get("/tools/caudal/").assert(200, "href=\"/tools/caudal/topics\"");
-    for redirected in [client.with("sec-fetch-mode", "navigate").get("/"), client.get("/tools/caudal")] {
+    for redirected in
+        [client.with("sec-fetch-mode", "navigate").get("/"), client.get("/"), client.get("/tools/caudal")]
+    {
         assert_eq!((redirected.status, redirected.header("location")), (303, "/tools/caudal/"));
     }
-    for path in ["/", "/ui/", "/tools/caudalx"] {
+    for path in ["/ui/", "/tools/caudalx"] {
         client.get(path).assert(404, "/metrics");
     }
 }

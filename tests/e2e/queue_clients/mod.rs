@@ -3,6 +3,7 @@
 mod commands;
 mod receiver;
 mod redrive;
+mod scripts;
 mod stalls;
 
 use caudal_tests::jobs::*;

@@ -3,6 +3,7 @@
 mod backup;
 mod commands;
 mod records;
+mod typed;
 
 use caudal_client::SchemaExport;
 use caudal_harness::Fixture;

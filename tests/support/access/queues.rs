@@ -39,7 +39,7 @@ pub fn receive(max_wait_ms: u32) -> v1::ReceiveRequest {
 pub fn settlement(leased: &v1::LeasedRecords, outcome: v1::Outcome) -> v1::SettleRequest {
     let (token, v1::LeasedSpan { first_offset, last_offset, .. }) = (leased.token.clone(), leased.spans[0]);
     let settlement =
-        v1::Settlement { token, first_offset, last_offset, outcome: outcome.into(), duration_ms: None };
+        v1::Settlement { token, first_offset, last_offset, outcome: outcome.into(), ..Default::default() };
     v1::SettleRequest { queue: QUEUE.into(), settlements: vec![settlement], ..Default::default() }
 }
 

@@ -24,11 +24,16 @@ fn an_address_that_leads_nowhere_is_named_soon() {
     // It accepts connections but never answers.
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = nobody.local_addr().unwrap().to_string();
-    let broker = Fixture::new().setting(format!("grpc.advertise={address}")).broker();
-    broker.ok("topic create t");
+    // A single broker would be reached at its configured address.
+    let mut cluster = Fixture::new().topic("t -p 1 -r 1").cluster(3);
+    let leader = cluster.leader("t", 0);
+    cluster.brokers[leader].stop().unwrap();
+    cluster.brokers[leader].restart_with(&[&format!("grpc.advertise={address}")]).unwrap();
+    let broker = &cluster.brokers[leader];
+    wait::until("the address is known", || wait::contains(broker.ok("cluster nodes"), &address));
     let ran = broker.input("x\n").run("produce t --delivery-timeout 4s");
     let line = ran.stderr.lines().next().unwrap_or_default();
-    for part in ["warning: ", "node 1", &address, "grpc.advertise"] {
+    for part in ["warning: ", "node ", &address, "grpc.advertise"] {
         assert!(line.contains(part), "{}", ran.stderr);
     }
 }

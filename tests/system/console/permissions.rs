@@ -39,6 +39,7 @@ async fn with_secrets() -> Cluster {
 fn name_for(route: &Route, id: &str) -> String {
     match route.path {
         "/schema" => format!("{id}-value"),
+        "/schema/register" => format!("{id}-key"),
         path if path.starts_with("/queue") => format!("{id}-queue"),
         _ => id.to_owned(),
     }
@@ -51,7 +52,9 @@ fn request(client: &Client, route: &Route, [topic, id]: [&str; 2], more: &[(&str
         [("id", id), ("topic", topic), ("name", "planted"), ("partition", "0"), ("offset", "0")],
         [("before", "offset"), ("to", "end"), ("count", "1"), ("key", "retention.ms"), ("value", "1d")],
     ];
-    let path = format!("/ui{}?{}", route.path.replace("{topic}", topic), encode(&query.concat()));
+    let schema = [("subject", id), ("format", "AVRO"), ("schema", r#""int""#)];
+    let query = [&query.concat()[..], if route.path == "/schema/register" { &schema } else { &[] }].concat();
+    let path = format!("/ui{}?{}", route.path.replace("{topic}", topic), encode(&query));
     // An election makes a request fail temporarily.
     let send = || if route.method.is_safe() { client.get(&path) } else { client.post(&path, more) };
     wait::until("the response is final", || wait::that(send(), |response| response.status != 503))

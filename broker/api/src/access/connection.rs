@@ -12,6 +12,7 @@ use caudal_broker_runtime::connections::{Closer, Connection};
 use caudal_broker_runtime::stalls::Outstanding;
 use caudal_broker_runtime::tls::{Mode, Proof};
 use caudal_broker_state::Quota;
+use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use caudal_proto::secret::is_same;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
@@ -58,13 +59,16 @@ impl RequestContext {
     /// waits for the user's quota of requests.
     ///
     /// # Errors
-    /// The client has too many requests, or lacks TLS, valid credentials, or its permission on the cluster.
+    /// The request is for another cluster. The client has too many requests, or lacks TLS, valid credentials, or its permission on the cluster.
     pub async fn begin_request(
         &self,
         client: &ClientConnection,
         needs: Needs,
         headers: &HeaderMap,
     ) -> Result<RequestContext, Refusal> {
+        if headers.get(CLUSTER_ID_HEADER).is_some_and(|id| id != self.cluster_id()) {
+            return Err(Refusal::WrongCluster);
+        }
         let slot = Some(Arc::new(self.take_slot(client)?));
         let caller = client.admit(self, needs, headers).await?;
         if let Some(delay) = self.security.charge(&caller, Quota::Requests, 1) {

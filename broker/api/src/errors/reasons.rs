@@ -47,6 +47,7 @@ pub fn classify(refusal: &Refusal) -> (Reason, Advice) {
         Refusal::MajorityIntact { .. } => (Reason::MajorityIntact, Wrong),
         Refusal::Unheard { .. } | Refusal::CutOff | Refusal::LevelRises => (Reason::LeaderNotReady, Again),
         Refusal::OldBroker { .. } => (Reason::OldBroker, Wrong),
+        Refusal::WrongCluster => (Reason::WrongCluster, Elsewhere),
         Refusal::CannotRemove { .. } => (Reason::CannotRemoveNode, Wrong),
         Refusal::TopicExists { .. } => (Reason::TopicExists, Wrong),
         Refusal::InvalidPartitions { .. } => (Reason::InvalidPartitions, Wrong),
@@ -262,6 +263,7 @@ pub fn metadata(refusal: &Refusal) -> BTreeMap<&'static str, String> {
         | Refusal::Repairing { .. }
         | Refusal::LevelRises
         | Refusal::CutOff
+        | Refusal::WrongCluster
         | Refusal::NoController
         | Refusal::ControllerLost
         | Refusal::Unheard { .. }

@@ -83,6 +83,7 @@ fn sample_queues(queues: Vec<QueueDescription>) -> QueueSurvey {
     let sample = |description: QueueDescription| QueueSample {
         name: description.queue.unwrap_or_default().name,
         lag: description.lag,
+        dead_letters: description.dead_letters,
         counts: description.counts.unwrap_or_default(),
         totals: description.totals.unwrap_or_default(),
     };

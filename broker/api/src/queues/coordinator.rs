@@ -148,7 +148,7 @@ impl RequestContext {
     }
 
     /// For a handle of the broker itself.
-    pub(super) async fn coordinate_here(&self, request: Request) -> Result<Response, Refusal> {
+    pub(super) async fn coordinate_here(&self, mut request: Request) -> Result<Response, Refusal> {
         let (allowed, home) = (self.check(Right::cluster(Operation::ClusterAction))?, self.home(&request)?);
         if self.views.partition(home).is_none() {
             return Err(Refusal::LeaderNotReady);
@@ -157,8 +157,17 @@ impl RequestContext {
             self.queues.feeders.keep_feeding(self, &request.queue);
         }
         let resolver = Resolver::new(self, &request);
-        let reply = self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await?;
-        let GroupReply::Queue(mut response) = reply else { return Err(mismatched_reply()) };
+        // Before the commit, because the mover may see a rejection before this task does.
+        let replaced = self.queues.reasons.take_from(&mut request);
+        let mut response =
+            match self.call_coordinator(allowed, home, GroupRequest::Queue(Box::new(request))).await {
+                Ok(GroupReply::Queue(response)) => response,
+                other => {
+                    self.queues.reasons.undo_all(replaced);
+                    return Err(other.err().unwrap_or_else(mismatched_reply));
+                }
+            };
+        self.queues.reasons.undo(replaced, &response.failures);
         for status in &mut response.statuses {
             self.queues.feeders.report(status);
             self.queues.movers.report(status);

@@ -35,6 +35,8 @@ pub mod headers {
     pub const QUEUE: &str = "__dlq.errors.group";
     pub const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
     pub const MESSAGE: &str = "__dlq.errors.message";
+    /// What the last receiver has given for its release or rejection.
+    pub const REASON: &str = "__dlq.errors.reason";
     /// The original record's, in ms since the epoch.
     pub const TIMESTAMP: &str = "__dlq.errors.timestamp";
     /// How often the record has become a dead letter.
@@ -109,6 +111,9 @@ impl Mover {
                 Ok(records) if records.is_empty() => {}
                 Ok(records) => {
                     moved += records.len();
+                    for dead in &records {
+                        self.context.queues.reasons.forget(&self.queue, dead.partition, dead.offset);
+                    }
                     let written = Action::DeadLettered(DeadRecords { mark: dead.mark, records });
                     self.context.coordinate_here(Request::new(&self.queue, written)).await?;
                 }
@@ -137,7 +142,9 @@ impl Mover {
             }
         }
         let (mut writing, mut written) = (JoinSet::new(), Vec::new());
-        for (partition, letters) in batches(&target, self.letters(definition, &readable).await) {
+        let mut letters = self.letters(definition, &readable).await;
+        letters.iter_mut().for_each(|letter| self.add_reason(letter, target.config.max_message_bytes));
+        for (partition, letters) in batches(&target, letters) {
             let (dead, records): (Vec<_>, Vec<_>) = letters.into_iter().unzip();
             let data = match self.encode(records, target.config.max_message_bytes).await {
                 Ok(data) => data,
@@ -165,6 +172,20 @@ impl Mover {
             }
         }
         Ok(written)
+    }
+
+    /// Omits a reason that does not fit, because a letter that is too large is retried forever.
+    fn add_reason(&self, (dead, record): &mut Letter, limit: usize) {
+        let Some(reason) = self.context.queues.reasons.get(&self.queue, dead.partition, dead.offset) else {
+            return;
+        };
+        record.headers.push(v1::RecordHeader {
+            key: headers::REASON.to_owned(),
+            value: Some(reason.to_string().into()),
+        });
+        if size(record) > limit {
+            record.headers.pop();
+        }
     }
 
     /// Compresses a letter that may not fit otherwise: its source topic has only checked the compressed size.

@@ -3,6 +3,7 @@
 use caudal_broker_base::ids::TopicId;
 use caudal_broker_queues::{Counts, Partition, Status};
 use caudal_display::counted::counted;
+use caudal_display::escape::shell_word;
 use caudal_proto::v1;
 
 use super::describe::Logs;
@@ -75,6 +76,8 @@ pub(super) fn findings(
             format!("{dead} cannot be written to the dead letter topic{why} The queue keeps trying.");
         findings.push(finding("dead_letters_blocked", true, message));
     }
+    findings
+        .extend(description.dead_letters.filter(|count| *count > 0).map(|count| dead_letters(status, count)));
     if status.is_full {
         let message = "The queue or its coordinator has reached the limit of unfinished records. Later records wait until \
                        earlier ones are finished.";
@@ -93,6 +96,15 @@ pub(super) fn findings(
     }
     findings.sort_by_key(|finding| !finding.is_problem);
     findings
+}
+
+fn dead_letters(status: &Status, count: u64) -> v1::QueueFinding {
+    let (topic, queue) = (&status.definition.rules.dead_letter_topic, shell_word(&status.name));
+    let message = format!(
+        "Dead letters that wait in topic {topic}: {count}. `caudal queue dead-letters {queue}` shows them with their \
+         reasons, and `caudal queue redrive {queue}` delivers them again."
+    );
+    finding("dead_letters", true, message)
 }
 
 fn activity(status: &Status, lag: Option<i64>) -> v1::QueueFinding {

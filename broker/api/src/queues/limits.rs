@@ -64,6 +64,15 @@ pub(super) const DEAD_LETTER_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause before dead letters that could not be written are tried again.
 pub(super) const DEAD_LETTER_RETRY: Duration = Duration::from_secs(2);
 
+/// A receiver's reason for a release or a rejection. The rest is cut off.
+pub(super) const REASON_BYTES_MAX: usize = 512;
+
+/// The memory of a broker's reasons. Beyond it, the oldest are forgotten.
+pub(super) const REASONS_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Records that get a reason from one request: its spans may name any number of offsets.
+pub(super) const REASONS_PER_REQUEST_MAX: usize = 2000;
+
 /// How often a record may become a dead letter. It ends a loop through several queues.
 pub(super) const DEAD_LETTER_HOPS_MAX: u32 = 8;
 

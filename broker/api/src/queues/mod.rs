@@ -17,6 +17,7 @@ mod owner;
 mod pages;
 mod positions;
 mod reading;
+mod reasons;
 mod receive;
 mod scanner;
 mod settle;
@@ -49,6 +50,7 @@ pub(crate) struct QueueMemory {
     unreadable: reading::Unreadable,
     feeders: feeder::Feeders,
     movers: dead_letters::Movers,
+    reasons: reasons::Reasons,
 }
 
 /// The value of a setting, whether it is set or not.

@@ -265,5 +265,6 @@ fn extensions(reading: &Reading, lease: u64, lease_ms: u32) -> impl Iterator<Ite
         outcome: Outcome::Extend.into(),
         duration_ms: Some(lease_ms),
         newest: None,
+        reason: String::new(),
     })
 }

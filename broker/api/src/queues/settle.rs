@@ -7,7 +7,7 @@ use caudal_broker_base::rights::Operation;
 use caudal_broker_queues::{Action, Exchange, Failure, Outcome, Request, SettleError, Settlement, Span};
 use caudal_proto::v1;
 
-use super::limits::{HOLD_MS_MAX, LEASE_MS, RECEIVER_BYTES_MAX, SETTLEMENTS_MAX};
+use super::limits::{HOLD_MS_MAX, LEASE_MS, REASON_BYTES_MAX, RECEIVER_BYTES_MAX, SETTLEMENTS_MAX};
 use crate::errors::{Failed, check_count, invalid};
 use crate::{Boxed, RequestContext};
 
@@ -130,6 +130,8 @@ impl RequestContext {
                 span: Span { first: settlement.first_offset, last: settlement.last_offset },
                 outcome: outcome(settlement)?.into(),
                 duration_ms: settlement.duration_ms,
+                reason: settlement.reason[..settlement.reason.floor_char_boundary(REASON_BYTES_MAX)]
+                    .to_owned(),
             });
         }
         Ok(exchange)

@@ -1,6 +1,8 @@
 //! Splits the records of one request into batches that their topic accepts, and writes them through the partitions' leaders.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use caudal_proto::batch::{Builder, Codec};
@@ -10,6 +12,15 @@ use crate::errors::{Refusal, partition_error};
 use crate::limits::{SPLIT_BATCH_BYTES, SPLIT_BATCH_RECORDS};
 use crate::topics::{Topic, topic_id_bytes};
 use crate::{Boxed, RequestContext};
+
+/// The partition for a request's records without a key. The counter is hashed, or a client that alternates between topics would
+/// use only some of their partitions.
+pub fn any_partition(partitions: i32) -> i32 {
+    static REQUESTS: AtomicU64 = AtomicU64::new(0);
+    let mut hasher = DefaultHasher::new();
+    REQUESTS.fetch_add(1, Ordering::Relaxed).hash(&mut hasher);
+    (hasher.finish() as i32).rem_euclid(partitions.max(1))
+}
 
 /// The unwritten batches of each partition, in order.
 pub struct SplitWrite<'a> {

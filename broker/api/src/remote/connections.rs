@@ -3,7 +3,7 @@
 //! With a cluster key they lead to the peer listener, where this broker proves that it is one. Without a key they lead to the
 //! gRPC listener.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use caudal_broker_state::Member;
 use caudal_proto::authority::AuthorityHash;
 use caudal_proto::methods;
 use caudal_proto::rpc::Call;
+use caudal_proto::v1::Reason;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tonic::codegen::{BoxFuture, Service};
@@ -35,6 +36,8 @@ use crate::limits::{CALLS_PER_CONNECTION_MAX, FORWARD_CONNECT_MS, GRPC_MESSAGE_B
 pub(crate) struct Connections {
     tls: Arc<Tls>,
     pools: Mutex<BTreeMap<(NodeId, Traffic), Pool>>,
+    /// The addresses at which another cluster was found. Each is logged once.
+    misdirected: Mutex<BTreeSet<String>>,
 }
 
 /// Each class has its own connections, so that it does not delay the others.
@@ -55,7 +58,7 @@ struct Pool {
 
 impl Connections {
     pub(crate) fn new(tls: &Arc<Tls>) -> Arc<Connections> {
-        Arc::new(Connections { tls: Arc::clone(tls), pools: Mutex::default() })
+        Arc::new(Connections { tls: Arc::clone(tls), pools: Mutex::default(), misdirected: Mutex::default() })
     }
 
     /// Makes one attempt, without a deadline.
@@ -74,8 +77,24 @@ impl Connections {
             };
             let channel = self.channel(member, traffic)?;
             let response = call.send(Channel::clone(&channel), headers, GRPC_MESSAGE_BYTES_MAX).await;
-            response.map_err(|status| failure(member.id, call, status))
+            response.map_err(|status| match failure(member.id, call, status) {
+                failed if failed.error().reason() == Reason::WrongCluster => self.misdirected(member),
+                failed => failed,
+            })
         })
+    }
+
+    /// Another cluster listens at a member's address, so that member cannot be reached. Nothing was changed.
+    fn misdirected(&self, member: &Member) -> Failed {
+        if self.misdirected.lock().insert(member.address.clone()) {
+            let (node, address) = (member.id.0, &member.address);
+            tracing::warn!(
+                node,
+                address,
+                "another cluster listens at this node's address: correct its grpc.advertise"
+            );
+        }
+        Refusal::LeaderNotReady.into()
     }
 
     fn channel(&self, member: &Member, traffic: Traffic) -> Result<Arc<Channel>, Refusal> {
@@ -145,7 +164,6 @@ impl Service<Uri> for Connector {
 mod tests {
     use std::net::SocketAddr;
 
-    use caudal_proto::v1::Reason;
     use tokio::net::{TcpListener, TcpSocket};
     use tonic_types::{ErrorDetails, StatusExt};
 

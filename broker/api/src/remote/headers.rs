@@ -1,5 +1,6 @@
 //! The headers that a request keeps when it is passed to another broker.
 
+use caudal_proto::rpc::CLUSTER_ID_HEADER;
 use tonic::codegen::http::HeaderMap;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
@@ -42,13 +43,14 @@ impl ForwardHeaders {
         }
     }
 
-    /// The headers to send: the request is marked, names its caller, and times out when the caller's does.
-    pub(super) fn for_caller(&self, caller: &Caller) -> MetadataMap {
+    /// The headers to send: the request is marked, names its caller and its cluster, and times out when the caller's does.
+    pub(super) fn for_caller(&self, caller: &Caller, cluster_id: &str) -> MetadataMap {
         let name = || caller.header().parse().expect("invariant: words, a number and an address are ASCII");
         let mut headers = MetadataMap::new();
         for (header, value) in [
             (FORWARDED, Some(MetadataValue::from_static("1"))),
             (CALLER, (!matches!(caller.identity, Identity::Broker)).then(name)),
+            (CLUSTER_ID_HEADER, cluster_id.parse().ok()),
             (TIMEOUT, self.timeout.clone()),
             (TOPIC_ID, self.topic_id.clone()),
             (PARTITIONS, self.partitions.map(MetadataValue::from)),
@@ -69,7 +71,7 @@ mod tests {
     fn a_forwarded_request_is_marked_and_keeps_its_caller_and_deadline() {
         let received =
             ForwardHeaders::of(&[(TIMEOUT.parse().unwrap(), "7S".parse().unwrap())].into_iter().collect());
-        let sent = received.for_caller(&Caller::NOBODY).into_headers();
+        let sent = received.for_caller(&Caller::NOBODY, "c").into_headers();
         assert!(!received.forwarded && ForwardHeaders::of(&sent).forwarded);
         assert_eq!(sent[TIMEOUT], "7S");
         assert_eq!(sent[CALLER], Caller::NOBODY.header());

@@ -135,7 +135,8 @@ impl RequestContext {
 
     async fn send(&self, node: NodeId, call: &Call) -> Result<Bytes, Failed> {
         let member = self.views.catalog().member(node).cloned().ok_or(Refusal::LeaderNotReady)?;
-        self.connections.send(&member, self.shard, call, self.forwarding.for_caller(&self.caller)).await
+        let headers = self.forwarding.for_caller(&self.caller, self.cluster_id());
+        self.connections.send(&member, self.shard, call, headers).await
     }
 }
 

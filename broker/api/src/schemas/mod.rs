@@ -3,6 +3,7 @@
 pub(crate) mod follower;
 mod leader;
 pub(crate) mod remote_export;
+mod topic;
 mod write;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ pub use caudal_broker_registry::{LATEST, Stored, View};
 use caudal_proto::v1;
 use caudal_schema::{Schema, SchemaId};
 
+pub use self::topic::{RecordReader, SubjectWriter, TopicWriters};
 use crate::errors::{Failed, Refusal};
 use crate::{Boxed, RequestContext};
 

@@ -6,9 +6,11 @@
 pub(crate) mod alter;
 mod command;
 pub(crate) mod create;
+pub(crate) mod create_queue;
 pub(crate) mod delete;
 pub(crate) mod produce;
 pub(crate) mod queue;
+pub(crate) mod register;
 pub(crate) mod seek;
 pub(crate) mod trim;
 

@@ -1,6 +1,7 @@
 //! Produces one record: a new one, or a copy of an existing one.
 
 mod draft;
+mod encoding;
 
 use caudal_broker_api::access::Operation;
 use caudal_broker_api::topics::{partition_id, topic_id_bytes};
@@ -9,7 +10,8 @@ use caudal_proto::v1::{self, Reason};
 use maud::{Markup, html};
 
 use self::draft::{Draft, ENCODINGS, Fields};
-use super::{Change, Effect, Target, only};
+use self::encoding::Schemas;
+use super::{Change, Command, Effect, Target, only};
 use crate::call::Call;
 use crate::limits::WRITE_PATIENCE;
 use crate::pages::records::single;
@@ -21,28 +23,34 @@ const UNKNOWN_OUTCOME: &str =
 
 pub(crate) async fn handle(call: &Call) -> Outcome {
     let target = Target::find(call, Operation::Write)?;
+    let schemas = Schemas::find(&target).await;
     let initial = match !call.is_post && call.parameters.get("offset").is_some() {
         true => Fields::of(&single::find(call).await?.1)?,
-        false => Fields::default(),
+        false => schemas.initial(),
     };
-    let fields = form(call, &target, &initial);
+    let fields = form(call, &target, &schemas, &initial);
     let change =
         Change { is_harmless: true, ..Change::of_topic(call, "Produce record", "/produce", Some(fields)) };
-    change.respond(|validate_only| run(call, &target, validate_only)).await
+    change.respond(|validate_only| run(call, &target, &schemas, validate_only)).await
 }
 
-fn form(call: &Call, target: &Target, initial: &Fields) -> Markup {
+fn form(call: &Call, target: &Target, schemas: &Schemas, initial: &Fields) -> Markup {
+    let (labels, pin) = (schemas.labels(), schemas.pin());
+    let [key_formats, value_formats] = labels.each_ref().map(|label| {
+        label.iter().map(|label| (encoding::FORMAT, label.as_str())).chain(ENCODINGS).collect::<Vec<_>>()
+    });
     let field = |name, label| call.parameters.field(name, label);
     html! {
         input type="hidden" name=(target.pin.0) value=(target.pin.1);
+        input type="hidden" name=(pin.0) value=(pin.1);
         div.row.encoded {
             (field("key", "Key").initial(&initial.key).placeholder("None").input())
-            (field("key_format", "Key format").initial(initial.key_format).select(&ENCODINGS))
+            (field("key_format", "Key format").initial(initial.key_format).select(&key_formats))
         }
         div.row.encoded {
             (field("value", "Value").initial(&initial.value).placeholder("{\"id\": 1}").lines(10))
             (field("value_format", "Value format").initial(initial.value_format)
-                .select(&[ENCODINGS.as_slice(), &[("null", "Null (tombstone)")]].concat()))
+                .select(&[value_formats.as_slice(), &[("null", "Null (tombstone)")]].concat()))
         }
         div.row.encoded {
             (field("headers", "Headers").initial(&initial.headers).placeholder("trace-id=4bf92f35")
@@ -54,16 +62,26 @@ fn form(call: &Call, target: &Target, initial: &Fields) -> Markup {
     }
 }
 
-async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect, Failure> {
+async fn run(
+    call: &Call,
+    target: &Target,
+    schemas: &Schemas,
+    validate_only: bool,
+) -> Result<Effect, Failure> {
     let (draft, partitions) = (Draft::parse(&call.parameters)?, target.topic.partition_count());
     let chosen: Option<i32> = call.parameters.number("partition", "partition")?;
-    let command = draft.command(&call.topic, chosen);
+    let command = schemas.options(call, Command::new("produce").option_if("--partition", chosen));
+    let command = draft.command(&call.topic, command);
+    let (draft, details) = schemas.encode(call, draft).await?;
     let keyed = chosen.or(draft.0.key.as_ref().map(|key| by_key(key, partitions)));
     if validate_only {
         partition_id(&target.topic, keyed.or(Some(0)))?;
         let place = keyed.map_or("any partition".to_owned(), |partition| format!("partition {partition}"));
         let will = format!("This produces one record to {place} of topic {}.", call.topic);
-        return Ok(Effect { pinned: vec![target.pin.clone()], ..Effect::new(will, String::new(), command) });
+        let pinned = [target.pin.clone()]
+            .into_iter()
+            .chain(encoding::is_chosen(call).contains(&true).then(|| schemas.pin()));
+        return Ok(Effect { pinned: pinned.collect(), details, ..Effect::new(will, String::new(), command) });
     }
     let item = v1::ProduceItem {
         topic: Some(v1::TopicRef { topic: Some(v1::topic_ref::Topic::Id(topic_id_bytes(target.topic.id))) }),
@@ -90,5 +108,5 @@ async fn run(call: &Call, target: &Target, validate_only: bool) -> Result<Effect
     let url = |page| call.options.topic_url(&call.topic, page);
     let record = call.options.record_url(&call.topic, "/record", receipt.partition, receipt.base_offset);
     let next = vec![("Open record", record), ("Produce another", url("/produce")), ("Open topic", url(""))];
-    Ok(Effect { next, ..Effect::new(String::new(), did, command) })
+    Ok(Effect { next, details, ..Effect::new(String::new(), did, command) })
 }

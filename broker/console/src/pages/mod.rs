@@ -1,5 +1,6 @@
 //! The handlers that only read.
 
+mod addresses;
 pub(crate) mod audit;
 mod balancer;
 pub(crate) mod group;

@@ -7,7 +7,7 @@ use caudal_display::size::show_size;
 use caudal_proto::v1::{self, Measure};
 use maud::{Markup, html};
 
-use super::{balancer, groups, problems, topics};
+use super::{addresses, balancer, groups, problems, topics};
 use crate::call::Call;
 use crate::reply::Outcome;
 use crate::view::chart::{self, Unit, chart};
@@ -67,6 +67,7 @@ pub(crate) async fn page(call: &Call) -> Outcome {
                 @if let Some(page) = &groups { (lagging(call, &page.groups)) }
             }
         }
+        (addresses::section(call))
     };
     Ok(Page { refreshes: true, ..Page::new(Section::Overview, "Overview", body) }.into())
 }

@@ -64,8 +64,10 @@ pub(crate) async fn page(call: &Call) -> Outcome {
         @if call.offers(Right::group(Operation::Read, name)) { a.button href=(url("/seek")) { "Seek" } }
         @if call.offers(Right::group(Operation::Delete, name)) { a.button.danger href=(url("/delete")) { "Delete queue" } }
     };
-    let (parents, badges) =
-        (vec![("Queues".to_owned(), call.options.url("/queues"))], badges(&queue, counts));
+    let (parents, badges) = (
+        vec![("Queues".to_owned(), call.options.url("/queues"))],
+        badges(&queue, counts, description.dead_letters),
+    );
     Ok(Page { parents, badges, actions, refreshes: true, ..Page::new(Section::Queues, name, body) }.into())
 }
 

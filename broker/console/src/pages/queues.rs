@@ -11,6 +11,7 @@ use crate::call::Call;
 use crate::changes::Command;
 use crate::reply::{Failure, Outcome};
 use crate::url::Url;
+use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
 use crate::view::text::{count, known, plural};
@@ -18,13 +19,24 @@ use crate::view::widgets::{Tone, badge, command, empty, message, name_link};
 
 pub(crate) async fn page(call: &Call) -> Outcome {
     let body = list(call, call.options.url("/queues"), None).await?;
-    Ok(Page { refreshes: true, ..Page::new(Section::Queues, "Queues", body) }.into())
+    Ok(Page {
+        refreshes: true,
+        actions: create_button(call, None),
+        ..Page::new(Section::Queues, "Queues", body)
+    }
+    .into())
 }
 
 pub(crate) async fn of_topic(call: &Call) -> Outcome {
     let heading = Heading::load(call, false).await?;
     let content = list(call, call.options.topic_url(&call.topic, "/queues"), Some(&call.topic)).await?;
     Ok(Page { refreshes: true, ..heading.page(call, "Queues", content) }.into())
+}
+
+/// An ACL may allow only certain names, so the button is shown to every user.
+fn create_button(call: &Call, topic: Option<&str>) -> Markup {
+    let url = call.options.url("/create-queue").with("topic", topic.unwrap_or_default());
+    html! { @if !call.options.read_only { a.button.primary href=(url) { (Icon::PLUS) "Create queue" } } }
 }
 
 async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Failure> {
@@ -56,6 +68,7 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
             (empty("No queues to show", html! {
                 p { "A queue hands the records of a topic to any number of workers, which acknowledge each one." }
                 (command(&Command::new("queue create").option("--topic", topic.unwrap_or("tasks")).on("jobs")))
+                @if topic.is_some() { (create_button(call, topic)) }
             }))
         } @else {
             div.card {
@@ -74,7 +87,7 @@ async fn list(call: &Call, all: Url, topic: Option<&str>) -> Result<Markup, Fail
 fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [Markup; 6] {
     let counts = description.counts.unwrap_or_default();
     [
-        html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, counts)) },
+        html! { (name_link(&queue.name, call.options.queue_url(&queue.name, ""))) (badges(queue, counts, description.dead_letters)) },
         html! {
             @for v1::QueueTopic { topic, deleted, .. } in queue.topics.iter().take(TOPICS_NAMED) {
                 @if *deleted { span.tag { (topic) " (deleted)" } } @else { a.tag href=(call.options.topic_url(topic, "")) { (topic) } }
@@ -89,9 +102,10 @@ fn row(call: &Call, queue: &v1::Queue, description: &v1::QueueDescription) -> [M
     ]
 }
 
-pub(super) fn badges(queue: &v1::Queue, counts: v1::QueueCounts) -> Markup {
+pub(super) fn badges(queue: &v1::Queue, counts: v1::QueueCounts, dead_letters: Option<u64>) -> Markup {
     html! {
         @if queue.share_group { " " span.tag { "share group" } }
         @if counts.dead > 0 { " " (badge(Tone::Warning, &format!("{} dead", count(counts.dead)))) }
+        @if let Some(waiting @ 1..) = dead_letters { " " (badge(Tone::Warning, &plural(waiting, "dead letter"))) }
     }
 }

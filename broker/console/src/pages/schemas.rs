@@ -7,20 +7,49 @@ use maud::{Markup, html};
 
 use crate::call::Call;
 use crate::limits::DETAIL_BYTES;
-use crate::reply::Outcome;
+use crate::reply::{Failure, Outcome};
 use crate::url::Url;
+use crate::view::icons::Icon;
 use crate::view::layout::{Page, Section};
 use crate::view::table::{Paging, filter, numeric, table, text};
 use crate::view::text::{plural, visible};
 use crate::view::value::Value;
 use crate::view::widgets::{Tone, card, command, copy_button, empty, figures, message, name_link};
 
-fn subject_url(call: &Call, subject: &str) -> Url {
+pub(crate) fn subject_url(call: &Call, subject: &str) -> Url {
     call.options.url("/schema").with("id", subject)
 }
 
 fn format_label(name: &str) -> String {
     Format::from_name(name).map_or_else(|| name.to_owned(), |format| format.to_string())
+}
+
+pub(crate) fn schema_card(title: &str, definition: &v1::SchemaDefinition) -> Markup {
+    let (format, schema) =
+        (format_label(&definition.format), Value::new(definition.text.as_bytes(), DETAIL_BYTES));
+    card(
+        title,
+        html! { span.hint { (format) } },
+        html! { div.code { (schema.block()) (copy_button("Copy the schema")) } },
+    )
+}
+
+/// An ACL may allow only certain subjects, so the button is shown to every user.
+fn register_button(call: &Call, subject: &str, label: &str) -> Markup {
+    let url = call.options.url("/schema/register").with("subject", subject);
+    html! { @if !call.options.read_only { a.button.primary href=(url) { (Icon::PLUS) (label) } } }
+}
+
+/// The version that the parameter `compare` names.
+async fn compared(call: &Call, subject: &str) -> Result<Option<Markup>, Failure> {
+    let Some(version) = call.parameters.number::<i32>("compare", "version")? else { return Ok(None) };
+    let request = v1::GetSchemaRequest {
+        schema: Some(Lookup::Subject(subject.to_owned())),
+        version: Some(version),
+        deleted: true,
+    };
+    let definition = call.context.get_schema(request).await?.schema.and_then(|it| it.definition);
+    Ok(Some(schema_card(&format!("Version {version}"), &definition.unwrap_or_default())))
 }
 
 /// The compatibility level in effect.
@@ -72,7 +101,11 @@ pub(crate) async fn list(call: &Call) -> Outcome {
             }
         }
     };
-    Ok(Page::new(Section::Schemas, "Schemas", body).into())
+    Ok(Page {
+        actions: register_button(call, "", "Register schema"),
+        ..Page::new(Section::Schemas, "Schemas", body)
+    }
+    .into())
 }
 
 /// The `version` of the subject `id`, or the schema whose id is `schema`.
@@ -92,6 +125,7 @@ pub(crate) async fn single(call: &Call) -> Outcome {
     let versions =
         list.subjects.iter().flat_map(|it| it.versions.iter().rev().map(move |version| (&it.name, version)));
     let versions: Vec<_> = versions.filter(|(_, version)| !name.is_empty() || version.id == id).collect();
+    let (shown, compared) = (found.version.as_ref().map(|it| it.version), compared(call, name).await?);
     let rows = paging.of(&versions).map(|(subject, it)| {
         let link = name_link(
             &format!("Version {}", it.version),
@@ -101,25 +135,33 @@ pub(crate) async fn single(call: &Call) -> Outcome {
             html! { (link) @if it.deleted { " " span.tag { "deleted" } } },
             html! { span.name { (visible(subject)) } },
             html! { (it.id) },
+            html! {
+                @if let Some(shown) = shown.filter(|shown| *shown != it.version) {
+                    a href=(subject_url(call, subject).with("version", shown).with("compare", it.version)) { "Compare" }
+                }
+            },
         ]
     });
-    let (format, schema) =
-        (format_label(&definition.format), Value::new(definition.text.as_bytes(), DETAIL_BYTES));
+    let format = format_label(&definition.format);
     let here = call.options.url("/schema").keeping(&call.parameters, &["id", "version", "schema"]);
     let body = html! {
         @if let Some((it, subject)) = found.version.as_ref().zip(list.subjects.first()) {
             (figures(&[("Version", &it.version), ("Id", &id), ("Type", &format), ("Compatibility", &level(&list, subject))]))
         }
-        (card("Schema", html! { span.hint { (format) } }, html! { div.code { (schema.block()) (copy_button("Copy the schema")) } }))
+        @match compared.zip(shown) {
+            Some((other, shown)) => div.halves { (other) (schema_card(&format!("Version {shown}"), &definition)) },
+            None => (schema_card("Schema", &definition)),
+        }
         @if !definition.references.is_empty() { (references(call, &definition.references)) }
         (card("Versions", html! {}, html! {
-            (table("Versions", [text("Version"), text("Subject"), numeric("Id")], rows)) (paging.links(versions.len(), &here))
+            (table("Versions", [text("Version"), text("Subject"), numeric("Id"), text("Comparison")], rows)) (paging.links(versions.len(), &here))
         }))
         (command(&format!("caudal schema show --id {id}")))
     };
     let title = if name.is_empty() { format!("Schema {id}") } else { name.to_owned() };
     let parents = vec![("Schemas".to_owned(), call.options.url("/schemas"))];
-    Ok(Page { parents, ..Page::new(Section::Schemas, &title, body) }.into())
+    let actions = html! { @if !name.is_empty() { (register_button(call, name, "New version")) } };
+    Ok(Page { parents, actions, ..Page::new(Section::Schemas, &title, body) }.into())
 }
 
 fn references(call: &Call, references: &[v1::SchemaReference]) -> Markup {

@@ -84,3 +84,15 @@ pub const REST_PIECE_BYTES: usize = 64 * 1024;
 
 /// How long the rest of a rejected REST request is read. Closing the connection earlier would hide the error from the client.
 pub const DISCARD_MS: u64 = 2_000;
+
+/// Records that one HTTP request writes or reads.
+pub const HTTP_RECORDS_MAX: usize = 1000;
+
+/// Records that an HTTP request reads unless it says otherwise.
+pub const HTTP_RECORDS_DEFAULT: usize = 100;
+
+/// The body of such a request. A response ends with the record that exceeds it.
+pub const HTTP_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// A body up to this size is parsed on the shard's thread, unless it is encoded with a schema.
+pub const HTTP_INLINE_BYTES_MAX: usize = 32 * 1024;

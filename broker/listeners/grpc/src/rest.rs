@@ -1,4 +1,4 @@
-//! Serves the REST APIs of extensions, with the logins, limits and counters of their gRPC methods.
+//! Serves the records of topics over plain HTTP, and the REST APIs of extensions, with the logins, limits and counters of their gRPC methods.
 //!
 //! # Invariants
 //! * No request that a web page can send reaches a gRPC method: tonic checks neither the HTTP version nor the content type.
@@ -6,6 +6,7 @@
 
 mod body;
 mod browsers;
+mod records;
 
 use std::sync::Arc;
 
@@ -40,14 +41,19 @@ pub(crate) async fn respond(
     request: Request<Body>,
 ) -> Response<Body> {
     let ((head, mut body), since) = (request.into_parts(), context.clock().micros());
-    let call = extensions.iter().find_map(|extension| extension.rest_call(&head));
-    let (counter, result) = match call.and_then(|call| Some((extensions.route(&call.path)?, call))) {
-        Some((route, call)) => {
-            (route.counter, serve(context, hosts, route.method, call, &head, &mut body).await)
+    let of_extension = || {
+        let call = extensions.iter().find_map(|extension| extension.rest_call(&head))?;
+        extensions.route(&call.path).map(|route| (route.counter, route.method, call))
+    };
+    let own = records::call(&head).map(|(method, call)| (counted::method(&call.path), method, call));
+    let (counter, result) = match own.or_else(of_extension) {
+        Some((counter, method, call)) => {
+            (counter, serve(context, hosts, method, call, &head, &mut body).await)
         }
         None => {
             let request = shown(&format!("{} {}", head.method, head.uri.path()));
-            let advice = "this port serves gRPC and Pub/Sub's REST API; the console and the metrics are at http.listen";
+            let advice = "this port serves gRPC, GET and POST /v1/topics/TOPIC/records, and Pub/Sub's REST API; \
+                          the console and the metrics are at http.listen";
             (METHODS.len() - 1, Err(Status::not_found(format!("{request} is not a method: {advice}"))))
         }
     };

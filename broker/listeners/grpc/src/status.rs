@@ -47,6 +47,7 @@ fn code(reason: Reason) -> Code {
         | Reason::ProducerFenced
         | Reason::OutOfOrderSequence
         | Reason::NotLeader
+        | Reason::WrongCluster
         | Reason::FencedLeaderEpoch
         | Reason::NotAssigned
         | Reason::GroupNotEmpty
@@ -95,6 +96,18 @@ pub(crate) fn status_of(error: &PartitionError, what: &str) -> Status {
         details.set_retry_info(Some(Duration::from_millis(u64::from(error.retry_after_ms))));
     }
     Status::with_error_details(code, format!("{what}: {}", error.message), details)
+}
+
+/// An error for an HTTP client, which knows no partitions or leaders, and retries after 429 and 503.
+pub(crate) fn for_http(error: PartitionError) -> Status {
+    let code = match (error.reason(), code(error.reason())) {
+        (_, Code::ResourceExhausted) => Code::ResourceExhausted,
+        (Reason::NotLeader | Reason::UnknownOutcome | Reason::TimedOut, _) => Code::Unavailable,
+        (_, _) if error.retriable => Code::Unavailable,
+        (_, code) => code,
+    };
+    let details = ErrorDetails::with_error_info(error.reason().as_str_name(), DOMAIN, error.metadata.clone());
+    Status::with_error_details(code, error.message, details)
 }
 
 /// Replaces tonic's status for bytes that are no valid message: the fault is the client's, and tonic calls it internal. `None`

@@ -68,6 +68,7 @@ fn samples() -> Vec<Refusal> {
         Refusal::LeaderNotReady,
         Refusal::LevelRises,
         Refusal::CutOff,
+        Refusal::WrongCluster,
         Refusal::NoController,
         Refusal::ControllerLost,
         Refusal::FencedLeaderEpoch { sent: 1, current: 2 },

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::headers::{is_navigation, redirect};
+use self::headers::redirect;
 use self::sessions::Sessions;
 use crate::connections::Activity;
 use crate::limits::{CONSOLE_REQUEST_MS, CONSOLE_REQUESTS_MAX};
@@ -97,10 +97,10 @@ impl ConsoleService {
         }
     }
 
-    /// Whether a request is for the console. Programs that request `/` get 404, as they do without a console.
+    /// Whether a request is for the console. `/` redirects to it.
     pub(crate) fn serves<B>(&self, request: &Request<B>) -> bool {
         match request.uri().path() {
-            "/" => request.method() == Method::GET && is_navigation(request.headers()),
+            "/" => matches!(*request.method(), Method::GET | Method::HEAD),
             path => self.route(path).is_some(),
         }
     }

@@ -78,6 +78,7 @@ struct Settings {
     /// The defaults of new topics.
     topics: TopicDefaults,
     offset_retention_ms: i64,
+    initial_rebalance_delay_ms: u64,
 }
 
 /// What happens when a client names a topic that does not exist.
@@ -131,6 +132,7 @@ impl KafkaListener {
             new_topics,
             topics: config.topic.clone(),
             offset_retention_ms: config.budgets.offset_retention_ms,
+            initial_rebalance_delay_ms: config.kafka_initial_rebalance_delay_ms,
         });
         KafkaListener {
             endpoints,

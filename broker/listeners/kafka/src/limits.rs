@@ -50,10 +50,7 @@ pub(super) const SESSION_MS: RangeInclusive<u32> = 6_000..=1_800_000;
 /// Characters of a client's name that are kept.
 pub(super) const CLIENT_CHARS_MAX: usize = 100;
 
-/// How long the first members of a classic group wait for others.
-pub(super) const GROUP_BEGINS_MS: u64 = 500;
-
-/// Groups whose start is remembered for that: the members of others join at once.
+/// Groups whose start is remembered for `kafka.initial_rebalance_delay_ms`: the members of others join at once.
 pub(super) const BEGINNINGS_MAX: usize = 10_000;
 
 /// The heartbeat interval of share consumers: they learn of new topics and partitions within this time.

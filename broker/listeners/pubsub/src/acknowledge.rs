@@ -152,6 +152,7 @@ fn merge(sorted: &[(AckId, usize)], actions: &[Action]) -> (Vec<v1::Settlement>,
             last_offset: last.offset,
             outcome: outcome.into(),
             duration_ms,
+            reason: String::new(),
         };
         (settlement, end - run.len()..end)
     };

@@ -1,14 +1,12 @@
 //! Publish: builds record batches from messages, and writes them through the leaders of their partitions.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{check_count, shown};
 use caudal_broker_api::limits::RELAY_MS;
-use caudal_broker_api::records::{SplitWrite, Written};
+use caudal_broker_api::records::{SplitWrite, Written, any_partition};
 use caudal_broker_api::topics::Topic;
 use caudal_proto::partitioner;
 use tonic::Status;
@@ -20,8 +18,6 @@ use crate::limits::{
 use crate::names::Kind;
 use crate::status::{self, failed, invalid};
 use crate::{message, topics, wire};
-
-static REQUESTS: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) async fn publish(
     context: &RequestContext,
@@ -92,13 +88,6 @@ async fn build<'a>(
         all.push(partition, position, key, &message.data, headers).map_err(wrong)?;
     }
     Ok(all)
-}
-
-/// The counter is hashed, or a publisher that alternates between topics would use only some of their partitions.
-fn any_partition(partitions: i32) -> i32 {
-    let mut hasher = DefaultHasher::new();
-    REQUESTS.fetch_add(1, Ordering::Relaxed).hash(&mut hasher);
-    (hasher.finish() as i32).rem_euclid(partitions.max(1))
 }
 
 fn validate(message: &wire::PubsubMessage) -> Result<(), String> {

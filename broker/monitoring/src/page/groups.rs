@@ -32,5 +32,6 @@ pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Wr
         })
     };
     family(&f::GROUP_LAG_RECORDS, |partition| partition.lag_records as f64)?;
-    family(&f::GROUP_LAG_SECONDS, |partition| partition.lag_ms as f64 / 1e3)
+    family(&f::GROUP_LAG_SECONDS, |partition| partition.lag_ms as f64 / 1e3)?;
+    family(&f::GROUP_NO_COMMIT, |partition| partition.committed.is_none().into())
 }

@@ -24,6 +24,7 @@ pub(super) fn write(broker: &RunningBroker, meter: &GroupsMeter, writer: &mut Wr
         })
     };
     family(&f::QUEUE_LAG, |queue| queue.lag.map(|lag| lag as f64))?;
+    family(&f::QUEUE_DEAD_LETTERS, |queue| queue.dead_letters.map(|count| count as f64))?;
     family(&f::QUEUE_PARKED_KEYS, |queue| Some(queue.counts.parked_keys as f64))?;
     family(&f::QUEUE_DELIVERIES, |queue| Some(queue.totals.delivered as f64))?;
     by_label(writer, &f::QUEUE_OPEN, "state", &queues, |QueueSample { counts, .. }| {

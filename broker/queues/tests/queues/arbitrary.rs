@@ -76,6 +76,7 @@ impl Generator {
     fn settlement(&mut self) -> Settlement {
         let (age, other) = (self.below(3) as usize, self.number(1));
         Settlement {
+            reason: String::new(),
             lease: self.leases.iter().rev().take(2).nth(age).copied().unwrap_or(other),
             partition: self.partition(),
             span: self.span(),

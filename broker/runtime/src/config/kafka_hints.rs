@@ -15,6 +15,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("offsets.retention.minutes", "offset_retention"),
     ("num.partitions", "kafka.partitions"),
     ("auto.create.topics.enable", "kafka.auto_create_topics"),
+    ("group.initial.rebalance.delay.ms", "kafka.initial_rebalance_delay_ms"),
     ("num.io.threads", "shards"),
     ("num.network.threads", "shards"),
     ("log.retention.bytes", "topic.retention.bytes"),

@@ -173,6 +173,21 @@ const KEYS: &[Key] = &[
         },
     },
     Key {
+        name: "kafka.initial_rebalance_delay_ms",
+        kind: Kind::Integer,
+        default: None,
+        example: "500",
+        doc: "How many milliseconds the first members of a new classic consumer group wait for others, so that the group \
+              rebalances only once.",
+        set: |config, text| match text.parse() {
+            Ok(ms @ 0..=30_000) => {
+                config.kafka_initial_rebalance_delay_ms = ms;
+                Ok(())
+            }
+            _ => Err("expected an integer from 0 to 30000".to_owned()),
+        },
+    },
+    Key {
         name: "kinesis.listen",
         kind: Kind::Text,
         default: None,

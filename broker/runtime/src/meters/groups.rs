@@ -44,6 +44,8 @@ pub struct QueueSample {
     pub name: String,
     /// Its unfinished records; `None` if the leader of a partition did not respond.
     pub lag: Option<i64>,
+    /// Its dead letters that have not been redriven; `None` without a dead letter topic, or if that is unknown.
+    pub dead_letters: Option<u64>,
     /// The unfinished records that it has read, by state.
     pub counts: QueueCounts,
     /// Counts since it was created.

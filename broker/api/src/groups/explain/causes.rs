@@ -47,6 +47,9 @@ impl GroupHistory<'_> {
         if found.first().is_none_or(|(cause, _)| *cause != "no_members") {
             found.push(judge(self));
         }
+        // It is no cause of its own, because scripts know the causes.
+        let no_commit = no_commit(self).filter(|text| found.iter().all(|(_, said)| said != text));
+        found.extend(no_commit.map(|text| ("", text)));
         found.extend(gaps(self).map(|text| ("", text)));
         found.extend(idle(self).map(|text| ("", text)));
         let cause = found.first().map_or("unknown", |(cause, _)| *cause).to_owned();
@@ -193,7 +196,12 @@ fn stuck(seen: &GroupHistory<'_>) -> Option<String> {
         let at = now.committed_offset.unwrap_or(now.log_start).max(now.log_start);
         (waits && before.committed == now.committed_offset && for_ms >= STUCK_MS).then_some((now, at, for_ms))
     });
-    let (worst, at, for_ms) = stands.clone().max_by_key(|(_, _, for_ms)| *for_ms)?;
+    stands.clone().next()?;
+    // Without a commit, the member's position is unknown: it may well wait at the end.
+    let stands = stands.filter(|(now, ..)| now.committed_offset.is_some());
+    let Some((worst, at, for_ms)) = stands.clone().max_by_key(|(_, _, for_ms)| *for_ms) else {
+        return no_commit(seen);
+    };
     let others = match stands.count() - 1 {
         0 => String::new(),
         more => format!(", as well as {}", count(more as i64, "other partition")),
@@ -208,6 +216,22 @@ fn stuck(seen: &GroupHistory<'_>) -> Option<String> {
         time(for_ms),
         holder.unwrap_or_else(|| format!("{:?}", worst.member_id)),
     ))
+}
+
+/// Partitions with records, which a member holds without ever having committed.
+fn no_commit(seen: &GroupHistory<'_>) -> Option<String> {
+    let held =
+        seen.now.partitions.iter().filter(|one| !one.member_id.is_empty() && one.committed_offset.is_none());
+    let all: Vec<String> =
+        held.filter(|one| one.lag_records.is_some_and(|records| records > 0)).map(name).collect();
+    (!all.is_empty()).then(|| {
+        format!(
+            "Nothing is committed for {}, so the lag counts from the start of the log. A Kafka consumer with \
+             auto.offset.reset=latest, which is the default, skips those records and waits at the end; set it to earliest \
+             to read them. Otherwise, check that the consumer handles its first record and commits.",
+            list(&all)
+        )
+    })
 }
 
 fn rebalancing(seen: &GroupHistory<'_>) -> Option<String> {

@@ -131,9 +131,8 @@ impl Draft {
     }
 
     /// Text goes into options. Anything else goes into the input in base64, where a format string describes it.
-    pub(super) fn command(&self, topic: &str, partition: Option<i32>) -> String {
+    pub(super) fn command(&self, topic: &str, mut command: Command) -> String {
         let v1::Record { key, value, headers, .. } = &self.0;
-        let mut command = Command::new("produce").option_if("--partition", partition);
         let (mut format, mut input) = (String::new(), String::new());
         match key.as_ref().map(|key| (key, as_text(key, false))) {
             Some((_, Some(text))) => command = command.option("--key", text),
@@ -219,7 +218,7 @@ mod tests {
 
     #[test]
     fn the_command_uses_a_format_only_where_it_must() {
-        let command = |fields: &[(&str, &str)]| submit(fields).unwrap().command("t", None);
+        let command = |fields: &[(&str, &str)]| submit(fields).unwrap().command("t", Command::new("produce"));
         assert_eq!(
             command(&[("key", "k"), ("value", "it's"), ("headers", "a=b")]),
             r"printf '%s\n' 'it'\''s' | caudal produce t --key k --header a=b"

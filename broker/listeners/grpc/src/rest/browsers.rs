@@ -9,6 +9,24 @@ use tonic::codegen::http::{HeaderMap, Method};
 
 use super::header;
 
+/// The media types that a request may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Json,
+    JsonLines,
+}
+
+impl Content {
+    pub(super) fn of(headers: &HeaderMap) -> Option<Content> {
+        let media_type = header(headers, "content-type").split(';').next().unwrap_or_default();
+        match media_type.trim().to_ascii_lowercase().strip_prefix("application/")? {
+            "x-ndjson" | "jsonl" => Some(Content::JsonLines),
+            "json" | "cloudevents+json" | "vnd.api+json" => Some(Content::Json),
+            _ => None,
+        }
+    }
+}
+
 pub(super) fn is_browser(headers: &HeaderMap) -> bool {
     headers.contains_key("origin") || headers.contains_key("sec-fetch-site")
 }
@@ -25,11 +43,10 @@ pub(super) fn reject(head: &Parts, is_encrypted: bool, hosts: &[String]) -> Resu
             shown(host)
         )));
     }
-    // Older browsers submit forms without an origin. This type, like all other methods that write, needs a preflight request.
-    let media_type = header(&head.headers, "content-type").split(';').next().unwrap_or_default();
-    if head.method == Method::POST && !media_type.trim().eq_ignore_ascii_case("application/json") {
+    // Older browsers submit forms without an origin. These types, like all other methods that write, need a preflight request.
+    if head.method == Method::POST && Content::of(&head.headers).is_none() {
         return Err(Status::invalid_argument(
-            "a POST request needs the header Content-Type: application/json",
+            "a POST request needs the header Content-Type: application/json, or application/x-ndjson for JSON Lines",
         ));
     }
     Ok(())

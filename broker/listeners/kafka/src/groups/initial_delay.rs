@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::joiner::Joiner;
 use crate::Kafka;
-use crate::limits::{BEGINNINGS_MAX, GROUP_BEGINS_MS};
+use crate::limits::BEGINNINGS_MAX;
 
 /// How long a group's start is remembered, so that later members need not ask the coordinator.
 const KNOWN_MS: u64 = 60_000;
@@ -44,7 +44,7 @@ pub(super) async fn wait(kafka: &Kafka, joiner: &mut Joiner) {
     let due = match kafka.beginnings.due(group, now_ms) {
         Some(due) => due,
         None if has_members(kafka, group).await => kafka.beginnings.begin(group, now_ms),
-        None => kafka.beginnings.begin(group, now_ms + GROUP_BEGINS_MS),
+        None => kafka.beginnings.begin(group, now_ms + kafka.settings.initial_rebalance_delay_ms),
     };
     if due > now_ms {
         // If it is refused, it will be refused again when it really joins.

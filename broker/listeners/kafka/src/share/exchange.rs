@@ -70,7 +70,7 @@ impl<'a> Exchange<'a> {
                 first_offset: run.first,
                 last_offset: run.last,
                 outcome: run.outcome.into(),
-                duration_ms: None,
+                ..v1::Settlement::default()
             });
         }
         Ok(())

@@ -96,7 +96,14 @@ impl Session {
 /// Releases all records of a token. There is no backoff, because no application has failed on them.
 pub(super) fn release(token: Bytes) -> v1::Settlement {
     let outcome = v1::Outcome::Release.into();
-    v1::Settlement { token, first_offset: 0, last_offset: i64::MAX, outcome, duration_ms: Some(0) }
+    v1::Settlement {
+        token,
+        first_offset: 0,
+        last_offset: i64::MAX,
+        outcome,
+        duration_ms: Some(0),
+        reason: String::new(),
+    }
 }
 
 /// Ends a session and releases its records.

@@ -121,6 +121,7 @@ impl Leased {
             last_offset: offset,
             outcome: outcome.into(),
             duration_ms,
+            reason: String::new(),
         }
     }
 }

@@ -213,3 +213,28 @@ fn a_gap_after_the_committed_offset_is_named() {
     let now = group(vec![], vec![in_gap, partition(1, "", 7, 9), compacted]);
     check(&now, &[], "no_members", &["gap in the offsets of orders:0 from 50 to 1,000,039:"]);
 }
+
+#[test]
+fn a_member_that_has_never_committed_is_not_stuck_at_an_offset() {
+    let id = |number| PartitionId::of_fields(&topic_id(), number).unwrap();
+    let mark = |committed| Mark { committed, high_watermark: 90_000, stood_ms: 45_000 };
+    let explain = |partitions: Vec<PartitionLag>| {
+        let marks = partitions.iter().map(|it| (id(it.partition), mark(it.committed_offset))).collect();
+        let (now, before) =
+            (group(vec![member("a", &[0, 1])], partitions), Before { ago_ms: 10_000, partitions: marks });
+        GroupHistory { now: &now, before: &before, blocked: Blocked::default() }.explain()
+    };
+    let waiting = PartitionLag { committed_offset: None, ..partition(0, "a", 0, 90_000) };
+    let alone = explain(vec![waiting.clone()]);
+    assert_eq!(alone.cause, "stuck", "as in earlier releases");
+    assert!(
+        alone.text.starts_with("Nothing is committed for orders:0") && !alone.text.contains("stuck"),
+        "{alone:?}"
+    );
+    assert_eq!(alone.text.matches("auto.offset.reset").count(), 1, "{alone:?}");
+    let both = explain(vec![waiting, partition(1, "a", 7, 90_000)]).text;
+    assert!(
+        both.starts_with("orders:1 has been stuck at offset 7") && both.contains("committed for orders:0,"),
+        "{both}"
+    );
+}

@@ -1,0 +1,88 @@
+//! Creates a queue.
+
+use caudal_broker_api::queues::{keys, setting};
+use caudal_proto::v1;
+use caudal_proto::v1::queue_position::To;
+use maud::html;
+
+use super::{Change, Command, Effect};
+use crate::call::Call;
+use crate::reply::{Failure, Outcome};
+use crate::view::layout::Section;
+
+pub(crate) async fn handle(call: &Call) -> Outcome {
+    let field = |name, label| call.parameters.field(name, label);
+    let fields = html! {
+        div.row {
+            (field("name", "Name").placeholder("jobs").hint("No consumer group may have this name.").input())
+            (field("topic", "Topic").placeholder("tasks").hint("The topic whose records it delivers.").input())
+        }
+        div.row {
+            (field("from", "Start").select(&[("start", "The oldest record"), ("end", "Only new records")]))
+            (field("order", "Order").hint("It cannot be changed later.").select(&[("none", "None"), ("key", "By key")]))
+        }
+        div.row {
+            (field("dead_letter_topic", "Dead letter topic").placeholder("None")
+                .hint("An existing topic for records that are rejected or out of attempts.").input())
+            (field("attempts", "Attempts").placeholder("Default")
+                .hint("The default is 5 with a dead letter topic, otherwise unlimited.").input())
+        }
+    };
+    let change = Change {
+        call,
+        section: Section::Queues,
+        title: "Create queue",
+        parents: vec![("Queues".to_owned(), call.options.url("/queues"))],
+        action: call.options.url("/create-queue"),
+        fields: Some(fields),
+        is_harmless: false,
+    };
+    change.respond(|validate_only| run(call, validate_only)).await
+}
+
+async fn run(call: &Call, validate_only: bool) -> Result<Effect, Failure> {
+    let given = |name| Some(call.parameters.text(name).trim()).filter(|text| !text.is_empty());
+    let name = given("name").ok_or_else(|| Failure::invalid("the name is required"))?;
+    let topic = given("topic").ok_or_else(|| Failure::invalid("the topic is required"))?;
+    let attempts = call.parameters.number::<u32>("attempts", "number of attempts")?.map(|it| it.to_string());
+    let settings = [
+        (keys::ORDER, "--order", given("order").filter(|order| *order != "none")),
+        (keys::DEAD_LETTER_TOPIC, "--dead-letter-topic", given("dead_letter_topic")),
+        (keys::ATTEMPTS, "--max-attempts", attempts.as_deref()),
+    ];
+    let from_end = given("from").filter(|from| *from == "end");
+    let request = v1::CreateQueueRequest {
+        queue: name.to_owned(),
+        topics: vec![topic.to_owned()],
+        settings: settings
+            .iter()
+            .filter_map(|(key, _, value)| Some(((*key).to_owned(), (*value)?.to_owned())))
+            .collect(),
+        start: from_end.map(|_| v1::QueuePosition { to: Some(To::Anchor(v1::SeekAnchor::End.into())) }),
+        validate_only,
+        ..Default::default()
+    };
+    let queue = call.context.create_queue(request).await?;
+    let failures = match (setting(&queue, keys::DEAD_LETTER_TOPIC), setting(&queue, keys::ATTEMPTS)) {
+        ("", "0") => {
+            "A record that a worker rejects is dropped, and any other is retried without limit.".to_owned()
+        }
+        ("", attempts) => {
+            format!("A record is dropped if a worker rejects it, or after {attempts} attempts.")
+        }
+        (topic, _) => {
+            format!("You become its owner, with whose permissions it writes dead letters to topic {topic}.")
+        }
+    };
+    let command = Command::new("queue create").option("--topic", topic).option_if("--from", from_end);
+    let command = settings.iter().fold(command, |command, (_, flag, value)| command.option_if(flag, *value));
+    let what = format!("queue {name} on topic {topic}");
+    Ok(Effect {
+        next: vec![("Open queue", call.options.queue_url(name, ""))],
+        ..Effect::new(
+            format!("This creates {what}. {failures}"),
+            format!("Created {what}."),
+            command.on(name),
+        )
+    })
+}

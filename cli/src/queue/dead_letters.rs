@@ -1,0 +1,95 @@
+//! `caudal queue dead-letters`.
+
+use caudal_client::DeadLetter;
+use caudal_display::record::Document as RecordDocument;
+use serde::Serialize;
+
+use super::document::or_dash;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::table::Table;
+use crate::values::show_time;
+
+const EXAMPLES: &str = "Examples:
+  caudal queue dead-letters jobs
+  caudal queue dead-letters jobs -n 1000 --json";
+
+/// Show the dead letters that have not been redriven, each with its worker's reason
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The queue
+    #[arg(value_name = "QUEUE")]
+    name: String,
+    /// Show at most this many
+    #[arg(short = 'n', long = "count", value_name = "N", default_value_t = 100)]
+    count: usize,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    name: &'a str,
+    dead_letters: Vec<Letter<'a>>,
+    has_more: bool,
+}
+
+#[derive(Serialize)]
+struct Letter<'a> {
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    delivery_count: u32,
+    message: &'a str,
+    reason: Option<&'a str>,
+    record: RecordDocument<'a>,
+}
+
+pub(super) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
+    let mut letters =
+        context.connect().await?.admin().dead_letters(&args.name, args.count.saturating_add(1)).await?;
+    let has_more = letters.len() > args.count;
+    letters.truncate(args.count);
+    if context.json {
+        return context.print_json(&Document {
+            name: &args.name,
+            dead_letters: letters.iter().map(letter).collect(),
+            has_more,
+        });
+    }
+    let mut table = Table::new(&["record", "key", "time", "deliveries", "reason"]).right(&[3]);
+    for DeadLetter { record, topic, partition, offset, delivery_count, message, reason, .. } in letters {
+        let key =
+            String::from_utf8_lossy(record.key.as_deref().unwrap_or_default()).chars().take(40).collect();
+        table.row([
+            format!("{topic}:{partition}@{offset}"),
+            or_dash(key),
+            show_time(record.timestamp_ms),
+            delivery_count.to_string(),
+            reason.unwrap_or_else(|| format!("({message})")),
+        ]);
+    }
+    context.print_table(&table)?;
+    if has_more {
+        context.note("there are more dead letters: pass a larger -n");
+    }
+    Ok(())
+}
+
+fn letter(letter: &DeadLetter) -> Letter<'_> {
+    let DeadLetter { record, topic, partition, offset, delivery_count, message, reason, .. } = letter;
+    let record = RecordDocument::new(
+        (&record.topic, record.partition, record.offset),
+        record.timestamp_ms,
+        (record.key.as_deref(), record.value.as_deref()),
+        record.headers.iter().map(|header| (&header.key, header.value.as_ref())),
+    );
+    Letter {
+        topic,
+        partition: *partition,
+        offset: *offset,
+        delivery_count: *delivery_count,
+        message,
+        reason: reason.as_deref(),
+        record,
+    }
+}

@@ -1,0 +1,68 @@
+//! `serde` types in the SDK.
+
+use caudal_client::{ErrorKind, NewRecord, Record};
+use caudal_harness::Fixture;
+use caudal_tests::sdk;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Order {
+    id: i64,
+    photo: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
+const AVRO: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"photo","type":"bytes"}]}"#;
+const PROTOBUF: &str =
+    r#"syntax = "proto3"; message Order { int64 id = 1; bytes photo = 2; } message Other { int64 id = 1; }"#;
+const JSON: &str = r#"{"type":"object","properties":{"id":{"type":"integer"},"photo":{"type":"array"}},"additionalProperties":false}"#;
+
+fn record(topic: &str, value: &[u8]) -> Record {
+    NewRecord::to(topic).value(value).to_record(0, 0)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_type_has_the_bytes_of_confluents_serializers_in_every_format() {
+    let mut broker =
+        Fixture::new().topic("avro protobuf json").topic("bare -c schema.subject=avro-value").broker();
+    let registry = sdk::builder(&broker).connect().await.unwrap().schemas();
+    assert_eq!(registry.for_topic("avro").await.unwrap_err().kind(), ErrorKind::NotFound);
+    for (subject, schema) in [("avro-value", AVRO), ("protobuf-value", PROTOBUF), ("json-value", JSON)] {
+        broker.input(schema).ok(["schema", "register", subject, "-"]);
+    }
+    let order = Order { id: 21, photo: vec![0, 255], note: None };
+    for (topic, expected) in [
+        ("avro", &b"\0\0\0\0\x01\x2a\x04\0\xff"[..]),
+        ("protobuf", b"\0\0\0\0\x02\0\x08\x15\x12\x02\0\xff"),
+        ("json", b"\0\0\0\0\x03{\"id\":21,\"photo\":[0,255]}"),
+        ("bare", b"\x2a\x04\0\xff"),
+    ] {
+        let schema = registry.for_topic(topic).await.unwrap();
+        assert_eq!(schema.encode(&order).unwrap(), expected, "{topic}");
+        assert_eq!(schema.decode::<Order>(&record(topic, expected)).await.unwrap(), order, "{topic}");
+        let payload = schema.payload(&record(topic, expected)).await.unwrap();
+        assert_eq!(schema.frame(&payload).unwrap(), expected, "{topic}");
+        let error =
+            schema.encode(&Order { note: Some("new".to_owned()), photo: Vec::new(), id: 1 }).unwrap_err();
+        assert!(error.kind() == ErrorKind::Invalid && error.message().contains("note"), "{error}");
+    }
+
+    let orders = registry.for_topic("protobuf").await.unwrap();
+    let other = orders.clone().message("Other").unwrap().frame(b"\x08\x15").unwrap();
+    assert_eq!(other, b"\0\0\0\0\x02\x02\x02\x08\x15");
+    assert!(orders.payload(&record("protobuf", &other)).await.unwrap_err().message().contains("Other"));
+    let tombstone = NewRecord::tombstone("protobuf", "k").to_record(0, 0);
+    assert_eq!(orders.decode::<Option<Order>>(&tombstone).await.unwrap(), None);
+
+    // A bad record can be told from a registry that is unavailable.
+    for bad in [&b"\0\0\0\0\x7b\0"[..], b"\0\0\0\0\x01\x2a", b"\xff", b"{}"] {
+        assert_eq!(
+            orders.decode::<Order>(&record("protobuf", bad)).await.unwrap_err().kind(),
+            ErrorKind::Invalid
+        );
+    }
+    broker.kill().unwrap();
+    let error = orders.decode::<Order>(&record("protobuf", b"\0\0\0\0\x7c\0")).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unreachable);
+}
