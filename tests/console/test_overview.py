@@ -66,3 +66,8 @@ def test_narrow_pages_do_not_scroll_sideways(admin_tab, site, topic):
     for path in ["", "topics", "groups", "queues", "schemas", "transactions", "users", "audit", "create-topic", *of_topic]:
         tab.open(path)
         assert tab.page.evaluate("document.documentElement.scrollWidth") <= 375, path
+
+
+def test_the_overview_shows_the_addresses_for_clients(tab, site):
+    tab.open()
+    expect(tab.rows("Client addresses").filter(has_text="bootstrap.servers")).to_contain_text(site.brokers[0].ready["kafka"])

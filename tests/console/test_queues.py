@@ -72,3 +72,26 @@ def test_a_queue_is_moved_and_deleted(tab, site, topic):
     tab.confirm(queue, "Delete queue")
     tab.shows("Deleted queue")
     assert tab.page.goto(f"{site.url}queue?id={quote(queue)}").status == 404
+
+
+def test_a_queue_is_created_and_shows_its_dead_letters(tab, site, topic):
+    queue, failed = f"new {AWKWARD}", f"{topic}-dead"
+    site.must("topic", "create", failed)
+    tab.open(f"topics/{topic}/queues")
+    tab.follow("Create queue")
+    tab.fill({"Name": queue, "Order": "By key", "Dead letter topic": "absent", "Attempts": "2"})
+    tab.press("Preview")
+    tab.shows("absent")
+    tab.fill({"Dead letter topic": failed})
+    tab.press("Preview")
+    tab.shows("You become its owner")
+    assert shlex.split(tab.equivalent_command())[3:] == [queue, "--topic", topic, "--order", "key", "--dead-letter-topic", failed, "--max-attempts", "2"]
+    tab.press("Create queue")
+    tab.follow("Open queue")
+    site.produce(topic, ["job"])
+    site.caudal("consume", "--queue", queue, "-n", "1", "--exec", "echo no such user >&2; exit 65")
+    tab.reload_until("Dead letters that wait")
+    tab.follow("Dead letters")
+    tab.reload_until("job")
+    tab.follow("0")
+    tab.shows("__dlq.errors.reason", "no such user")

@@ -42,3 +42,37 @@ def test_values_without_an_id_are_decoded(tab, site, topic):
     tab.open("schemas?q=a/b")
     tab.follow(subject)
     tab.shows(subject, "int32 degrees = 1;")
+
+
+def test_a_schema_is_registered_compared_and_used_by_the_produce_form(tab, site, topic):
+    subject, fields = f"{topic}-value", [{"name": "id", "type": "long", "doc": MARKUP}]
+
+    def schema(*more):
+        return json.dumps({"type": "record", "name": "Order", "fields": [*fields, *more]}, indent=1)
+
+    tab.open("schemas")
+    tab.follow("Register schema")
+    tab.fill({"Subject": subject, "Schema": schema()})
+    tab.press("Preview")
+    tab.shows("first version", MARKUP)
+    tab.press("Register schema")
+    tab.follow("Open schema")
+    tab.follow("New version")
+    tab.fill({"Schema": schema({"name": "count", "type": "int"})})
+    tab.press("Preview")
+    tab.shows("not compatible with version 1", "count")
+    tab.fill({"Schema": schema({"name": "count", "type": "int", "default": 1})})
+    tab.press("Preview")
+    tab.shows("Version 1", "New schema")
+    tab.press("Register schema")
+    tab.follow("Open schema")
+    tab.follow("Compare")
+    expect(tab.main.get_by_role("region", name="Version 2")).to_contain_text("count")
+    expect(tab.main.get_by_role("region", name="Version 1")).not_to_contain_text("count")
+
+    tab.open(f"topics/{topic}/produce")
+    tab.fill({"Value": '{"id": 7}'})
+    tab.press("Produce record")
+    tab.shows("Produced the record", "--encode")
+    assert site.must("consume", topic, "-e", "--decode").strip() == b'{"id":7,"count":1}'
+    assert site.must("consume", topic, "-e", "-f", "%v{hex}").startswith(b"00")
