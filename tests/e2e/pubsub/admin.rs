@@ -65,6 +65,8 @@ async fn a_subscription_keeps_its_fields_and_an_update_changes_only_those_it_nam
     let paths = ["dead_letter_policy.max_delivery_attempts", "enable_exactly_once_delivery"];
     (expected.dead_letter_policy, expected.enable_exactly_once_delivery) = (dead_letters(DEAD, 9), false);
     assert_eq!(client.update(change, &paths).await.unwrap(), expected);
+    expected.retry_policy = backoff(0, 0);
+    assert_eq!(client.update(expected.clone(), &["retry_policy"]).await.unwrap(), expected);
     client.update(subscription(), &["dead_letter_policy", "retry_policy", "labels"]).await.unwrap();
     (expected.dead_letter_policy, expected.retry_policy, expected.labels) = (None, None, map(&[]));
     let request = pb::ModifyPushConfigRequest { subscription: SUBSCRIPTION.into(), push_config: None };

@@ -15,6 +15,8 @@ use crate::{topics, wire};
 const EXACTLY_ONCE: &str = "pubsub.exactly.once";
 const EXPIRATION: &str = "pubsub.expiration.ms";
 const RETAIN_ACKED: &str = "pubsub.retain.acked";
+/// Tells a retry policy of 0 s from none.
+const ZERO_BACKOFF: &str = "pubsub.zero.backoff";
 
 // Pub/Sub's defaults.
 const ACK_DEADLINE_MS: u32 = 10_000;
@@ -135,6 +137,7 @@ fn apply_retry_policy(
     }
     set(change, keys::BACKOFF_MIN_MS, min);
     set(change, keys::BACKOFF_MAX_MS, max);
+    annotate(change, ZERO_BACKOFF, (policy.is_some() && max == 0).then_some(true));
     Ok(())
 }
 
@@ -200,9 +203,11 @@ pub(crate) fn describe(context: &RequestContext, project: &str, queue: &v1::Queu
             dead_letter_topic,
             max_delivery_attempts: number(keys::ATTEMPTS),
         }),
-        retry_policy: (max.max(min) > 0).then(|| wire::RetryPolicy {
-            minimum_backoff: Some(fields::duration(min)),
-            maximum_backoff: Some(fields::duration(max.max(min))),
+        retry_policy: (max.max(min) > 0 || annotations.contains_key(ZERO_BACKOFF)).then(|| {
+            wire::RetryPolicy {
+                minimum_backoff: Some(fields::duration(min)),
+                maximum_backoff: Some(fields::duration(max.max(min))),
+            }
         }),
         enable_exactly_once_delivery: properties.exactly_once_delivery_enabled,
         topic_message_retention_duration: topic
