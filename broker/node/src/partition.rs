@@ -3,7 +3,7 @@
 //!
 //! | files with behaviour | files with the state for it |
 //! |---|---|
-//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `small_batches.rs` |
+//! | `produce.rs`, `import.rs`, `trim.rs`: new entries | `uncommitted.rs`, `log_start.rs`, `full_disks.rs`, `first_batches.rs`, `rejected_batches.rs`, `small_batches.rs` |
 //! | `turn.rs`, `log_events.rs`: write, apply and answer | `waiters.rs`, `write_progress.rs`, `high_watermark.rs` |
 //! | `messages.rs`, `repairs.rs`: other replicas | `snapshot.rs`, `voter_changes.rs` |
 //! | `time.rs`, `rest.rs`, `leadership.rs`: ticks, and a leader's tasks | `idle_timer.rs` |
@@ -26,6 +26,7 @@ mod log_events;
 mod log_start;
 mod messages;
 mod produce;
+mod rejected_batches;
 mod remote_checks;
 mod repairs;
 mod rest;
@@ -61,6 +62,7 @@ use self::idle_timer::IdleTimer;
 use self::leadership::Leadership;
 use self::log_start::LogStartOffset;
 pub(super) use self::messages::new_message;
+use self::rejected_batches::RejectedBatches;
 pub use self::repairs::Elsewhere;
 use self::rest::RestOffer;
 use self::small_batches::SmallBatches;
@@ -92,6 +94,7 @@ pub(super) struct Partition {
     published: Option<Published>,
     idle_timer: IdleTimer,
     first_batches: FirstBatches,
+    rejected_batches: RejectedBatches,
     /// What is left of a replica that lost synced entries.
     left: Option<Box<ReplicaReport>>,
     /// Replicas of the control partition that have sent messages but are not in the placement known here, by broker.
@@ -160,6 +163,7 @@ impl Partition {
             published: None,
             idle_timer: IdleTimer::default(),
             first_batches: FirstBatches::default(),
+            rejected_batches: RejectedBatches::default(),
             left: None,
             strangers: BTreeMap::new(),
         }

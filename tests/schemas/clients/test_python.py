@@ -114,3 +114,23 @@ def test_a_subject_evolves_and_is_deleted(site):
             site.registry(-1).get_latest_version(subject)
     assert client.delete_subject(subject) == [1, 2]
     assert subject not in client.get_subjects()
+
+
+@pytest.mark.parametrize("site", ["open"], indirect=True)
+def test_the_transaction_after_a_rejected_record_succeeds(site):
+    topic = "orders-transactions"
+    site.registry(0).register_schema(f"{topic}-value", Schema(JSON, "JSON"))
+    settings = ["-c", "schema.validation.value=full", "-c", "schema.encoding=json"]
+    site.cluster.must("topic", "create", topic, *settings)
+    producer = Producer(site.kafka() | {"transactional.id": topic})
+    producer.init_transactions(60)
+    for number in range(3):
+        producer.begin_transaction()
+        producer.produce(topic, '{"id": "text"}', partition=0)
+        producer.flush(60)
+        producer.abort_transaction(60)
+        producer.begin_transaction()
+        producer.produce(topic, json.dumps({"id": number}), partition=0)
+        producer.commit_transaction(60)
+    lines = site.cluster.must("consume", topic, "-e").splitlines()
+    assert [json.loads(line)["id"] for line in lines] == [0, 1, 2]

@@ -73,7 +73,10 @@ impl Partition {
         shard: &mut ShardState,
     ) -> Result<Option<Receipt>, Refusal> {
         let repeated = self.judge_batch(now, &batch, shard)?;
-        let Partition { id, state: ReplicaState::OpenReplica(live), placement, config, .. } = self else {
+        let Partition {
+            id, state: ReplicaState::OpenReplica(live), placement, config, rejected_batches, ..
+        } = self
+        else {
             return Err(Refusal::LeaderNotReady);
         };
         let durability = if batch.transaction.is_some() { Durability::Synced } else { config.durability };
@@ -105,6 +108,7 @@ impl Partition {
         let appended =
             AppendedBatch { partition: *id, index, term, base_offset, count, append_time, duplicate: false };
         if let Some(frame) = ProducerFrame::of_entry(&entry) {
+            rejected_batches.forget(frame.producer_id);
             live.producers.append(frame);
         }
         match (acks, durability) {
@@ -130,10 +134,13 @@ impl Partition {
         self.check_batch(now, batch)?;
         match live.repeated(self.id, &batch.header) {
             Ok(None) => {}
+            Err(Refusal::OutOfOrderSequence { .. } | Refusal::ProducerUnknown { .. })
+                if self.rejected_batches.precede(batch) => {}
             Err(Refusal::ProducerUnknown { .. }) if self.first_batches.admit(batch) => {}
             duplicate_or_refusal => return duplicate_or_refusal,
         }
         if let Some(rejection) = &batch.rejection {
+            self.rejected_batches.note(batch);
             return Err(Refusal::clone(rejection));
         }
         self.check_budgets(bytes, shard).map(|()| None)

@@ -245,6 +245,9 @@ impl Partition {
         if is_needed && self.propose_marker(now, marker, disk, shard).is_err() {
             return;
         }
+        if is_needed {
+            self.rejected_batches.end_transaction(marker);
+        }
         let confirmation = about_marker(TransactionKind::Marked, &request.id, marker, self.id);
         if let Some(live) = self
             .live_mut()

@@ -24,3 +24,24 @@ async fn an_invalid_batch_is_rejected_before_and_after_its_partition_joins() {
         assert_eq!(read_committed(&mut client, partition, 3).await, ["1", "2", "COMMIT"]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_an_abort_a_producer_may_skip_exactly_the_sequence_numbers_of_its_rejected_batch() {
+    let stage = Stage::with(&[LISTEN]).await;
+    stage.api.create("t", 1, &[]).await;
+    require_json(&stage.broker, "t").await;
+    let mut producer = Producer::start(&stage, Protocol::ALL[1], "p").await;
+    producer.write(0, "1").await;
+    assert_eq!(producer.produce(0, INVALID).await, ErrorCode::INVALID_RECORD);
+    producer.sequences.insert(0, 2);
+    assert_eq!(producer.produce(0, "2").await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    producer.abort().await;
+    assert_eq!(producer.add(&[("t", 0)]).await, [ErrorCode::NONE]);
+    producer.sequences.insert(0, 3);
+    assert_eq!(producer.produce(0, "3").await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+    producer.sequences.insert(0, 2);
+    producer.write(0, "4").await;
+    producer.commit().await;
+    let mut client = Client::connect(&stage.broker).await;
+    assert_eq!(read_committed(&mut client, 0, 4).await, ["ABORT", "4", "COMMIT"]);
+}

@@ -54,7 +54,7 @@ pub struct Producer {
     name: String,
     pub id: i64,
     pub epoch: i16,
-    sequences: BTreeMap<i32, i32>,
+    pub sequences: BTreeMap<i32, i32>,
 }
 
 impl Producer {
