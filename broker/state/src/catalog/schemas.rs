@@ -56,7 +56,10 @@ impl Catalog {
             configs: CONFIGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         }];
         let request = Request::CreateTopics { topics, if_not_exists: true, validate_only: false };
-        self.plan(request, &TopicDefaults::default(), takers)
+        // Each broker has a reserve of one replica for it, so that users' topics cannot keep the registry from starting.
+        let mut takers = takers.clone();
+        takers.limit.most = takers.limit.most.saturating_add(1);
+        self.plan(request, &TopicDefaults::default(), &takers)
     }
 
     /// Lost commands may have created the topic on brokers that are lost too.
