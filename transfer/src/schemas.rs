@@ -35,7 +35,7 @@ pub(crate) fn omit_settings(settings: &mut BTreeMap<String, String>) -> Vec<Stri
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reference {
     name: String,
-    subject: String,
+    pub(crate) subject: String,
     version: i32,
 }
 

@@ -102,3 +102,24 @@ fn a_renamed_topic_is_bound_to_the_copy_of_its_own_subject() {
             .assert_fails(1, schema);
     }
 }
+
+#[test]
+fn a_conflict_in_the_subject_of_another_topic_does_not_stop_a_restore() {
+    let [original, other] = [(); 2].map(|()| Fixture::new().broker());
+    let backup = original.path("backup").display().to_string();
+    for (subject, schema) in [("shared", r#""int""#), ("named-value", r#""long""#), ("t-value", ORDER)] {
+        register(&original, subject, schema);
+    }
+    original.ok("topic create t unrelated");
+    original.ok("topic create bound -c schema.subject=named-value");
+    original.input(FIRST).ok("produce t --encode");
+    original.ok(format!("backup create {backup}"));
+    assert_eq!(register(&other, "own", r#""float""#), 1);
+    // This topic has no subject of its own, so its records may use any.
+    other.run(format!("backup restore {backup} --topic unrelated")).assert_fails(1, "another meaning");
+    other
+        .run(format!("backup restore {backup} --topic t --topic bound"))
+        .assert_fails(0, "schemas: shared. ");
+    assert_eq!(other.ok("consume t -e --decode"), FIRST);
+    assert_eq!(other.json("schema show named-value")["id"], 2);
+}

@@ -4,7 +4,7 @@ mod document;
 
 use std::collections::BTreeSet;
 
-use caudal_client::{Client, SchemaExport};
+use caudal_client::{Client, Reason, SchemaExport};
 use caudal_display::counted::counted;
 use serde::{Deserialize, Serialize};
 
@@ -99,6 +99,26 @@ impl PlannedSchemas {
             copy_subjects(&mut document, original, name);
         }
         let skips_ids = client.admin().describe_cluster().await?.cluster_id != history.latest.cluster_id;
+        let conflict = match PlannedSchemas::checked(client, document.clone(), skips_ids).await {
+            Err(Error::Schemas { cause }) if cause.reason() == Some(Reason::SchemaConflict) => cause,
+            planned => return planned,
+        };
+        // Records carry their ids, so a schema can only be omitted, never renumbered.
+        let needed = needed_subjects(&document, history, options);
+        let omitted = document.retain(|subject| needed.contains(subject));
+        if omitted.is_empty() {
+            return Err(Error::Schemas { cause: conflict });
+        }
+        let planned = PlannedSchemas::checked(client, document, skips_ids).await?;
+        warnings.push(format!(
+            "unrelated subjects are not restored, because one conflicts with the cluster's schemas: {}. If the restored \
+             topics have copies of their records, such as dead letters, those ids may mean other schemas here",
+            omitted.join(", ")
+        ));
+        Ok(planned)
+    }
+
+    async fn checked(client: &Client, document: Document, skips_ids: bool) -> Result<PlannedSchemas, Error> {
         let planned = PlannedSchemas { export: document.into_export(), skips_ids, missing: 0 };
         Ok(PlannedSchemas { missing: planned.import(client, true).await?, ..planned })
     }
@@ -124,6 +144,27 @@ impl PlannedSchemas {
             client.schemas().import(&self.export).skip_ids(self.skips_ids).dry_run(dry_run).run().await;
         Ok(imported.map_err(|cause| Error::Schemas { cause })?.schemas)
     }
+}
+
+/// The subjects that may describe the restored records. If a topic has none of its own, any subject may, except the `-key` and
+/// `-value` subjects of other topics.
+fn needed_subjects(document: &Document, history: &History, options: &RestoreOptions) -> BTreeSet<String> {
+    let (mut needed, mut are_known) = (BTreeSet::new(), true);
+    for (original, name) in &options.topics {
+        let saved =
+            history.base.topics.iter().chain(&history.latest.topics).filter(|it| it.name == *original);
+        let named: Vec<_> = saved.filter_map(|topic| topic.settings.get("schema.subject")).collect();
+        let is_own = |subject: &&String| {
+            named.contains(subject)
+                || subject.rsplit_once('-').is_some_and(|(topic, _)| topic == original || topic == name)
+        };
+        let own: Vec<_> = document.subjects.keys().filter(is_own).cloned().collect();
+        are_known &= own.iter().any(|subject| !subject.ends_with("-key"));
+        needed.extend(own);
+    }
+    let is_shared = |subject: &&String| !subject.ends_with("-value") && !subject.ends_with("-key");
+    needed.extend(document.subjects.keys().filter(|subject| !are_known && is_shared(subject)).cloned());
+    needed
 }
 
 /// Adds what was permanently deleted after an earlier run, whose records a restore to a point in time brings back.

@@ -1,6 +1,6 @@
 //! The schema registry as a backup stores it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use caudal_client::{
     RegisteredSchema, SchemaDefinition, SchemaExport, SchemaSettings, SchemaSubject, SchemaVersion,
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::schemas::Reference;
 
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::backup) struct Document {
     /// By id.
     pub(super) schemas: BTreeMap<i32, Schema>,
@@ -66,6 +66,23 @@ impl Document {
             settings: settings(export.settings),
             highest_id: export.highest_id,
         }
+    }
+
+    /// Removes the subjects that neither are needed nor are referred to by those that stay, and returns their names. It keeps the
+    /// highest id.
+    pub(super) fn retain(&mut self, is_needed: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut pending: Vec<&String> = self.subjects.keys().filter(|name| is_needed(name)).collect();
+        let (mut kept, mut ids) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(name) = pending.pop() {
+            let Some(subject) = self.subjects.get(name).filter(|_| kept.insert(name.clone())) else {
+                continue;
+            };
+            ids.extend(subject.versions.values().map(|version| version.id));
+            let schemas = subject.versions.values().filter_map(|version| self.schemas.get(&version.id));
+            pending.extend(schemas.flat_map(|schema| &schema.references).map(|reference| &reference.subject));
+        }
+        self.schemas.retain(|id, _| ids.contains(id));
+        self.subjects.extract_if(.., |name, _| !kept.contains(name)).map(|(name, _)| name).collect()
     }
 
     pub(super) fn into_export(self) -> SchemaExport {
