@@ -242,14 +242,14 @@ fn run_boxed(
             return ended.map(|_| ());
         }
     };
-    let views =
-        Arc::new(Views::with_remote(shards, Arc::new(RemoteStore::new(&config.remote, folder.root()))));
+    let views = Arc::new(Views::with_remote(shards, RemoteStore::new(&config.remote, folder.root()).into()));
     let seedless = Seedless::new(&config.cluster_seeds, transport.directory().me(), &home, clock);
     let readers = Readers::start(clock).map_err(ServeError::Thread)?.with_cold(Arc::clone(&views));
     let broker = Broker {
         about: Arc::new(About {
             topic_defaults: config.topic.clone(),
             budgets: config.budgets,
+            registry: config.registry,
             cluster: home.cluster_id.to_string(),
             address: address.clone(),
             endpoints,

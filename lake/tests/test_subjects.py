@@ -102,6 +102,21 @@ def test_a_bound_topic_uses_the_newest_version_that_fits(
     )
 
 
+def test_a_value_that_two_versions_read_differently_is_not_guessed(
+    lake: Lake, register: Register
+) -> None:
+    lake.create()
+    register(".rows", longs("qty", "cents"))
+    register(".rows", longs("cents", "qty"))
+    register(".rows", longs("cents", "qty", "tax"))
+    lake.broker.must(
+        "topic", "alter", lake.topic, "--set", f"schema.subject={lake.topic}.rows"
+    )
+    lake.produce(b"\x02\x04\x06", b"\x04\x08")
+    assert "not decodable: 1" in lake.load()
+    assert lake.rows("cents", "qty") == [(1, 2)]
+
+
 def test_a_bound_topic_stops_until_its_subject_exists(
     lake: Lake, register: Register
 ) -> None:

@@ -8,6 +8,7 @@ mod decode;
 mod encode;
 mod logical;
 mod parse;
+mod positions;
 mod read;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use crate::error::alternatives;
 use crate::json::{self, Json};
 use crate::limits::element_memory;
 use logical::Logical;
+pub use positions::Overlap;
 pub use read::{Step, Visitor};
 
 /// The position of a type in [`Avro::types`].

@@ -86,6 +86,11 @@ impl Budget {
         Budget { limit: work_max(bytes), spent: 0 }
     }
 
+    /// The number of values that cost as much as was spent.
+    pub(crate) fn values_spent(&self) -> usize {
+        self.spent / VALUE_BYTES
+    }
+
     /// Accounts for a value at this depth.
     #[inline]
     pub(crate) fn value(&mut self, depth: usize) -> Result<(), Invalid> {

@@ -36,6 +36,10 @@ impl<'a> Comparison<'a> {
         self.pairs.get(at).filter(|_| continues).map(|pair| pair.types)
     }
 
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.steps > COMPARISON_STEPS_MAX
+    }
+
     pub(crate) fn spend(&mut self, steps: usize) {
         self.steps += steps;
     }

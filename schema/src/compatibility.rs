@@ -6,6 +6,9 @@ use crate::Schema;
 use crate::error::shortened;
 use crate::limits::MESSAGE_CHARS_MAX;
 
+/// The rule of [`Schema::position_conflicts`], which Confluent's registry lacks.
+pub(crate) const POSITION_CHANGED: &str = "POSITION_CHANGED";
+
 /// Which changes a subject allows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compatibility {

@@ -8,6 +8,7 @@ mod built_in;
 mod compare;
 mod decode;
 mod encode;
+mod maps;
 mod model;
 mod options;
 mod print;
@@ -20,9 +21,11 @@ use base64::prelude::BASE64_STANDARD;
 
 pub use crate::binary::Reader;
 use crate::binary::put_zigzag;
+use crate::compatibility::POSITION_CHANGED;
 use crate::error::alternatives;
 use crate::limits::{SCHEMA_BYTES_MAX, element_memory};
-use crate::{Invalid, Payload, Reference, SchemaError};
+use crate::{Incompatibility, Invalid, Payload, Reference, SchemaError};
+pub use maps::{MapForms, has_placeholders, spells_out_entries};
 use model::Enum;
 pub use model::{Field, Kind, Label, Message, MessageId, WellKnown};
 pub use read::{Decoder, Occurrences};
@@ -40,6 +43,7 @@ pub struct Protobuf {
     roots: Vec<MessageId>,
     /// Message indexes count the entries of maps in a descriptor, but in a text only if it spells them out.
     counts_entries: bool,
+    map_forms: Option<MapForms>,
     canonical: String,
     normalized: String,
     descriptor: Vec<u8>,
@@ -60,20 +64,29 @@ impl Protobuf {
                 canonical = print::file(&file, false);
             }
             let (normalized, descriptor) = (print::file(&file, true), source::serialized(&file)?);
-            Ok(Protobuf { counts_entries: true, canonical, normalized, descriptor, ..model::build(&file) })
+            let (counts_entries, map_forms) =
+                (maps::counts_entries(text), MapForms::of(&file, text, &canonical, references));
+            Ok(Protobuf {
+                counts_entries,
+                map_forms,
+                canonical,
+                normalized,
+                descriptor,
+                ..model::build(&file)
+            })
         })
     }
 
     /// Compiles a schema that some registry has accepted. It tolerates faults that do not prevent reading.
     /// The caller bounds the size of the texts.
     pub fn parse_registered(text: &str, references: &[Reference<'_>]) -> Result<Protobuf, SchemaError> {
-        let counts_entries = text.contains("map_entry") || source::descriptor(text).is_some();
+        let counts_entries = maps::counts_entries(text);
         source::guarded(&|| {
             Ok(Protobuf { counts_entries, ..model::build(&source::compile(text, references, false)?) })
         })
     }
 
-    /// All message types, including those of imported files.
+    /// The file's message types, and the imported ones that those use.
     pub fn messages(&self) -> &[Message] {
         &self.messages
     }
@@ -143,16 +156,43 @@ impl Protobuf {
         let parts = self.local_name(id).split('.').filter(|_| id != first);
         put_zigzag(parts.clone().count() as i64, &mut indexes);
         for part in parts {
-            let at = choices.iter().position(|id| self.messages[*id].name.rsplit('.').next() == Some(part));
-            let at = at.expect("invariant: the name of a message is the path to it");
+            let counted = choices
+                .iter()
+                .map(|id| &self.messages[*id])
+                .filter(|it| self.counts_entries || !it.is_map_entry);
+            let found =
+                counted.enumerate().find(|(_, message)| message.name.rsplit('.').next() == Some(part));
+            let (at, message) = found.expect("invariant: the name of a message is the path to it");
             put_zigzag(at as i64, &mut indexes);
-            choices = &self.messages[choices[at]].nested;
+            choices = &message.nested;
         }
         Ok((id, indexes))
     }
 
     pub(crate) fn record_name(&self, payload: Payload<'_>) -> Option<&str> {
         self.select(payload).ok().map(|(id, _)| &*self.messages[id].name)
+    }
+
+    pub(crate) fn record_names(&self) -> Vec<&str> {
+        self.declared().into_iter().map(|id| &*self.messages[id].name).collect()
+    }
+
+    /// A value without message indexes has the type of the first message.
+    pub(crate) fn position_conflicts(&self, old: &Protobuf) -> Vec<Incompatibility> {
+        let [new, old] = [self, old].map(|file| file.roots.first().map_or("", |id| file.local_name(*id)));
+        let problem = format!(
+            "the first message is {new} in the new schema, but {old} in the old one; add messages at the end"
+        );
+        Vec::from_iter((new != old).then(|| Incompatibility::new(POSITION_CHANGED, "", problem)))
+    }
+
+    pub(crate) fn map_forms(&self) -> Option<&MapForms> {
+        self.map_forms.as_ref()
+    }
+
+    /// For a text that spells out entries: one with the same message indexes that `protoc` compiles.
+    pub(crate) fn portable(&self) -> Option<&str> {
+        self.map_forms.as_ref().map_or(Some(&self.canonical), |forms| forms.with_placeholders.as_deref())
     }
 
     pub(crate) fn memory(&self) -> usize {
@@ -166,6 +206,7 @@ impl Protobuf {
             default.as_str().map(str::len).or(default.as_bytes().map(|bytes| bytes.len()))
         });
         let forms = [self.canonical.capacity(), self.normalized.capacity(), self.descriptor.capacity()];
+        let forms = forms.into_iter().chain(self.map_forms.as_ref().map(MapForms::memory));
         fields.chain(symbols).map(|name| element_memory(name)).chain(defaults).chain(forms).sum()
     }
 

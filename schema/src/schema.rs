@@ -6,7 +6,7 @@ use crate::avro::Avro;
 use crate::json_schema::JsonSchema;
 use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX, expansion_max};
 use crate::output::Output;
-use crate::protobuf::Protobuf;
+use crate::protobuf::{MapForms, Protobuf, spells_out_entries};
 use crate::{Incompatibility, Invalid, Payload, Problem, SchemaError, json};
 
 /// A schema language.
@@ -144,7 +144,7 @@ impl Schema {
         }
     }
 
-    /// The text to store, serve and compare. It keeps defaults, attributes and options, but not layout or comments.
+    /// The text to store and compare. It keeps defaults, attributes and options, but not layout or comments.
     /// It is the same for a Protobuf file and its descriptor.
     pub fn canonical(&self) -> String {
         match &self.0 {
@@ -163,6 +163,19 @@ impl Schema {
         }
     }
 
+    /// The text for clients and people, given the one from which this schema was parsed.
+    pub fn served<'a>(&'a self, text: &'a str) -> &'a str {
+        match &self.0 {
+            Parsed::Protobuf(protobuf) if spells_out_entries(text) => protobuf.portable().unwrap_or(text),
+            _ => text,
+        }
+    }
+
+    /// `None` unless it is a Protobuf schema whose message indexes depend on the writer.
+    pub fn map_forms(&self) -> Option<&MapForms> {
+        if let Parsed::Protobuf(protobuf) = &self.0 { protobuf.map_forms() } else { None }
+    }
+
     /// The Base64 file descriptor of a Protobuf schema.
     pub fn serialized(&self) -> Option<String> {
         if let Parsed::Protobuf(protobuf) = &self.0 { Some(protobuf.serialized()) } else { None }
@@ -179,6 +192,28 @@ impl Schema {
                     format!("the reader uses {}, but the writer uses {}", self.format(), writer.format());
                 vec![Incompatibility::new("SCHEMA_TYPE_CHANGED", "", problem)]
             }
+        }
+    }
+
+    /// Why this schema would give another meaning to a binary value of `old` that has no schema id.
+    pub fn position_conflicts(&self, old: &Schema) -> Vec<Incompatibility> {
+        match (&self.0, &old.0) {
+            (Parsed::Avro(new), Parsed::Avro(old)) => new.position_conflicts(old),
+            (Parsed::Protobuf(new), Parsed::Protobuf(old)) => new.position_conflicts(old),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether an older version also accepts such a value, and reads it differently.
+    pub(crate) fn is_ambiguous(&self, old: &Schema, bytes: &[u8]) -> bool {
+        matches!((&self.0, &old.0), (Parsed::Avro(new), Parsed::Avro(old)) if new.is_ambiguous(old, bytes, || new.overlap(old)))
+    }
+
+    /// Every name that [`Schema::record_name`] can return.
+    pub fn record_names(&self) -> Vec<&str> {
+        match &self.0 {
+            Parsed::Protobuf(protobuf) => protobuf.record_names(),
+            _ => Vec::from_iter(self.record_name(Payload::bare(&[]))),
         }
     }
 

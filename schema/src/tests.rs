@@ -3,6 +3,8 @@
 mod avro;
 mod bounds;
 mod compatibility;
+mod maps;
+mod positions;
 mod protobuf;
 
 use proptest::prelude::*;

@@ -232,3 +232,17 @@ async fn a_blocked_removal_activates_the_level_only_after_confirmation() {
         brokers.wait_until_well();
     }
 }
+
+#[test]
+fn a_level_that_a_request_activates_is_logged() {
+    let release =
+        releases::all().into_iter().rfind(|release| BELOW_LEVEL_4.contains(&&*release.commit)).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    release.unpack(directory.path(), Kind::Alone.name());
+    let brokers = Brokers::start(directory.path(), Kind::Alone, &[]);
+    brokers.wait_until_well();
+    let broker = &brokers.all[0];
+    assert!(!broker.log().contains("now uses format level"));
+    broker.input(r#""int""#).ok("schema register s -");
+    wait::until("the activation is logged", || wait::contains(broker.log(), "now uses format level 4"));
+}

@@ -44,6 +44,16 @@ def test_values_without_an_id_are_decoded(tab, site, topic):
     tab.shows(subject, "int32 degrees = 1;")
 
 
+def test_a_value_that_two_versions_read_differently_is_not_guessed(tab, site, topic):
+    for names in (["qty", "cents"], ["cents", "qty"]):
+        schema = {"type": "record", "name": "Order", "fields": [{"name": name, "type": "long"} for name in names]}
+        site.must("schema", "register", topic, "-", stdin=json.dumps(schema).encode())
+    site.must("topic", "alter", topic, "--set", f"schema.subject={topic}")
+    site.produce(topic, ["0408"], "-p", "0", "-f", r"%v{hex}\n")
+    tab.open(f"topics/{topic}/record?partition=0&offset=0")
+    tab.reload_until("read it differently")
+
+
 def test_a_schema_is_registered_compared_and_used_by_the_produce_form(tab, site, topic):
     subject, fields = f"{topic}-value", [{"name": "id", "type": "long", "doc": MARKUP}]
 

@@ -74,6 +74,18 @@ pub const INFLATING_AT_ONCE: usize = READER_THREADS / 2;
 /// Threads that validate batches against schemas. Each holds one decompressed batch.
 pub const VALIDATING_AT_ONCE: usize = 8;
 
+/// Those of them that one user may hold.
+pub const VALIDATING_PER_USER: usize = 6;
+
+/// A topic's rejected records are logged at most once in this time.
+pub const REJECTION_LOG_MS: u64 = 10_000;
+
+/// Threads that read the schema registry, and as many that check schemas.
+pub const REGISTRY_THREADS: usize = 4;
+
+/// The topics that health names because they lack a schema.
+pub const SCHEMA_WARNINGS_MAX: usize = 100;
+
 /// How long the validation of one batch may take: less than the request timeout of Kafka's clients.
 pub const VALIDATION_SECONDS_MAX: u64 = 20;
 

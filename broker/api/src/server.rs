@@ -13,7 +13,7 @@ use caudal_broker_runtime::peers::{Directory, Me};
 use caudal_broker_runtime::readers::Readers;
 use caudal_broker_runtime::tls::Tls;
 use caudal_broker_runtime::views::Views;
-use caudal_broker_state::{Budgets, LEVEL, TopicDefaults};
+use caudal_broker_state::{Budgets, LEVEL, RegistrySettings, TopicDefaults};
 use tokio::task::JoinSet;
 
 use crate::RequestContext;
@@ -27,6 +27,7 @@ use crate::budget::permits::Permits;
 use crate::budget::slots::RequestSlots;
 use crate::budget::turns::Turns;
 use crate::budget::usage;
+use crate::cluster::levels;
 pub use crate::cluster::members::newcomers;
 use crate::cluster::shards::Shards;
 use crate::groups::ends::Ends;
@@ -66,6 +67,7 @@ pub struct About {
     pub data_dir: PathBuf,
     pub topic_defaults: TopicDefaults,
     pub budgets: Budgets,
+    pub registry: RegistrySettings,
     /// The identity and TLS settings of this broker, and the addresses of the others.
     pub directory: Arc<Directory>,
     /// Until this monotonic time, a blank broker may still learn that it has taken the place of a cluster's member.
@@ -136,6 +138,7 @@ pub fn maintain(context: &RequestContext) -> JoinSet<()> {
     tasks.spawn(async move { meter.stalls.run().await });
     if context.shard == ShardId(0) {
         tasks.spawn(outages::watch(context.clone()));
+        tasks.spawn(levels::report_activations(context.clone()));
         tasks.spawn(follower::run(context.as_broker()));
         tasks.spawn(remote_export::run(context.as_broker()));
         tasks.spawn(survey::run(context.as_broker()));
@@ -170,6 +173,7 @@ pub fn detached() -> std::io::Result<RequestContext> {
     let about = About {
         topic_defaults: TopicDefaults::default(),
         budgets: Budgets::default(),
+        registry: RegistrySettings::default(),
         cluster: String::new(),
         address: String::new(),
         endpoints: BTreeMap::new(),

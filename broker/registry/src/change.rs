@@ -5,9 +5,9 @@ use caudal_broker_base::refusal::{Refusal, RegistryRefusal};
 use caudal_broker_state::limits::{BATCH_BYTES_CEILING, SCHEMA_IDS_SKIPPED};
 use caudal_proto::batch::{self, Builder, Codec, Header};
 
-use crate::limits::REGISTRY_BYTES_MAX;
+use crate::limits::SMALL_SUBJECT_BYTES;
 use crate::record::{Counter, Record};
-use crate::view::View;
+use crate::view::{View, shown};
 
 /// The change is `None` if the registry is already as requested.
 pub type Decision<R> = Result<(R, Option<Change>), Refusal>;
@@ -32,7 +32,44 @@ impl View<'_> {
         Counter { highest_id: self.highest_id(), following: self.state.is_following() }
     }
 
+    /// When the registry is full, small subjects can still evolve: one team cannot stop the others.
     pub(crate) fn change(
+        &self,
+        records: Vec<Record>,
+        counter: Counter,
+        description: String,
+    ) -> Result<Option<Change>, Refusal> {
+        let is_small = |record: &Record| match record {
+            Record::Version(subject, ..) | Record::Settings(subject, _) => {
+                (1..SMALL_SUBJECT_BYTES).contains(&self.state.subject_bytes(subject))
+            }
+            Record::Schema(..) | Record::Counter(_) => true,
+        };
+        self.check_room(&records, || records.iter().all(is_small))?;
+        self.encode(records, counter, description)
+    }
+
+    /// The reserve is a quarter of `registry.max_bytes`, above that limit.
+    pub(crate) fn check_room(
+        &self,
+        records: &[Record],
+        may_use_reserve: impl FnOnce() -> bool,
+    ) -> Result<(), Refusal> {
+        let growth: isize = records.iter().map(|record| self.state.growth(record)).sum();
+        let (bytes, limit) = (self.state.bytes().saturating_add_signed(growth), self.caller.settings().bytes);
+        if growth <= 0 || bytes <= limit || (bytes <= limit + limit / 4 && may_use_reserve()) {
+            return Ok(());
+        }
+        let largest = self.subject_names(true).max_by_key(|name| self.state.subject_bytes(name));
+        let largest =
+            largest.map(|name| format!("; the largest that this user may read is {:?}", shown(name)));
+        Err(conflict(format!(
+            "the schema registry has reached its limit of {limit} bytes: raise registry.max_bytes, or delete unused subjects permanently{}",
+            largest.unwrap_or_default()
+        )))
+    }
+
+    pub(crate) fn encode(
         &self,
         mut records: Vec<Record>,
         counter: Counter,
@@ -40,12 +77,6 @@ impl View<'_> {
     ) -> Result<Option<Change>, Refusal> {
         if records.is_empty() && counter == self.counter() {
             return Ok(None);
-        }
-        let growth: isize = records.iter().map(|record| self.state.growth(record)).sum();
-        if growth > 0 && self.state.bytes().saturating_add_signed(growth) > REGISTRY_BYTES_MAX {
-            return Err(conflict(format!(
-                "the schema registry has reached its limit of {REGISTRY_BYTES_MAX} bytes: delete unused subjects permanently"
-            )));
         }
         records.push(Record::Counter(counter));
         let mut builder = Builder::new();

@@ -7,14 +7,13 @@ use caudal_broker_base::rights::Operation;
 use caudal_proto::v1;
 
 use crate::change::Decision;
-use crate::permissions::to_change;
 use crate::record::{Record, Version};
 use crate::view::{LATEST, View, shown};
 
 impl View<'_> {
     pub fn delete(&self, request: &v1::DeleteSchemasRequest) -> Decision<v1::DeleteSchemasResponse> {
         let (subject, permanent) = (request.subject.as_str(), request.permanent);
-        self.caller.require(to_change(Operation::Delete, subject))?;
+        self.caller.require(self.to_change(Operation::Delete, subject))?;
         let chosen = self.deletable(request)?;
         self.require_writable(subject)?;
         // A soft-deleted schema still resolves, so its references must not be removed.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use caudal_broker_base::refusal::Refusal;
 use caudal_proto::v1;
 use caudal_schema::SchemaId;
+use caudal_schema::protobuf::has_placeholders;
 
 use crate::change::{Decision, conflict};
 use crate::limits::VERSIONS_MAX;
@@ -12,7 +13,7 @@ use crate::parse::{self, invalid};
 use crate::record::{Counter, Record, SchemaValue, Version};
 use crate::register::too_many_versions;
 use crate::settings::{self, merged};
-use crate::state::{Guid, digest_of};
+use crate::state::{Guid, Stored, digest_of};
 use crate::view::{View, check_subject, check_version, shown};
 
 const ADVICE: &str =
@@ -70,7 +71,8 @@ impl View<'_> {
         let description = format!(
             "imported {schemas} schemas, {versions} versions and {settings} settings: highest id {highest_id}, following {following}"
         );
-        let change = self.change(records, Counter { highest_id, following }, description)?;
+        self.check_room(&records, || true)?;
+        let change = self.encode(records, Counter { highest_id, following }, description)?;
         if change.is_some() {
             self.require_admin()?;
         }
@@ -98,6 +100,9 @@ impl View<'_> {
             .into());
         };
         if let Some(stored) = self.state.schemas.get(&id) {
+            if self.is_other_form(stored, &definition) && (schema.guid.is_empty() || guid == stored.guid) {
+                return Ok(None);
+            }
             // The digest stays valid as a GUID, so a source can add its own later.
             let has_guid = guid == stored.guid || guid == digest;
             if stored.definition != definition || !(has_guid || stored.guid == digest) {
@@ -119,6 +124,17 @@ impl View<'_> {
             return Err(conflict(format!("the GUID of schema {id} already has another meaning: {ADVICE}")));
         }
         Ok(Some(Record::Schema(id, Some(SchemaValue { definition, guid: guid.to_vec(), is_imported: true }))))
+    }
+
+    /// Whether one is the served form of the other. A migration reads that form, and a backup the stored one.
+    fn is_other_form(&self, stored: &Stored, definition: &v1::SchemaDefinition) -> bool {
+        let form = |definition: &v1::SchemaDefinition| {
+            let schema = self.state.parse(definition).ok()?;
+            schema.map_forms()?.counts_entries.then(|| parse::in_form(definition, &schema, false))
+        };
+        stored.definition != *definition
+            && (has_placeholders(&definition.text) || has_placeholders(&stored.definition.text))
+            && form(definition).is_some_and(|imported| Some(imported) == form(&stored.definition))
     }
 
     fn import_versions(&self, subject: &v1::SchemaSubject, overwrite: bool) -> Result<Vec<Record>, Refusal> {

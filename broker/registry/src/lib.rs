@@ -5,6 +5,8 @@
 
 #![allow(missing_docs, reason = "internal to the broker: a comment gives a reason, and repeats no name")]
 
+mod cache;
+mod candidate;
 mod change;
 mod delete;
 mod import;
@@ -12,6 +14,7 @@ pub mod limits;
 mod parse;
 mod permissions;
 mod record;
+mod references;
 mod register;
 mod settings;
 mod state;

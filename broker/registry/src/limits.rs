@@ -1,7 +1,7 @@
 //! The limits of the registry. `caudal_schema::limits` has those of one schema.
 
-/// All schemas, versions and settings. Every broker keeps them in memory.
-pub const REGISTRY_BYTES_MAX: usize = 64 << 20;
+/// A subject below this size can still change when the registry is full.
+pub(crate) const SMALL_SUBJECT_BYTES: usize = 1 << 20;
 
 /// What a schema, a version or a subject's settings count besides their text.
 pub(crate) const ENTRY_BYTES: usize = 256;
@@ -14,9 +14,6 @@ pub const VERSIONS_MAX: usize = 10_000;
 
 /// The metadata of one schema.
 pub const METADATA_BYTES_MAX: usize = 64 << 10;
-
-/// The memory of the schemas that stay parsed.
-pub(crate) const CACHED_BYTES_MAX: usize = 64 << 20;
 
 /// The schemas in one page of an export. Generated gRPC clients accept 4 MiB.
 pub(crate) const EXPORT_PAGE_BYTES: usize = 1 << 20;

@@ -1,59 +1,24 @@
 //! Resolves references, and parses schemas on demand.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use caudal_broker_base::refusal::RegistryRefusal;
 use caudal_proto::v1;
 use caudal_schema::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX, SOURCES_BYTES_MAX};
 use caudal_schema::{Format, Reference, Schema, SchemaError};
-use parking_lot::Mutex;
 
-use crate::limits::{CACHED_BYTES_MAX, ENTRY_BYTES, METADATA_BYTES_MAX, SUBJECT_BYTES_MAX};
+use crate::cache::{Parsed, Use};
+use crate::limits::{METADATA_BYTES_MAX, SUBJECT_BYTES_MAX};
 use crate::state::{Guid, State, Stored, digest_of};
 use crate::view::shown;
-
-type Parsed = Result<Arc<Schema>, RegistryRefusal>;
-
-/// Evicts the schemas that were parsed first.
-#[derive(Default)]
-pub(crate) struct Cache(Mutex<Entries>);
-
-#[derive(Default)]
-struct Entries {
-    by_id: BTreeMap<i32, Parsed>,
-    sizes: VecDeque<(i32, usize)>,
-    bytes: usize,
-}
-
-impl Cache {
-    fn get(&self, id: i32) -> Option<Parsed> {
-        self.0.lock().by_id.get(&id).cloned()
-    }
-
-    /// Returns the evicted schemas, so that they are freed without the lock.
-    fn insert(&self, id: i32, parsed: Parsed, bytes: usize) -> Vec<Parsed> {
-        let (entries, mut evicted) = (&mut *self.0.lock(), Vec::new());
-        if entries.by_id.insert(id, parsed).is_none() {
-            entries.sizes.push_back((id, bytes));
-            entries.bytes += bytes;
-        }
-        while entries.bytes > CACHED_BYTES_MAX
-            && entries.sizes.len() > 1
-            && let Some((oldest, bytes)) = entries.sizes.pop_front()
-        {
-            evicted.extend(entries.by_id.remove(&oldest));
-            entries.bytes -= bytes;
-        }
-        evicted
-    }
-}
 
 /// The digests that a definition has with its text in each form.
 #[derive(Clone, Copy)]
 pub(crate) struct Digests {
     canonical: Guid,
     normalized: Guid,
+    /// `None` if its message indexes count the entries of maps.
+    pub(crate) skipping: Option<Guid>,
 }
 
 pub(crate) fn invalid(why: impl ToString) -> RegistryRefusal {
@@ -122,6 +87,15 @@ pub(crate) fn in_form(
     definition
 }
 
+/// A normalized definition whose message indexes skip the entries of maps.
+pub(crate) fn in_skipping_form(definition: &v1::SchemaDefinition, schema: &Schema) -> v1::SchemaDefinition {
+    let normalized = in_form(definition, schema, true);
+    match schema.map_forms() {
+        Some(forms) => v1::SchemaDefinition { text: forms.skipping.clone(), ..normalized },
+        None => normalized,
+    }
+}
+
 impl State {
     /// Direct and indirect references, each after those that it uses. The first reference of each name counts.
     pub(crate) fn dependencies<'a>(
@@ -177,20 +151,24 @@ impl State {
     /// # Errors
     /// The id is unknown, or an import has brought a schema that this release cannot parse.
     pub fn parsed(&self, id: i32) -> Result<Arc<Schema>, RegistryRefusal> {
+        self.parsed_for(id, Use::Repeated)
+    }
+
+    pub(crate) fn parsed_for(&self, id: i32, usage: Use) -> Parsed {
         let definition = &self.stored(id)?.definition;
-        if let Some(parsed) = self.cache.get(id) {
+        if let Some(parsed) = self.cache.get(id, usage) {
             return parsed;
         }
         // A missing reference may still be imported, so that failure is not cached.
         self.dependencies(definition)?;
         let parsed =
             self.parse(definition).map(Arc::new).map_err(|why| invalid(format!("schema {id}: {why}")));
-        self.cache.insert(id, parsed.clone(), ENTRY_BYTES + parsed.as_ref().map_or(0, |it| it.memory()));
+        self.cache.insert(id, parsed.clone(), usage);
         parsed
     }
 
     pub fn cached(&self, id: i32) -> Option<Arc<Schema>> {
-        self.cache.get(id)?.ok()
+        self.cache.get(id, Use::Repeated)?.ok()
     }
 
     /// The digest that a stored schema would get if it were registered now.
@@ -198,15 +176,20 @@ impl State {
         if !normalize && !stored.is_imported {
             return Some(stored.digest);
         }
-        let digests = match stored.parsed_digests.get() {
-            Some(digests) => digests,
-            None => {
-                let schema = self.parsed(stored.id).ok()?;
-                let [canonical, normalized] =
-                    [false, true].map(|it| digest_of(&in_form(&stored.definition, &schema, it)));
-                stored.parsed_digests.get_or_init(|| Digests { canonical, normalized })
-            }
+        self.digests(stored).map(|digests| if normalize { digests.normalized } else { digests.canonical })
+    }
+
+    pub(crate) fn digests(&self, stored: &Stored) -> Option<Digests> {
+        if let Some(digests) = stored.parsed_digests.get() {
+            return Some(*digests);
+        }
+        let schema = self.parsed_for(stored.id, Use::Once).ok()?;
+        let [canonical, normalized] =
+            [false, true].map(|it| digest_of(&in_form(&stored.definition, &schema, it)));
+        let skipping = match schema.map_forms() {
+            Some(forms) if forms.counts_entries => None,
+            _ => Some(digest_of(&in_skipping_form(&stored.definition, &schema))),
         };
-        Some(if normalize { digests.normalized } else { digests.canonical })
+        Some(*stored.parsed_digests.get_or_init(|| Digests { canonical, normalized, skipping }))
     }
 }

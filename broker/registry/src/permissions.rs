@@ -1,11 +1,14 @@
-//! The subjects `T-key` and `T-value` have the ACLs of topic `T`. Any user reads other subjects, and any producer creates them.
+//! The subjects `T-key` and `T-value` have the ACLs of topic `T`. Any user reads other subjects, and any producer creates them,
+//! unless `registry.private_subjects` gives those the ACLs of a topic too.
 
 use caudal_broker_base::refusal::Refusal;
 use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_state::RegistrySettings;
 
+use crate::cache::Use;
 use crate::view::View;
 
-/// The time of a request, and the permissions of its client.
+/// The time of a request, the permissions of its client, and what its broker knows.
 pub trait Caller {
     fn time_ms(&self) -> i64;
 
@@ -16,33 +19,64 @@ pub trait Caller {
 
     /// Requires the permission to write some topic.
     fn require_producer(&self) -> Result<(), Refusal>;
+
+    fn settings(&self) -> RegistrySettings;
+
+    /// Whether a topic reads this subject's schemas for binary values without an id.
+    fn is_read_by_position(&self, subject: &str) -> bool;
 }
 
+/// The topic of `T-key` and `T-value`.
 fn topic_of(subject: &str) -> Option<&str> {
     subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key")).filter(|topic| !topic.is_empty())
 }
 
-/// What a change of a subject requires.
-pub(crate) fn to_change(operation: Operation, subject: &str) -> Right<'_> {
-    topic_of(subject).map_or(Right::cluster(Operation::Alter), |topic| Right::topic(operation, topic))
-}
-
 impl View<'_> {
-    pub(crate) fn may_read(&self, subject: &str) -> bool {
-        topic_of(subject).is_none_or(|topic| self.caller.may(Right::topic(Operation::Describe, topic)))
+    /// The permission for an operation on a subject; `None` if no topic's ACLs govern it.
+    fn right<'s>(&self, operation: Operation, subject: &'s str) -> Option<Right<'s>> {
+        if let Some(topic) = topic_of(subject) {
+            return Some(Right::topic(operation, topic));
+        }
+        if subject.is_empty() || !self.caller.settings().has_private_subjects {
+            return None;
+        }
+        let topic = subject.rsplit_once('-').map(|(topic, _)| topic).filter(|topic| !topic.is_empty());
+        let admin = Right::cluster(Operation::Alter);
+        Some(if self.caller.may(admin) { admin } else { Right::topic(operation, topic.unwrap_or(subject)) })
     }
 
-    pub(crate) fn require_read(&self, subject: &str) -> Result<(), Refusal> {
-        topic_of(subject)
-            .map_or(Ok(()), |topic| self.caller.require(Right::topic(Operation::Describe, topic)))
+    /// What a change of a subject requires.
+    pub(crate) fn to_change<'s>(&self, operation: Operation, subject: &'s str) -> Right<'s> {
+        let admin = Right::cluster(Operation::Alter);
+        self.right(operation, subject).unwrap_or_else(|| {
+            let topic = if self.caller.may(admin) { None } else { self.topic_of_record(subject) };
+            topic.map_or(admin, |topic| Right::topic(operation, topic))
+        })
+    }
+
+    /// The topic of `T-NAME`, if the latest version declares the record `NAME`. The prefix alone would also give a producer of
+    /// `orders` the subject `orders-contract`.
+    fn topic_of_record<'s>(&self, subject: &'s str) -> Option<&'s str> {
+        let (_, latest) = self.state.versions(subject, true).next_back()?;
+        let schema = self.state.parsed_for(latest.id, Use::Once).ok()?;
+        let topic =
+            |name: &str| subject.strip_suffix(name)?.strip_suffix('-').filter(|topic| !topic.is_empty());
+        schema.record_names().into_iter().find_map(topic)
+    }
+
+    pub fn may_read(&self, subject: &str) -> bool {
+        self.right(Operation::Describe, subject).is_none_or(|right| self.caller.may(right))
+    }
+
+    pub fn require_read(&self, subject: &str) -> Result<(), Refusal> {
+        self.right(Operation::Describe, subject).map_or(Ok(()), |right| self.caller.require(right))
     }
 
     /// Requires the permission to register a subject's first version.
     pub(crate) fn require_create(&self, subject: &str) -> Result<(), Refusal> {
-        let right = to_change(Operation::Write, subject);
-        match topic_of(subject) {
-            Some(_) => self.caller.require(right),
-            None if self.caller.may(right) => Ok(()),
+        match self.right(Operation::Write, subject) {
+            Some(right) => self.caller.require(right),
+            None if self.caller.may(Right::cluster(Operation::Alter)) => Ok(()),
             None => self.caller.require_producer(),
         }
     }

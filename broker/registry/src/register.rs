@@ -5,66 +5,20 @@ use caudal_broker_base::rights::Operation;
 use caudal_proto::v1;
 use caudal_schema::{Compatibility, Incompatibility, Schema, SchemaId};
 
+use crate::cache::Use;
+use crate::candidate::{Candidate, Match};
 use crate::change::{Decision, conflict};
-use crate::limits::{INCOMPATIBILITIES_SHOWN, VERSIONS_MAX};
-use crate::parse::{checked, in_form, invalid};
-use crate::permissions::to_change;
+use crate::limits::{BOUND_VERSIONS_MAX, INCOMPATIBILITIES_SHOWN, VERSIONS_MAX};
+use crate::parse::in_form;
 use crate::record::{Counter, Record, SchemaValue, Version};
 use crate::settings::IMPORT;
 use crate::state::{Stored, digest_of};
-use crate::view::{LATEST, View, check_subject, check_version, shown};
+use crate::view::{LATEST, View, check_version, shown};
 
-/// A schema that a client has sent for a subject.
-struct Candidate {
-    /// In the form in which it would be stored; as it was sent if it cannot be parsed.
-    definition: v1::SchemaDefinition,
-    /// A schema that cannot be parsed may still have been imported.
-    schema: Result<Schema, RegistryRefusal>,
-    normalize: bool,
-    level: Compatibility,
-    mode: String,
-}
+/// A version that a schema cannot follow, and why.
+type Conflict = (i32, Vec<Incompatibility>);
 
 impl View<'_> {
-    fn candidate(
-        &self,
-        subject: &str,
-        definition: Option<&v1::SchemaDefinition>,
-        normalize: bool,
-    ) -> Result<Candidate, Refusal> {
-        check_subject(subject)?;
-        let settings = self.settings_in_effect(subject)?;
-        let (mut definition, normalize) = (checked(definition)?, normalize || settings.normalize());
-        for reference in &mut definition.references {
-            let found = self.version(&reference.subject, reference.version, reference.version != LATEST);
-            reference.version = match found {
-                Ok(found) => found.version,
-                Err(Refusal::Registry(why)) => {
-                    return Err(
-                        invalid(format!("invalid reference {:?}: {why}", shown(&reference.name))).into()
-                    );
-                }
-                Err(denied) => return Err(denied),
-            };
-        }
-        let schema = self.state.parse(&definition);
-        if let Ok(schema) = &schema {
-            definition = in_form(&definition, schema, normalize);
-        }
-        let level = Compatibility::from_name(&settings.compatibility).unwrap_or_default();
-        Ok(Candidate { definition, schema, normalize, level, mode: settings.mode })
-    }
-
-    /// The newest version with this schema. An exact match comes first, because it needs no parsing.
-    fn existing(&self, subject: &str, candidate: &Candidate, deleted: bool) -> Option<(i32, Version)> {
-        let (state, digest) = (self.state, digest_of(&candidate.definition));
-        let find = |matches: &dyn Fn(&Stored) -> bool| {
-            state.versions(subject, deleted).rfind(|(_, version)| state.stored(version.id).is_ok_and(matches))
-        };
-        find(&|it| it.digest == digest)
-            .or_else(|| find(&|it| state.digest_in_form(it, candidate.normalize) == Some(digest)))
-    }
-
     /// The version of a subject that has this schema.
     pub fn lookup(
         &self,
@@ -75,7 +29,7 @@ impl View<'_> {
         self.require_subject(subject, deleted)?;
         let candidate = self.candidate(subject, request.definition.as_ref(), request.normalize)?;
         if let Some(found) = self.existing(subject, &candidate, deleted) {
-            return Ok(self.version_to_wire(found));
+            return Ok(self.version_to_wire(found.version));
         }
         candidate.schema?;
         Err(RegistryRefusal::UnknownSchema { schema: format!("subject {:?}: schema", shown(subject)) }.into())
@@ -87,7 +41,7 @@ impl View<'_> {
         subject: &str,
         candidate: &Candidate,
         only: Option<i32>,
-    ) -> Result<Option<(i32, Vec<Incompatibility>)>, Refusal> {
+    ) -> Result<Option<Conflict>, Refusal> {
         let schema = candidate.schema.as_ref().map_err(Clone::clone)?;
         let count = match candidate.level {
             Compatibility::None => 0,
@@ -98,7 +52,10 @@ impl View<'_> {
         for (number, version) in
             versions.filter(|(number, _)| only.is_none_or(|it| it == *number)).take(count)
         {
-            let old = self.state.parsed(version.id).map_err(|why| {
+            if (self.is_cancelled)() {
+                return Err(Refusal::TimedOut);
+            }
+            let old = self.state.parsed_for(version.id, Use::Once).map_err(|why| {
                 conflict(format!("cannot compare with version {number}: {why}; delete it, or set the compatibility level to NONE"))
             })?;
             let found = candidate.level.check(schema, &old);
@@ -106,7 +63,24 @@ impl View<'_> {
                 return Ok(Some((number, found)));
             }
         }
-        Ok(None)
+        let is_positional = count > 0 && self.caller.is_read_by_position(subject);
+        Ok(if is_positional { self.compare_positions(subject, schema) } else { None })
+    }
+
+    /// A conflict that the latest version already has does not count, or a subject that was once reordered could never evolve.
+    fn compare_positions(&self, subject: &str, schema: &Schema) -> Option<Conflict> {
+        let versions = self.state.versions(subject, false).rev().take(BOUND_VERSIONS_MAX);
+        let mut latest = None;
+        versions
+            .filter_map(|(number, it)| Some((number, self.state.parsed_for(it.id, Use::Once).ok()?)))
+            .find_map(|(number, old)| {
+                let (known, mut found) = (
+                    latest.get_or_insert_with(|| old.clone()).position_conflicts(&old),
+                    schema.position_conflicts(&old),
+                );
+                found.retain(|conflict| !known.iter().any(|it| it.path == conflict.path));
+                (!found.is_empty()).then_some((number, found))
+            })
     }
 
     pub fn check(&self, request: &v1::CheckSchemaRequest) -> Result<v1::CheckSchemaResponse, Refusal> {
@@ -131,15 +105,31 @@ impl View<'_> {
     pub fn register(&self, request: &v1::RegisterSchemaRequest) -> Decision<v1::RegisterSchemaResponse> {
         let subject = &request.subject;
         let candidate = self.candidate(subject, request.definition.as_ref(), request.normalize)?;
-        if let Some((version, Version { id, .. })) = self.existing(subject, &candidate, false)
+        if let Some(Match { version: (version, Version { id, .. }), is_misnumbered }) =
+            self.existing(subject, &candidate, false)
             && request.id.is_none_or(|it| it == id)
             && request.version.is_none_or(|it| it == version)
         {
-            return Ok((v1::RegisterSchemaResponse { id, version, created: false }, None));
+            // The sender gets an id with its own numbering if it can. Otherwise it keeps the one that it has had.
+            let is_latest = self.state.live_ids(subject).next_back() == Some(id);
+            let added = (is_misnumbered && is_latest && request.id.is_none())
+                .then(|| self.add_version(request, candidate));
+            return added
+                .and_then(Result::ok)
+                .map_or(Ok((v1::RegisterSchemaResponse { id, version, created: false }, None)), Ok);
         }
+        self.add_version(request, candidate)
+    }
+
+    fn add_version(
+        &self,
+        request: &v1::RegisterSchemaRequest,
+        candidate: Candidate,
+    ) -> Decision<v1::RegisterSchemaResponse> {
+        let subject = &request.subject;
         let last = self.state.versions(subject, true).next_back().map(|(number, _)| number);
         match last {
-            Some(_) => self.caller.require(to_change(Operation::Write, subject))?,
+            Some(_) => self.caller.require(self.to_change(Operation::Write, subject))?,
             None => self.require_create(subject)?,
         }
         self.require_writable(subject)?;
@@ -203,14 +193,21 @@ impl View<'_> {
         id: i32,
         version: i32,
     ) -> Decision<v1::RegisterSchemaResponse> {
-        candidate.schema?;
+        let schema = candidate.schema?;
+        // The id may have a Protobuf file in another layout, or in the form in which release 0.4.0 stored it.
+        let canonical = Some(digest_of(&in_form(&candidate.definition, &schema, false)));
+        let is_same = |stored: &&Stored| {
+            schema.map_forms().is_some() && self.state.digest_in_form(stored, false) == canonical
+        };
+        let definition = self
+            .state
+            .stored(id)
+            .ok()
+            .filter(is_same)
+            .map_or(candidate.definition, |it| it.definition.clone());
         let versions = vec![v1::SchemaVersion { version, id, ..Default::default() }];
         let (_, change) = self.import(&v1::ImportSchemasRequest {
-            schemas: vec![v1::RegisteredSchema {
-                id,
-                definition: Some(candidate.definition),
-                ..Default::default()
-            }],
+            schemas: vec![v1::RegisteredSchema { id, definition: Some(definition), ..Default::default() }],
             subjects: vec![v1::SchemaSubject { name: subject.to_owned(), versions, settings: None }],
             ..Default::default()
         })?;

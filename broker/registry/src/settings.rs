@@ -6,7 +6,6 @@ use caudal_proto::v1;
 use caudal_schema::Compatibility;
 
 use crate::change::{Decision, conflict};
-use crate::permissions::to_change;
 use crate::record::Record;
 use crate::view::{View, check_subject, shown};
 
@@ -112,7 +111,7 @@ impl View<'_> {
                 .or(old.normalize.filter(|_| request.compatibility.as_deref() != Some(""))),
         })?;
         let response = v1::ConfigureSchemasResponse { previous: Some(old.clone()) };
-        let right = to_change(Operation::AlterConfigs, subject);
+        let right = self.to_change(Operation::AlterConfigs, subject);
         // KafkaJS sets the level after its first registration, with a producer's permissions.
         let sets_level = !subject.is_empty() && request.mode.is_none() && !new.compatibility.is_empty();
         let is_in_effect = sets_level && self.inherit(new.clone()) == self.inherit(old.clone());

@@ -11,8 +11,9 @@ use caudal_proto::{batch, v1};
 use caudal_schema::SchemaId;
 use prost::Message;
 
+use crate::cache::Cache;
 use crate::limits::ENTRY_BYTES;
-use crate::parse::{Cache, Digests};
+use crate::parse::Digests;
 use crate::record::{Counter, Record, SchemaValue, Version, schema_bytes};
 
 pub(crate) type Guid = [u8; 16];
@@ -58,6 +59,8 @@ pub struct State {
     pub(crate) subjects: BTreeMap<Arc<str>, Arc<Subject>>,
     /// The id, subject and number of every version.
     uses: BTreeSet<(i32, Arc<str>, i32)>,
+    /// The subject and number of every version to which a schema refers, and that schema's id.
+    references: Arc<BTreeSet<(String, i32, i32)>>,
     /// By subject; those of the registry have the empty name.
     pub(crate) settings: Arc<BTreeMap<String, v1::SchemaSettings>>,
     counter: Counter,
@@ -69,6 +72,10 @@ pub struct State {
 }
 
 impl State {
+    pub fn new(cache_bytes: usize) -> State {
+        State { cache: Arc::new(Cache::new(cache_bytes)), ..State::default() }
+    }
+
     /// Applies the log from [`State::end`] up to `next`. Returns whether each of those offsets had a record.
     ///
     /// # Errors
@@ -111,12 +118,18 @@ impl State {
         if let Some(old) = self.schemas.remove(&id) {
             self.guids.remove(&(old.guid, id));
             self.guids.remove(&(old.digest, id));
-            self.cache = Arc::default();
+            for it in &old.definition.references {
+                Arc::make_mut(&mut self.references).remove(&(it.subject.clone(), it.version, id));
+            }
+            self.cache = self.cache.emptied();
         }
         let Some(SchemaValue { definition, guid, is_imported }) = value else { return };
         let digest = digest_of(&definition);
         let guid = guid.try_into().unwrap_or(digest);
         self.guids.extend([(guid, id), (digest, id)]);
+        for it in &definition.references {
+            Arc::make_mut(&mut self.references).insert((it.subject.clone(), it.version, id));
+        }
         let stored = Stored { id, guid, definition, digest, is_imported, parsed_digests: OnceLock::new() };
         self.schemas.insert(id, Arc::new(stored));
     }
@@ -128,7 +141,7 @@ impl State {
             self.uses.remove(&(old.id, Arc::clone(&name), number));
             if version.is_none_or(|new| new.id != old.id) {
                 // A parsed schema may refer to it.
-                self.cache = Arc::default();
+                self.cache = self.cache.emptied();
             }
         }
         if let Some(version) = version {
@@ -167,6 +180,17 @@ impl State {
     /// How much of the registry's capacity is in use.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// How much of it a subject uses. A shared schema counts for each of its versions.
+    pub(crate) fn subject_bytes(&self, subject: &str) -> usize {
+        let schemas = self.versions(subject, true).filter_map(|(_, version)| self.schemas.get(&version.id));
+        schemas.map(|schema| ENTRY_BYTES + schema_bytes(&schema.definition)).sum()
+    }
+
+    /// Whether it has a version, even a soft-deleted one.
+    pub fn has_subject(&self, subject: &str) -> bool {
+        self.subjects.contains_key(subject)
     }
 
     pub fn is_following(&self) -> bool {
@@ -240,9 +264,13 @@ impl State {
 
     /// The references to a subject: the version, and the schema that refers to it.
     pub(crate) fn references_to(&self, subject: &str) -> impl Iterator<Item = (i32, i32)> {
-        self.schemas.values().flat_map(move |schema| {
-            let references = schema.definition.references.iter().filter(move |it| it.subject == subject);
-            references.map(move |reference| (reference.version, schema.id))
-        })
+        let range = (subject.to_owned(), i32::MIN, i32::MIN)..=(subject.to_owned(), i32::MAX, i32::MAX);
+        self.references.range(range).map(|(_, version, id)| (*version, *id))
+    }
+
+    /// The schemas that refer to one version.
+    pub(crate) fn referrers(&self, subject: &str, number: i32) -> impl Iterator<Item = i32> {
+        let range = (subject.to_owned(), number, i32::MIN)..=(subject.to_owned(), number, i32::MAX);
+        self.references.range(range).map(|(.., id)| *id)
     }
 }

@@ -1,13 +1,16 @@
 //! Tests of the decisions, on a log in memory.
 
 mod import;
+mod maps;
 mod model;
 mod permissions;
 mod register;
+mod teams;
 
 use bytes::Bytes;
 use caudal_broker_base::refusal::{AccessRefusal, Refusal};
 use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_state::RegistrySettings;
 use caudal_proto::v1;
 use caudal_schema::SchemaId;
 
@@ -23,6 +26,9 @@ struct Registry {
     log: Vec<Bytes>,
     /// The caller's permissions on the topic `t`; `None` for an administrator.
     user: Option<Vec<Operation>>,
+    settings: RegistrySettings,
+    /// The subject that a topic reads without ids.
+    bound: &'static str,
 }
 
 impl Caller for Registry {
@@ -43,6 +49,14 @@ impl Caller for Registry {
 
     fn require_producer(&self) -> Result<(), Refusal> {
         self.require(Right::topic(Operation::Write, "t"))
+    }
+
+    fn settings(&self) -> RegistrySettings {
+        self.settings
+    }
+
+    fn is_read_by_position(&self, subject: &str) -> bool {
+        subject == self.bound
     }
 }
 

@@ -15,10 +15,37 @@ use crate::limits::{BOUND_VERSIONS_MAX, INLINE_VALIDATION_RECORDS_MAX};
 #[derive(Default)]
 pub struct Findings {
     pub violations: Vec<Violation>,
+    /// For each violation, the subject whose schemas it may describe.
+    pub subjects: Vec<String>,
     /// Whether a newer state of the registry could accept one of these records.
     pub lacks_schema: bool,
     /// Whether one has an unknown id while the registry is being copied from another.
     pub awaits_import: bool,
+}
+
+/// The value of `schema.subject`.
+pub fn named_subject(topic: &Topic) -> Option<&str> {
+    topic
+        .values
+        .get(SCHEMA_SUBJECT)
+        .map(|subject| subject.value.as_str())
+        .filter(|subject| !subject.is_empty())
+}
+
+/// A subject without which the topic rejects records, and which has no version. A subject that has never had one does not count
+/// if producers can still register it.
+pub fn missing_subject(topic: &Topic, schemas: &State) -> Option<String> {
+    let settings = topic.config.validation;
+    let value = named_subject(topic).map_or_else(|| format!("{}-value", topic.name), str::to_owned);
+    let parts = [
+        (value, settings.value, settings.value_strategy, settings.is_bound),
+        (format!("{}-key", topic.name), settings.key, settings.key_strategy, false),
+    ];
+    parts.into_iter().find_map(|(subject, level, strategy, is_bound)| {
+        let is_needed = is_bound || (strategy == SubjectStrategy::Topic && schemas.has_subject(&subject));
+        (level != ValidationLevel::None && is_needed && schemas.live_ids(&subject).next().is_none())
+            .then_some(subject)
+    })
 }
 
 /// Whether a scan only looks up a few ids, which costs less than a change of threads.
@@ -56,8 +83,8 @@ pub fn scan(
     };
     let mut key = part("key", KEY_SCHEMA_HEADER, settings.key, settings.key_strategy);
     let mut value = part("value", VALUE_SCHEMA_HEADER, settings.value, settings.value_strategy);
-    if let Some(subject) = topic.values.get(SCHEMA_SUBJECT).filter(|subject| !subject.value.is_empty()) {
-        value.subject.clone_from(&subject.value);
+    if let Some(subject) = named_subject(topic) {
+        subject.clone_into(&mut value.subject);
     }
     value.bound =
         settings.is_bound.then(|| schemas.live_ids(&value.subject).rev().take(BOUND_VERSIONS_MAX).collect());
@@ -70,6 +97,9 @@ pub fn scan(
             .check(record.key, &record, &mut findings)
             .and_then(|()| value.check(record.value, &record, &mut findings));
         if let Err(violation) = checked {
+            findings
+                .subjects
+                .push(if violation.part == key.name { &key.subject } else { &value.subject }.clone());
             findings.violations.push(Violation { record: index, ..violation });
             if findings.violations.len() >= limit {
                 break;

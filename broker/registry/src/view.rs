@@ -6,6 +6,7 @@ use caudal_broker_base::refusal::{AccessRefusal, Refusal, RegistryRefusal};
 use caudal_proto::v1;
 use caudal_proto::v1::get_schema_request::Schema as Lookup;
 use caudal_schema::SchemaId;
+use caudal_schema::protobuf::spells_out_entries;
 
 use crate::limits::{EXPORT_PAGE_BYTES, SHOWN_CHARS_MAX, SUBJECT_BYTES_MAX};
 use crate::permissions::Caller;
@@ -21,6 +22,7 @@ pub struct View<'a> {
     /// The catalog's floor for new ids.
     pub(crate) floor: i32,
     pub(crate) caller: &'a dyn Caller,
+    pub(crate) is_cancelled: &'a dyn Fn() -> bool,
 }
 
 pub(crate) fn shown(text: &str) -> String {
@@ -50,7 +52,12 @@ pub(crate) fn check_version(version: i32) -> Result<i32, RegistryRefusal> {
 
 impl<'a> View<'a> {
     pub fn new(state: &'a State, floor: i32, caller: &'a dyn Caller) -> View<'a> {
-        View { state, floor, caller }
+        View { state, floor, caller, is_cancelled: &|| false }
+    }
+
+    /// Lets a comparison with many versions end early.
+    pub fn until(self, is_cancelled: &'a dyn Fn() -> bool) -> View<'a> {
+        View { is_cancelled, ..self }
     }
 
     /// No id above this one has been assigned.
@@ -82,7 +89,9 @@ impl<'a> View<'a> {
             return Ok(self.version_to_wire(self.require_subject(subject, deleted)?));
         }
         check_version(number)?;
-        self.require_subject(subject, deleted)?;
+        if self.may_read(subject) || !self.is_referenced_for_caller([(subject, number)]) {
+            self.require_subject(subject, deleted)?;
+        }
         let version = self.state.version(subject, number).filter(|it| deleted || !it.deleted);
         let unknown = || RegistryRefusal::UnknownVersion { subject: shown(subject), version: number };
         Ok(self.version_to_wire((number, version.ok_or_else(unknown)?)))
@@ -96,18 +105,28 @@ impl<'a> View<'a> {
         v1::SchemaVersion { version, id, deleted, format }
     }
 
-    /// The caller must be allowed to read one of the schema's subjects.
+    /// The caller must be allowed to read one of the schema's subjects, or a schema that refers to it.
     pub fn schema(&self, id: SchemaId) -> Result<&'a Stored, Refusal> {
         if let Some(id) = self.state.ids(id).find(|id| self.uses(*id, true).next().is_some()) {
             return Ok(self.state.stored(id)?);
         }
         let id = self.state.id_of(id).ok_or_else(|| self.state.unknown(id))?;
+        if self.is_referenced_for_caller(self.state.uses(id)) {
+            return Ok(self.state.stored(id)?);
+        }
         let mut checked = self.state.uses(id).try_for_each(|(subject, _)| self.require_read(subject));
         if let Err(Refusal::Access(AccessRefusal::NotAllowed { name, .. })) = &mut checked {
             // The caller may not learn the topic's name.
             *name = format!("(any with schema {id})");
         }
         checked.and_then(|()| Ok(self.state.stored(id)?))
+    }
+
+    /// The text for clients that compile it.
+    pub fn served(&self, stored: &Stored) -> String {
+        let text = &stored.definition.text;
+        let schema = spells_out_entries(text).then(|| self.state.parsed(stored.id).ok()).flatten();
+        schema.map_or_else(|| text.clone(), |schema| schema.served(text).to_owned())
     }
 
     /// The Base64 file descriptor, if it is a Protobuf schema.

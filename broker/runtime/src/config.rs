@@ -9,7 +9,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use caudal_broker_state::{Budgets, TopicDefaults, check_topic_value};
+use caudal_broker_state::{Budgets, RegistrySettings, TopicDefaults, check_topic_value};
 use caudal_proto::authority::KEY_PREFIX;
 
 mod console;
@@ -87,6 +87,8 @@ pub struct Config {
     pub move_bytes_per_second: u64,
     /// The settings that size replicated state.
     pub budgets: Budgets,
+    /// `registry.*`, except the listener.
+    pub registry: RegistrySettings,
     /// `scrub.bytes_per_second`: how fast the disk is read for damage.
     pub scrub_bytes_per_second: u64,
     /// `compaction.bytes_per_second`: how fast the cleaner reads.
@@ -275,6 +277,7 @@ impl Draft {
             cluster_seeds: Vec::new(),
             move_bytes_per_second: 0,
             budgets: Budgets::default(),
+            registry: RegistrySettings::default(),
             scrub_bytes_per_second: 0,
             compaction_bytes_per_second: 0,
             remote: Remote::default(),

@@ -37,6 +37,8 @@ pub enum ProblemKind {
     NoSeeds,
     /// The broker has no seeds, and another cluster expects a member at its address.
     OtherCluster,
+    /// A topic rejects records, because its subject has no schema.
+    SchemaMissing,
 }
 
 impl ProblemKind {
@@ -57,6 +59,7 @@ impl ProblemKind {
         ProblemKind::QueueBlocked,
         ProblemKind::NoSeeds,
         ProblemKind::OtherCluster,
+        ProblemKind::SchemaMissing,
     ];
 
     /// Its public name.
@@ -77,6 +80,7 @@ impl ProblemKind {
             ProblemKind::QueueBlocked => "queue-blocked",
             ProblemKind::NoSeeds => "no-seeds",
             ProblemKind::OtherCluster => "other-cluster",
+            ProblemKind::SchemaMissing => "schema-missing",
         }
     }
 
@@ -88,6 +92,7 @@ impl ProblemKind {
                 | ProblemKind::BudgetNearlyFull
                 | ProblemKind::NoSeeds
                 | ProblemKind::OtherCluster
+                | ProblemKind::SchemaMissing
                 | ProblemKind::UploadsBlocked
         )
     }

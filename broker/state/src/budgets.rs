@@ -18,6 +18,23 @@ pub struct Budgets {
     pub producer_ids: usize,
 }
 
+/// The broker's settings of the schema registry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RegistrySettings {
+    /// `registry.max_bytes`: all schemas, versions and settings. Every broker keeps them in memory.
+    pub bytes: usize,
+    /// `registry.cache_bytes`: the schemas that stay compiled.
+    pub cache_bytes: usize,
+    /// `registry.private_subjects`.
+    pub has_private_subjects: bool,
+}
+
+impl Default for RegistrySettings {
+    fn default() -> RegistrySettings {
+        RegistrySettings { bytes: 64 << 20, cache_bytes: 64 << 20, has_private_subjects: false }
+    }
+}
+
 impl Default for Budgets {
     fn default() -> Budgets {
         Budgets {

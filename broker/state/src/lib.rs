@@ -53,7 +53,7 @@ pub use access::{
 pub use balancing::{
     BalancerChange, BalancerCommand, BalancerMode, BalancerRequest, BalancerSettings, MoveReason, Pin, Target,
 };
-pub use budgets::Budgets;
+pub use budgets::{Budgets, RegistrySettings};
 pub use catalog::{
     Annotated, AnnotationChange, Annotations, Catalog, Delta, FIRST_CONTROL_REPLICA, FIRST_NODE,
     ReplicaLimit, SCHEMAS_TOPIC, SnapshotError, Takers, Throttle, ThrottleChange,

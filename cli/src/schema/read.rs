@@ -2,6 +2,7 @@
 
 use caudal_client::{RegisteredSchema, SchemaRegistry, SchemaSubject, SubjectList};
 use caudal_schema::Compatibility;
+use caudal_schema::protobuf::spells_out_entries;
 use serde_json::json;
 
 use super::lookup::Selector;
@@ -81,6 +82,9 @@ pub(super) async fn show(
         Some(it) => registry.by_subject(&it.subject, it.version, it.version.is_some()).await?,
         None => registry.by_id(args.id.unwrap_or_default()).await?,
     };
+    let stored = &found.schema.definition.text;
+    let schema = spells_out_entries(stored).then(|| super::lookup::parse(&found).ok()).flatten();
+    let served = schema.as_ref().map_or(stored.as_str(), |schema| schema.served(stored)).to_owned();
     let RegisteredSchema { id, definition, .. } = found.schema;
     let (version, deleted) = found.version.map(|it| (it.version, it.deleted)).unzip();
     if context.json {
@@ -99,5 +103,5 @@ pub(super) async fn show(
     for it in &definition.references {
         context.note(&format!("reference {}={}@{}", it.name, it.subject, it.version));
     }
-    print(format!("{}\n", definition.text.trim_end()).as_bytes())
+    print(format!("{}\n", served.trim_end()).as_bytes())
 }

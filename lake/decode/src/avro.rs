@@ -27,7 +27,7 @@ struct Mapping {
 /// A compiled schema.
 #[derive(Debug)]
 pub(crate) struct Avro {
-    schema: avro::Avro,
+    pub(crate) schema: avro::Avro,
     /// One for each type of the schema.
     mappings: Vec<Mapping>,
     shape: Shape,

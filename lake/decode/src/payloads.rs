@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use caudal_client::Record;
+use caudal_schema::avro::Overlap;
 use caudal_schema::{Frame, Payload, SchemaId, VALUE_SCHEMA_HEADER};
 
 use crate::connect::Envelopes;
@@ -22,6 +23,8 @@ pub(crate) struct Payloads<'a> {
     binding: Option<Option<Arc<Binding>>>,
     was_bound: bool,
     schemas: HashMap<SchemaId, Result<Arc<WriterSchema>, Undecodable>>,
+    /// By the ids of a version and of an older one.
+    overlaps: HashMap<(i32, i32), Overlap>,
     json: JsonParser,
     envelopes: Envelopes,
 }
@@ -70,14 +73,44 @@ impl<'a> Payloads<'a> {
         payload: Payload<'_>,
     ) -> Result<Decoded, Undecodable> {
         let mut newest = None;
-        for id in &binding.ids {
+        for (at, id) in binding.ids.iter().enumerate() {
             let schema = self.schema(registry, SchemaId::Number(*id)).await?;
             match schema.validate(payload).and_then(|()| schema.decode(payload, &mut self.json)) {
                 Err(error) => _ = newest.get_or_insert(error),
-                decoded => return decoded,
+                Ok(decoded) => {
+                    self.check_unambiguous(registry, (*id, &schema), &binding.ids[at + 1..], payload.bytes)
+                        .await?;
+                    return Ok(decoded);
+                }
             }
         }
         Err(newest.unwrap_or_else(|| Undecodable::UnknownSubject(binding.subject.clone())))
+    }
+
+    /// Avro has no field tags, so an older version may read the same bytes into other fields.
+    async fn check_unambiguous(
+        &mut self,
+        registry: &Registry,
+        (id, schema): (i32, &WriterSchema),
+        older: &[i32],
+        bytes: &[u8],
+    ) -> Result<(), Undecodable> {
+        let WriterSchema::Avro(new) = schema else { return Ok(()) };
+        for &other in older {
+            if self.overlaps.get(&(id, other)) == Some(&Overlap::Harmless) {
+                continue;
+            }
+            if let Ok(WriterSchema::Avro(old)) =
+                self.schema(registry, SchemaId::Number(other)).await.as_deref()
+            {
+                let overlap =
+                    *self.overlaps.entry((id, other)).or_insert_with(|| new.schema.overlap(&old.schema));
+                if new.schema.is_ambiguous(&old.schema, bytes, || overlap) {
+                    return Err(Undecodable::Ambiguous(id, other));
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn decode_unbound(

@@ -22,6 +22,8 @@ pub(crate) enum Undecodable {
     Mismatch(Invalid),
     #[error("the topic's schema.subject is {0:?}, which the registry does not have; register its schema")]
     UnknownSubject(String),
+    #[error("the value has no schema id, and schemas {0} and {1} read it differently")]
+    Ambiguous(i32, i32),
     #[error("the record is not JSON, but appears to refer to {0} of a schema registry; pass --registry URL")]
     NoRegistry(SchemaId),
     #[error("the registry has no {0}; check that it is the registry of the producers")]

@@ -81,13 +81,29 @@ impl<'a> Resolution<'a> {
             match [&field.name].into_iter().chain(&field.aliases).find_map(|name| written.positions.get(name))
             {
                 Some(at) => self.require(&field.name, field.type_id, sources[*at].type_id),
-                None if field.default.is_some() => {}
+                None if field.default.is_some() => self.default(field),
                 None => self.comparison.report(
                     "READER_FIELD_MISSING_DEFAULT_VALUE",
                     &field.name,
                     "it is missing from the writer and has no default in the reader",
                 ),
             }
+        }
+    }
+
+    /// The parser accepts a default of the wrong type, but no reader can use it.
+    fn default(&mut self, field: &Field) {
+        if self.comparison.is_exhausted() {
+            return;
+        }
+        let (is_mismatch, steps) = self.reader.check_default(field);
+        self.comparison.spend(steps);
+        if is_mismatch {
+            let expected = self.reader.describe(field.type_id);
+            let problem = format!(
+                "it is missing from the writer, and its default in the reader is not a valid {expected}"
+            );
+            self.comparison.report("READER_FIELD_MISSING_DEFAULT_VALUE", &field.name, &problem);
         }
     }
 
@@ -137,7 +153,7 @@ fn is_readable(read: &Type, written: &Type) -> bool {
         )
 }
 
-fn has_name(read: &Type, written: &Type) -> bool {
+pub(super) fn has_name(read: &Type, written: &Type) -> bool {
     let is_alias =
         |alias: &str| full_name(alias, split_name(&read.name).0).trim_start_matches('.') == &*written.name;
     !read.is_named()

@@ -23,6 +23,18 @@ impl Avro {
         encoder.value(self.root, &value, 0)?;
         Ok(encoder.out)
     }
+
+    /// Whether a field's default does not match its type, and how many steps it took to find out.
+    pub(super) fn check_default(&self, field: &Field) -> (bool, usize) {
+        let default = field.default.as_deref().unwrap_or_default();
+        let budget = Budget::of_memory(default.len() + self.fields);
+        let mut encoder = Encoder { schema: self, out: Vec::new(), budget, coerce: false, is_default: false };
+        let encoded = encoder.default(field.type_id, default, 0);
+        (
+            encoded.is_err_and(|error| matches!(error.problem(), Problem::Mismatch(_))),
+            encoder.budget.values_spent(),
+        )
+    }
 }
 
 struct Encoder<'a> {

@@ -8,7 +8,7 @@ use super::document::{Document, Kind, Value};
 use super::limits::{COMPILED_BYTES_MAX, too_large};
 use super::number::Number;
 use super::pattern::Pattern;
-use super::references::{Address, Draft, Located, Resolver};
+use super::references::{Address, Draft, Located, Resolver, draft_at};
 use super::rules::{ANYTHING, Check, Graph, Id, NOTHING, Rule, Types};
 use super::{Fault, excerpt};
 
@@ -160,6 +160,28 @@ impl<'a> Compiler<'a> {
         Ok(Arc::clone(&self.patterns[source]))
     }
 
+    fn reference(&mut self, value: Value<'a>) -> Result<(), Fault> {
+        let reference = typed(value, Kind::String)?.text();
+        match self.resolver.resolve(self.at, reference) {
+            Some(target) => {
+                let target = self.schedule(target)?;
+                self.add(Check::AllOf, vec![target]);
+            }
+            // The value is itself a schema. Its keywords are checked only if the meta-schema is registered as a reference.
+            None if draft_at(reference).is_some() => {
+                let types = Types::of_kind(Kind::Object).union(Types::of_kind(Kind::Boolean));
+                self.add(Check::Type { types, draft4: false }, Vec::new());
+            }
+            None => {
+                let name = excerpt(reference);
+                let problem =
+                    format!("{name:?} is not in the schema or its references; files and URLs are never read");
+                return Err(Fault::at(value, problem));
+            }
+        }
+        Ok(())
+    }
+
     fn keywords(&mut self) -> Result<(), Fault> {
         let (schema, draft) = (self.at.value, self.resolver.draft(self.at));
         // Unused definitions are checked too, because other schemas may refer to them.
@@ -169,16 +191,7 @@ impl<'a> Compiler<'a> {
             }
         }
         if let Some(value) = schema.get("$ref") {
-            let reference = typed(value, Kind::String)?.text();
-            let target = self.resolver.resolve(self.at, reference).ok_or_else(|| {
-                let name = excerpt(reference);
-                Fault::at(
-                    value,
-                    format!("{name:?} is not in the schema or its references; files and URLs are never read"),
-                )
-            })?;
-            let target = self.schedule(target)?;
-            self.add(Check::AllOf, vec![target]);
+            self.reference(value)?;
             // Up to draft 7, a reference replaces the object that contains it.
             if draft != Draft::Current {
                 return Ok(());

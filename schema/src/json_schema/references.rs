@@ -144,17 +144,20 @@ impl<'a> Resolver<'a> {
 
 fn draft(schema: Value<'_>, inherited: Draft) -> Result<Draft, Fault> {
     let Some(declared) = schema.get("$schema") else { return Ok(inherited) };
-    match declared.text().trim_end_matches('#').split_once("://json-schema.org/").map(|(_, path)| path) {
-        Some("draft-04/schema") => Ok(Draft::Four),
-        Some("draft-06/schema" | "draft-07/schema") => Ok(Draft::Seven),
-        Some("draft/2019-09/schema" | "draft/2020-12/schema" | "schema") => Ok(Draft::Current),
-        _ => {
-            let name = excerpt(declared.text());
-            Err(Fault::at(
-                declared,
-                format!("{name:?} is not supported; use draft 4, 6, 7, 2019-09 or 2020-12"),
-            ))
-        }
+    draft_at(declared.text()).ok_or_else(|| {
+        let name = excerpt(declared.text());
+        Fault::at(declared, format!("{name:?} is not supported; use draft 4, 6, 7, 2019-09 or 2020-12"))
+    })
+}
+
+/// The draft whose meta-schema has this URI. The dialect of OpenAPI 3.1 adds only annotations to 2020-12.
+pub(super) fn draft_at(uri: &str) -> Option<Draft> {
+    let (_, address) = uri.trim_end_matches('#').split_once("://")?;
+    match address.strip_prefix("json-schema.org/") {
+        Some("draft-04/schema") => Some(Draft::Four),
+        Some("draft-06/schema" | "draft-07/schema") => Some(Draft::Seven),
+        Some("draft/2019-09/schema" | "draft/2020-12/schema" | "schema") => Some(Draft::Current),
+        _ => address.starts_with("spec.openapis.org/oas/3.1/dialect/").then_some(Draft::Current),
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::encoding::WireType;
-use prost_reflect::{EnumDescriptor, FieldDescriptor, FileDescriptor, MessageDescriptor, Value};
+use prost_reflect::{
+    EnumDescriptor, FieldDescriptor, FileDescriptor, Kind as Declared, MessageDescriptor, Value,
+};
 
 use super::Protobuf;
 
@@ -139,14 +141,33 @@ pub(super) struct Enum {
 /// The position of each message and each enum, by full name.
 type Ids = BTreeMap<Arc<str>, usize>;
 
+/// Keeps only the types that the file's own messages reach: many schemas may import one large library.
 pub(super) fn build(file: &FileDescriptor) -> Protobuf {
-    let (pool, mut ids) = (file.parent_pool(), Ids::new());
-    ids.extend(pool.all_messages().map(|message| Arc::from(message.full_name())).zip(0..));
-    ids.extend(pool.all_enums().map(|symbols| Arc::from(symbols.full_name())).zip(0..));
+    let (mut messages, mut enums, mut ids) = (Vec::new(), Vec::new(), Ids::new());
+    let mut pending: Vec<_> = file.messages().map(Declared::Message).collect();
+    while let Some(kind) = pending.pop() {
+        match kind {
+            Declared::Message(message) if !ids.contains_key(message.full_name()) => {
+                ids.insert(message.full_name().into(), messages.len());
+                pending.extend(
+                    message
+                        .child_messages()
+                        .map(Declared::Message)
+                        .chain(message.fields().map(|it| it.kind())),
+                );
+                messages.push(message);
+            }
+            Declared::Enum(symbols) if !ids.contains_key(symbols.full_name()) => {
+                ids.insert(symbols.full_name().into(), enums.len());
+                enums.push(enumeration(&symbols));
+            }
+            _ => {}
+        }
+    }
     Protobuf {
         package: file.package_name().to_owned(),
-        messages: pool.all_messages().map(|descriptor| message(&descriptor, &ids)).collect(),
-        enums: pool.all_enums().map(|descriptor| enumeration(&descriptor)).collect(),
+        messages: messages.iter().map(|descriptor| message(descriptor, &ids)).collect(),
+        enums,
         roots: file.messages().map(|message| ids[message.full_name()]).collect(),
         ..Protobuf::default()
     }
@@ -194,7 +215,6 @@ fn message(descriptor: &MessageDescriptor, ids: &Ids) -> Message {
 }
 
 fn field(descriptor: &FieldDescriptor, ids: &Ids) -> Field {
-    use prost_reflect::Kind as Declared;
     let kind = match descriptor.kind() {
         Declared::Bool => Kind::Bool,
         Declared::Int32 => Kind::Int32,

@@ -1,6 +1,6 @@
 //! Prints a compiled file as text. Messages keep their order, because records select them by position.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
@@ -9,13 +9,35 @@ use prost_reflect::{
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
 
+use super::maps::{self, PLACEHOLDER};
 use super::options::{self, TextBudget, string};
 use super::wire::FIELD_NUMBER_MAX;
 use crate::limits::{PROTO_DEPTH_MAX, SCHEMA_BYTES_MAX};
 
+/// How the entry of a map is printed if it precedes another message.
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Entries {
+    /// As a message with `option map_entry`, which `protoc` rejects.
+    #[default]
+    SpelledOut,
+    /// As `map<>` after the other messages, while an empty message keeps its position.
+    Placeholders,
+    /// As `map<>` after the other messages, which thus move up.
+    Skipped,
+}
+
 /// With `sorts`, imports, fields, enum values and reserved ranges are sorted. It stops soon after [`SCHEMA_BYTES_MAX`].
 pub(super) fn file(file: &FileDescriptor, sorts: bool) -> String {
-    let mut printer = Printer { sorts, is_proto3: file.syntax() == Syntax::Proto3, ..Printer::default() };
+    print(file, Printer { sorts, placeholders: maps::placeholders(file), ..Printer::default() })
+}
+
+/// A text in which every map is a `map<>`.
+pub(super) fn portable(file: &FileDescriptor, entries: Entries) -> String {
+    print(file, Printer { entries, ..Printer::default() })
+}
+
+fn print(file: &FileDescriptor, mut printer: Printer) -> String {
+    printer.is_proto3 = file.syntax() == Syntax::Proto3;
     printer.line(if printer.is_proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
     if !file.package_name().is_empty() {
         printer.line(&format!("package {};", file.package_name()));
@@ -73,6 +95,15 @@ impl Scope {
         Scope { pending: pending.collect(), inline }
     }
 
+    /// Lets the maps declare all entries. Returns whether one of those preceded another message.
+    fn inline_entries(&mut self, entries: Entries) -> bool {
+        let spelled_out = self.pending.iter().filter(|(_, message)| message.is_map_entry());
+        let before = self.inline.len();
+        self.inline.extend(spelled_out.map(|(at, entry)| (entry.full_name().to_owned(), *at)));
+        self.pending.retain(|(_, message)| !message.is_map_entry() || entries == Entries::Placeholders);
+        self.inline.len() > before
+    }
+
     fn position(&self, kind: &Kind) -> Option<usize> {
         self.inline.get(kind.as_message()?.full_name()).copied()
     }
@@ -91,6 +122,9 @@ struct Printer {
     text: String,
     depth: usize,
     sorts: bool,
+    entries: Entries,
+    /// Those of the file, which are replaced by their entries.
+    placeholders: BTreeSet<String>,
     is_proto3: bool,
     budget: TextBudget,
 }
@@ -134,7 +168,12 @@ impl Printer {
     /// Prints the messages that precede a position.
     fn messages(&mut self, scope: &mut Scope, before: Option<usize>) {
         while let Some((_, message)) = scope.pending.pop_front_if(|(at, _)| Some(*at) < before) {
-            self.message(&format!("message {}", message.name()), &message);
+            match self.entries {
+                Entries::Placeholders if message.is_map_entry() => {
+                    self.line(&format!("message {}{PLACEHOLDER} {{}}", message.name()))
+                }
+                _ => self.message(&format!("message {}", message.name()), &message),
+            }
         }
     }
 
@@ -170,7 +209,7 @@ impl Printer {
         self.unordered(
             message.extension_ranges().map(|extensions| range("extensions", extensions)).collect(),
         );
-        let fields: Vec<_> = if self.sorts && !message.fields().any(|field| field.is_group()) {
+        let mut fields: Vec<_> = if self.sorts && !message.fields().any(|field| field.is_group()) {
             message.fields().collect()
         } else {
             message
@@ -181,9 +220,22 @@ impl Printer {
                 .collect()
         };
         let extensions: Vec<_> = message.child_extensions().collect();
-        let mut scope = Scope::new(message.child_messages().collect(), &fields, &extensions);
+        let nested = maps::without_placeholders(message.child_messages().collect(), &self.placeholders);
+        let mut scope = Scope::new(nested, &fields, &extensions);
+        let mut last = Vec::new();
+        if self.entries != Entries::SpelledOut && scope.inline_entries(self.entries) {
+            // A group declares a message where it stands. Without one, the fields can keep their order.
+            if fields.iter().any(FieldDescriptor::is_group)
+                || extensions.iter().any(ExtensionDescriptor::is_group)
+            {
+                (last, fields) = fields.into_iter().partition(FieldDescriptor::is_map);
+            } else {
+                self.messages(&mut scope, Some(usize::MAX));
+            }
+        }
         self.fields(&mut scope, &fields, message.oneofs().len());
         self.declarations(&mut scope, &extensions, message.child_enums().collect());
+        self.fields(&mut scope, &last, 0);
         self.close();
     }
 

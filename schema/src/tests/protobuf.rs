@@ -124,6 +124,7 @@ fn only_the_normalized_form_ignores_the_order_of_fields() {
 fn indexes_select_the_message_and_may_be_omitted() {
     let schema =
         proto(3, "package p; message A { map<int32, int32> m = 1; int32 n = 2; message B {} } message C {}");
+    let schema = Schema::parse(Format::Protobuf, &schema.canonical(), &[]).unwrap();
     let name = |bytes: &[u8]| schema.record_name(Payload { message_indexes: None, bytes });
     for (message, indexes) in [("p.A", &[0][..]), ("p.C", &[2, 2]), ("p.A.B", &[4, 0, 2])] {
         assert_eq!(

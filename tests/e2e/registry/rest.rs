@@ -122,6 +122,15 @@ async fn web_pages_and_oversized_bodies_change_nothing() {
         (post("", valid).replace("localhost", "rebound.example.org"), 403),
         (post("", "").replace("Length: 0", "Length: 99999999999"), 413),
         (post("", &format!(r#"{{"metadata": {}"#, "[".repeat(100_000))), 400),
+        (
+            post(
+                "",
+                &json!({"schema": "\"int\"", "ruleSet": {"domainRules": vec![json!({}); 300_000]}})
+                    .to_string(),
+            ),
+            42201,
+        ),
+        (request("PUT /mode", "", &json!({"mode": "READONLY", "more": vec![0; 300_000]}).to_string()), 422),
         (post("", &json!({"schema": "[".repeat(100_000)}).to_string()), 42201),
     ] {
         assert_eq!(exchange(open(&broker).await, &request).await, Err(code), "{request:.200}");

@@ -146,6 +146,13 @@ impl Security {
             let what = format!("broker {node} joined the cluster, with the peer address {peer_address:?}");
             let what: String = what.chars().take(AUDIT_TEXT_CHARS_MAX).collect();
             tracing::info!("{what}");
+            self.audit_own_change(what);
+        }
+    }
+
+    /// Records a change that the brokers have made.
+    pub(crate) fn audit_own_change(&self, what: String) {
+        if self.mode != Mode::Open {
             let user = self.name(&Identity::Broker);
             let event = Event { event: Kind::Changed, user, address: None, listener: "peer", what };
             self.audit.add(event, self.clock.now());

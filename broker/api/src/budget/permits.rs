@@ -20,6 +20,7 @@ pub(crate) struct Permits<K = IpAddr> {
 pub(crate) struct Permit {
     _all: OwnedSemaphorePermit,
     _own: OwnedSemaphorePermit,
+    _group: Option<OwnedSemaphorePermit>,
 }
 
 impl<K: Ord> Permits<K> {
@@ -34,8 +35,17 @@ impl<K: Ord> Permits<K> {
 
     /// Waits for a permit. The client's own limit comes first, so that other clients wait only for a few of its requests.
     pub(crate) async fn take(&self, client: K) -> Permit {
+        self.take_within(client, None).await
+    }
+
+    /// The limit of a group of clients comes second, so that a client holds none of those permits while it waits for its own.
+    pub(crate) async fn take_within(&self, client: K, group: Option<Arc<Semaphore>>) -> Permit {
         let own = acquired(self.clients.of(client, || Semaphore::new(self.of_one))).await;
-        Permit { _all: acquired(Arc::clone(&self.all)).await, _own: own }
+        let group = match group {
+            Some(group) => Some(acquired(group).await),
+            None => None,
+        };
+        Permit { _all: acquired(Arc::clone(&self.all)).await, _own: own, _group: group }
     }
 }
 
@@ -64,5 +74,17 @@ mod tests {
         second.await;
         drop(of_other);
         assert_eq!(permits.all.available_permits(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_busy_group_leaves_permits_for_others() {
+        let (permits, group) = (Permits::new(1, 3), Arc::new(Semaphore::new(2)));
+        let take = |client: u8| permits.take_within(client, Some(Arc::clone(&group)));
+        let (_first, mut repeated) = (take(1).await, pin!(take(1)));
+        assert!(poll_fn(|cx| Poll::Ready(repeated.as_mut().poll(cx).is_pending())).await);
+        assert_eq!(group.available_permits(), 1);
+        let (_second, mut third) = (take(2).await, pin!(take(3)));
+        assert!(poll_fn(|cx| Poll::Ready(third.as_mut().poll(cx).is_pending())).await);
+        assert_eq!(permits.available(), 1);
     }
 }

@@ -3,7 +3,7 @@
 pub mod balancer;
 pub(crate) mod control;
 mod describe;
-mod levels;
+pub(crate) mod levels;
 mod lost_offsets;
 pub(crate) mod members;
 mod moves;

@@ -11,14 +11,15 @@ use caudal_broker_base::violation::Violation;
 use caudal_broker_registry::validation::{Findings, is_quick, scan};
 use caudal_broker_state::{AUDIT_TOPIC, Topic};
 use caudal_proto::batch::{Builder, Codec};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
+use crate::budget::clients::ByClient;
 use crate::budget::permits::Permits;
-use crate::errors::invalid;
+use crate::errors::{invalid, shown};
 use crate::limits::{
-    BATCH_BYTES_PER_RECORD_ERROR, VALIDATING_AT_ONCE, VALIDATION_RETRY_MS, VALIDATION_SECONDS_MAX,
-    VIOLATIONS_MAX,
+    BATCH_BYTES_PER_RECORD_ERROR, REJECTION_LOG_MS, VALIDATING_AT_ONCE, VALIDATING_PER_USER,
+    VALIDATION_RETRY_MS, VALIDATION_SECONDS_MAX, VIOLATIONS_MAX,
 };
 use crate::schemas::Snapshot;
 use crate::{Boxed, RequestContext};
@@ -29,6 +30,8 @@ type RecordParts<'a> = (Option<&'a [u8]>, &'a [u8], Vec<(&'a str, Option<&'a [u8
 /// What the shards of a broker share.
 pub(crate) struct Validating {
     threads: Permits<TopicId>,
+    /// Anonymous callers have no such limit, because they cannot be told apart.
+    users: ByClient<Semaphore, String>,
     /// After a failed catch-up, batches fail at once until this time. Otherwise a request would wait once per partition.
     retry_at_ms: AtomicU64,
 }
@@ -38,7 +41,11 @@ impl Default for Validating {
     fn default() -> Validating {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let per_topic = cores.clamp(2, VALIDATING_AT_ONCE) / 2;
-        Validating { threads: Permits::new(per_topic, VALIDATING_AT_ONCE), retry_at_ms: AtomicU64::new(0) }
+        Validating {
+            threads: Permits::new(per_topic, VALIDATING_AT_ONCE),
+            users: ByClient::default(),
+            retry_at_ms: AtomicU64::new(0),
+        }
     }
 }
 
@@ -107,11 +114,39 @@ impl RequestContext {
             if findings.awaits_import {
                 return Err(unavailable());
             }
-            if !findings.violations.is_empty() {
-                self.views.traffic(topic.id).validation_failures.fetch_add(1, Ordering::Relaxed);
+            if let Some(first) = findings.violations.first() {
+                self.report_rejection(topic, first);
             }
-            Ok(findings.violations)
+            let violations = findings.violations.into_iter().zip(findings.subjects);
+            Ok(violations.map(|(violation, subject)| self.visible(violation, &subject)).collect())
         })
+    }
+
+    /// librdkafka does not pass the reason on to its application, so the log must have it.
+    fn report_rejection(&self, topic: &Topic, violation: &Violation) {
+        let (traffic, now_ms) = (self.views.traffic(topic.id), self.clock.now().mono_ms);
+        traffic.validation_failures.fetch_add(1, Ordering::Relaxed);
+        let next = |due_ms| (due_ms <= now_ms).then_some(now_ms + REJECTION_LOG_MS);
+        if traffic.next_rejection_log_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok() {
+            tracing::warn!(
+                topic = &*topic.name,
+                user = ?self.caller_name().unwrap_or_default(),
+                address = %self.caller.host(),
+                part = violation.part,
+                field = ?shown(&violation.field),
+                problem = ?shown(&violation.problem),
+                "schema validation rejected a record"
+            );
+        }
+    }
+
+    /// A topic may name a subject that its producer may not read, and the details would reveal that subject's fields and rules.
+    fn visible(&self, violation: Violation, subject: &str) -> Violation {
+        if self.may_read_subject(subject) {
+            return violation;
+        }
+        let problem = "it does not match the topic's schema; the details are in the broker's log, because this user may not read the schema's subject";
+        Violation { field: String::new(), problem: problem.to_owned(), ..violation }
     }
 
     async fn caught_up_schemas(&self) -> Option<Snapshot> {
@@ -137,7 +172,10 @@ impl RequestContext {
         if is_quick(topic, batch) {
             return scan(topic, &schemas, batch, limit, &|| false);
         }
-        let permit = self.validating.threads.take(topic.id).await;
+        let user = self
+            .caller_name()
+            .map(|name| self.validating.users.of(name, || Semaphore::new(VALIDATING_PER_USER)));
+        let permit = self.validating.threads.take_within(topic.id, user).await;
         let (topic, batch, (sender, receiver)) = (Arc::clone(topic), batch.clone(), oneshot::channel());
         tokio::task::spawn_blocking(move || {
             let findings = scan(&topic, &schemas, &batch, limit, &|| sender.is_closed());

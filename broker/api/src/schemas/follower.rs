@@ -7,13 +7,14 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use caudal_broker_base::ids::PartitionId;
 use caudal_broker_base::usage::SharedBudget;
-use caudal_broker_registry::limits::REGISTRY_BYTES_MAX;
+use caudal_broker_registry::State;
 use caudal_broker_state::SCHEMAS_LEVEL;
 use caudal_proto::v1::coordinate_schemas_request::Action;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::timeout;
 
-use super::{LOG, Snapshot};
+use super::threads::Threads;
+use super::{LOG, Snapshot, health};
 use crate::RequestContext;
 use crate::errors::{Refusal, RegistryRefusal};
 use crate::limits::{SCHEMAS_POLL_MS, SCHEMAS_WAIT_MS};
@@ -21,13 +22,13 @@ use crate::limits::{SCHEMAS_POLL_MS, SCHEMAS_WAIT_MS};
 const CAPACITY: SharedBudget = SharedBudget {
     name: "schema_bytes",
     unit: "bytes of the schema registry",
-    advice: "at the limit, new schemas are rejected; delete unused subjects permanently",
+    advice: "at the limit, new subjects are rejected; raise registry.max_bytes, or delete unused subjects permanently",
 };
 
 #[derive(Default)]
 pub(crate) struct Follower {
     /// Only a state that has reached the end of the log: a prefix of a compacted log is not consistent.
-    state: ArcSwapOption<caudal_broker_registry::State>,
+    state: ArcSwapOption<State>,
     /// Counts the requests for a catch-up.
     requested: AtomicU64,
     wake: Notify,
@@ -35,6 +36,7 @@ pub(crate) struct Follower {
     served: watch::Sender<(u64, Option<Refusal>)>,
     /// Lets the writers on the leader take turns. Safety does not depend on it.
     pub(super) turn: Mutex<()>,
+    pub(super) threads: Threads,
 }
 
 pub(super) fn unavailable(why: impl Into<String>) -> Refusal {
@@ -66,9 +68,10 @@ impl RequestContext {
 /// Makes no call by itself until the cluster has schemas.
 pub(crate) async fn run(context: RequestContext) {
     let (follower, reported) = (&context.schemas, Arc::clone(&context.schemas));
+    let (bytes_max, mut inspected) = (context.about.registry.bytes as u64, None);
     context.report_usage(move || {
         let state = reported.state.load_full().filter(|state| state.end() > 0);
-        Vec::from_iter(state.map(|state| CAPACITY.usage(state.bytes() as u64, REGISTRY_BYTES_MAX as u64)))
+        Vec::from_iter(state.map(|state| CAPACITY.usage(state.bytes() as u64, bytes_max)))
     });
     loop {
         let number = follower.requested.load(SeqCst);
@@ -76,15 +79,21 @@ pub(crate) async fn run(context: RequestContext) {
             let outcome = catch_up(&context).await.map(|state| follower.state.store(Some(state)));
             follower.served.send_replace((number, outcome.err()));
         }
+        let end = context.schema_snapshot().map(|state| state.end());
+        let current = Some((context.views.leads_control(), context.views.catalog().revision(), end));
+        if std::mem::replace(&mut inspected, current) != current {
+            health::report(&context);
+        }
         let _ = timeout(Duration::from_millis(SCHEMAS_POLL_MS), follower.wake.notified()).await;
     }
 }
 
 async fn catch_up(context: &RequestContext) -> Result<Snapshot, Refusal> {
+    let empty = || Arc::new(State::new(context.about.registry.cache_bytes));
     if !context.has_schemas() && is_absent(context).await? {
-        return Ok(Snapshot::default());
+        return Ok(empty());
     }
-    let mut state = context.schema_snapshot().unwrap_or_default();
+    let mut state = context.schema_snapshot().unwrap_or_else(empty);
     let (mut is_reload, mut epoch) = (state.end() == 0, None);
     loop {
         let page = context.call_registry(LOG, Action::ReadFrom(state.end())).await;
@@ -101,7 +110,7 @@ async fn catch_up(context: &RequestContext) -> Result<Snapshot, Refusal> {
         state = applied;
         if !(has_no_gap || (is_reload && has_same_leader)) {
             // A recovery may have discarded records that were applied, or compaction a tombstone that was not.
-            (state, is_reload, epoch) = (Snapshot::default(), true, None);
+            (state, is_reload, epoch) = (empty(), true, None);
         } else if state.end() >= end {
             return Ok(state);
         }

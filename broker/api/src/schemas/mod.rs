@@ -1,20 +1,26 @@
 //! The schema registry: keeps a copy of its state on every broker, and appends the changes that `caudal_broker_registry` decides.
 
 pub(crate) mod follower;
+mod health;
 mod leader;
 pub(crate) mod remote_export;
+mod threads;
 mod topic;
 mod write;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use caudal_broker_base::ids::{PartitionId, TopicId};
-use caudal_broker_base::rights::Right;
+use caudal_broker_base::rights::{Operation, Right};
+use caudal_broker_registry::validation::named_subject;
 use caudal_broker_registry::{Caller, State};
 pub use caudal_broker_registry::{LATEST, Stored, View};
+use caudal_broker_state::{RegistrySettings, SCHEMA_SUBJECT, Topic};
 use caudal_proto::v1;
 use caudal_schema::{Schema, SchemaId};
 
+pub use self::threads::Work;
 pub use self::topic::{RecordReader, SubjectWriter, TopicWriters};
 use crate::errors::{Failed, Refusal};
 use crate::{Boxed, RequestContext};
@@ -39,6 +45,20 @@ impl Caller for RequestContext {
     fn require_producer(&self) -> Result<(), Refusal> {
         self.on_producer().map(drop)
     }
+
+    fn settings(&self) -> RegistrySettings {
+        self.about.registry
+    }
+
+    /// Another team's topic does not count, or anyone who may read a subject could restrict its changes.
+    fn is_read_by_position(&self, subject: &str) -> bool {
+        let reads = |topic: &Topic| !topic.config.validation.is_json && named_subject(topic) == Some(subject);
+        let is_visible = |topic: &Topic| self.may(Right::topic(Operation::Describe, &topic.name));
+        self.views
+            .catalog()
+            .topics()
+            .any(|topic| topic.config.validation.is_bound && reads(topic) && is_visible(topic))
+    }
 }
 
 impl RequestContext {
@@ -47,18 +67,21 @@ impl RequestContext {
         self.views.topic_by_id(TopicId::SCHEMAS).is_some()
     }
 
-    /// Runs `read` on the reader pool. It sees every change that was acknowledged before the call, unless it only needs a
+    /// Runs `read` on one of the registry's threads. It sees every change that was acknowledged before the call, unless it only needs a
     /// schema whose `id` this broker already knows.
     ///
     /// # Errors
     /// Those of `read`, or the registry has no quorum.
     pub async fn read_schemas<T: Send + 'static>(
         &self,
+        work: Work,
         id: Option<SchemaId>,
         read: impl FnOnce(&View<'_>) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Failed> {
         let (state, context) = (self.schemas_with(id).await?, self.clone());
-        Ok(self.offload(move || read(&context.view(&state))).await??)
+        Ok(self
+            .on_registry_thread(work, move |is_cancelled| read(&context.view(&state).until(is_cancelled)))
+            .await??)
     }
 
     fn schemas_with(&self, id: Option<SchemaId>) -> Boxed<'_, Result<Snapshot, Refusal>> {
@@ -78,35 +101,56 @@ impl RequestContext {
         View::new(state, self.views.catalog().schema_id_floor(), self)
     }
 
+    pub(crate) fn may_read_subject(&self, subject: &str) -> bool {
+        self.view(&State::default()).may_read(subject)
+    }
+
+    /// A topic's `schema.subject` lets its users try values against that subject. Kafka's `AlterConfigs` repeats every setting, so
+    /// only a new value needs the permission.
+    pub(crate) fn check_named_subject(
+        &self,
+        topic: &str,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<(), Refusal> {
+        let Some(subject) = settings.get(SCHEMA_SUBJECT).map(|value| value.trim()) else { return Ok(()) };
+        match self.views.topic_by_name(topic) {
+            Some(topic) if named_subject(&topic) == Some(subject) => Ok(()),
+            _ => self.view(&State::default()).require_read(subject),
+        }
+    }
+
     pub async fn list_subjects(
         &self,
         request: v1::ListSubjectsRequest,
     ) -> Result<v1::ListSubjectsResponse, Failed> {
-        self.read_schemas(None, move |view| view.list(&request)).await
+        self.read_schemas(Work::Read, None, move |view| view.list(&request)).await
     }
 
     pub async fn get_schema(&self, request: v1::GetSchemaRequest) -> Result<v1::GetSchemaResponse, Failed> {
-        self.read_schemas(View::requested_id(&request), move |view| view.get(&request)).await
+        self.read_schemas(Work::Read, View::requested_id(&request), move |view| view.get(&request)).await
     }
 
     /// Like [`RequestContext::get_schema`], but returns the id and the parsed schema.
     pub async fn parsed_schema(&self, request: v1::GetSchemaRequest) -> Result<(i32, Arc<Schema>), Failed> {
         let state = self.schemas_with(View::requested_id(&request)).await?;
         let id = self.view(&state).find(&request)?.0.id;
-        Ok((id, self.offload(move || state.parsed(id)).await?.map_err(Refusal::from)?))
+        Ok((
+            id,
+            self.on_registry_thread(Work::Read, move |_| state.parsed(id)).await?.map_err(Refusal::from)?,
+        ))
     }
 
     pub async fn check_schema(
         &self,
         request: v1::CheckSchemaRequest,
     ) -> Result<v1::CheckSchemaResponse, Failed> {
-        self.read_schemas(None, move |view| view.check(&request)).await
+        self.read_schemas(Work::Check, None, move |view| view.check(&request)).await
     }
 
     pub async fn export_schemas(
         &self,
         request: v1::ExportSchemasRequest,
     ) -> Result<v1::ExportSchemasResponse, Failed> {
-        self.read_schemas(None, move |view| Ok(view.export(request.from_id))).await
+        self.read_schemas(Work::Read, None, move |view| Ok(view.export(request.from_id))).await
     }
 }

@@ -40,7 +40,9 @@ pub(crate) async fn run(context: RequestContext) {
 async fn export(context: &RequestContext, store_id: Uuid) -> Result<Option<(Uuid, i64)>, String> {
     let views = Arc::clone(&context.views);
     let exports = blocking(move || Exports::list_own(&views, store_id)).await??;
-    let Ok((registry, log_end)) = context.read_schemas(None, contents).await else { return Ok(None) };
+    let Ok((registry, log_end)) = context.read_schemas(super::Work::Read, None, contents).await else {
+        return Ok(None);
+    };
     let views = Arc::clone(&context.views);
     blocking(move || exports.add(&views, &registry, log_end.unsigned_abs())).await??;
     Ok(Some((store_id, log_end)))

@@ -8,7 +8,7 @@ use caudal_proto::v1::get_schema_request::Schema as Lookup;
 use caudal_schema::limits::BARE_VERSIONS_MAX;
 use caudal_schema::{Frame, JsonForm, Layout, Schema, SchemaId, Writer, decode_bare};
 
-use super::Snapshot;
+use super::{Snapshot, Work};
 use crate::errors::{Failed, Refusal, RegistryRefusal};
 use crate::{Boxed, RequestContext};
 
@@ -69,7 +69,8 @@ impl RequestContext {
             found => found?.1.expect("invariant: a subject is found with its version"),
         };
         let state = Arc::clone(state);
-        let schema = self.offload(move || state.parsed(id)).await?.map_err(Refusal::from)?;
+        let schema =
+            self.on_registry_thread(Work::Read, move |_| state.parsed(id)).await?.map_err(Refusal::from)?;
         Ok(Some(SubjectWriter { subject, version, writer: Writer::new(schema, id, layout) }))
     }
 

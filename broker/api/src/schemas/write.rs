@@ -14,7 +14,7 @@ use caudal_proto::{methods, v1};
 use prost::Message;
 use tokio::time::{sleep, timeout};
 
-use super::LOG;
+use super::{LOG, Work};
 use crate::errors::{Failed, Refusal, RegistryRefusal};
 use crate::limits::{FORWARD_MS, RELAY_PAUSE_MS};
 use crate::{Boxed, RequestContext, remote};
@@ -72,7 +72,8 @@ impl RequestContext {
         let mut turn = None;
         let response = loop {
             let decide = Arc::clone(&decide);
-            let (response, change) = self.read_schemas(None, move |view| decide(view)).await?;
+            let work = if turn.is_some() { Work::CheckInTurn } else { Work::Check };
+            let (response, change) = self.read_schemas(work, None, move |view| decide(view)).await?;
             let Some(change) = change else { return Ok(response) };
             if !self.has_schemas() {
                 self.views.catalog().check_schemas_name()?;

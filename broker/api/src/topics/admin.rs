@@ -239,6 +239,11 @@ async fn decide_each<T, R>(
     topics.retain(|topic| {
         let check = context
             .on_expected_topic(name(topic))
+            .and_then(|allowed| {
+                settings(topic)
+                    .map_or(Ok(()), |it| context.check_named_subject(name(topic), it))
+                    .map(|()| allowed)
+            })
             .and_then(|allowed| conflicts.get(name(topic)).cloned().map_or(Ok(allowed), Err));
         checks.push(check.map_err(|refusal| (name(topic).clone(), refusal)));
         checks.last().is_some_and(Result::is_ok)

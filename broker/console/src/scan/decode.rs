@@ -9,7 +9,9 @@ use caudal_broker_api::RequestContext;
 use caudal_proto::batch::Record;
 use caudal_proto::v1;
 use caudal_proto::v1::get_schema_request::Schema as Lookup;
-use caudal_schema::{Format, Frame, KEY_SCHEMA_HEADER, Payload, Schema, SchemaId, VALUE_SCHEMA_HEADER};
+use caudal_schema::{
+    Format, Frame, JsonForm, KEY_SCHEMA_HEADER, Schema, SchemaId, VALUE_SCHEMA_HEADER, decode_bare,
+};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -53,7 +55,7 @@ pub(super) struct Decoder {
     context: RequestContext,
     runtime: Handle,
     /// The schemas to try if the topic's values contain no id, or why they are unknown.
-    bound: Result<Vec<i32>, String>,
+    bound: Option<Result<Vec<i32>, String>>,
     /// By part, because binary keys that look like ids must not use up the lookups for values.
     lookups: Mutex<[Lookups; 2]>,
     /// The keys and values that a search could not decode.
@@ -64,8 +66,8 @@ impl Decoder {
     /// `subject` is that of binary values without an id.
     pub(super) async fn new(context: &RequestContext, subject: Option<String>) -> Decoder {
         let bound = match subject {
-            Some(subject) => newest_ids(context, subject).await,
-            None => Ok(Vec::new()),
+            Some(subject) => Some(newest_ids(context, subject).await),
+            None => None,
         };
         let (context, runtime) = (context.clone(), Handle::current());
         Decoder { context, runtime, bound, lookups: Mutex::default(), unsearched: AtomicU64::new(0) }
@@ -102,24 +104,30 @@ impl Decoder {
             record.headers.iter().filter(|(it, _)| *it == name.as_bytes()).last().and_then(|it| it.1);
         // A small 64-bit number looks like id 0.
         let framed = Frame::find(bytes, header.as_deref()).filter(|it| it.id > SchemaId::Number(0));
-        let (bound, mut error) = match &self.bound {
-            _ if part == Part::Key => (&[][..], None),
-            Ok(ids) => (&ids[..], None),
-            Err(why) => (&[][..], Some(why.clone())),
-        };
-        let bare = bound.iter().map(|id| Frame { id: SchemaId::Number(*id), payload: Payload::bare(bytes) });
-        for frame in bare.chain(framed) {
-            if !has_budget {
-                return Some(Err(
-                    "the page has reached its limit of size or time; open the record".to_owned()
-                ));
-            }
-            match self.convert(frame, part) {
-                Ok(json) => return Some(Ok(json)),
-                Err(why) => error = error.or(Some(why)),
-            }
+        let bound = self.bound.as_ref().filter(|_| part == Part::Value);
+        if bound.is_none() && framed.is_none() {
+            return None;
         }
-        error.map(Err)
+        if !has_budget {
+            return Some(Err("the page has reached its limit of size or time; open the record".to_owned()));
+        }
+        let framed = || framed.map(|frame| self.convert(frame, part));
+        match bound {
+            // The topic may have had ids before it got its subject.
+            Some(ids) => {
+                Some(self.convert_bare(ids, bytes).or_else(|why| framed().and_then(Result::ok).ok_or(why)))
+            }
+            None => framed(),
+        }
+    }
+
+    fn convert_bare(&self, ids: &Result<Vec<i32>, String>, bytes: &[u8]) -> Result<Json, String> {
+        let schemas = ids.as_ref()?.iter().map(|id| self.schema(SchemaId::Number(*id), Part::Value));
+        let (versions, failures): (Vec<_>, Vec<_>) = schemas.partition(Result::is_ok);
+        let versions: Vec<_> = versions.into_iter().flatten().collect();
+        let decoded = decode_bare(&versions, bytes, JsonForm::text(DECODED_BYTES_MAX));
+        let (id, text) = decoded.map_err(|why| failures.into_iter().find_map(Result::err).unwrap_or(why))?;
+        Ok(Json { id, format: self.schema(SchemaId::Number(id), Part::Value)?.1.format(), text })
     }
 
     fn convert(&self, frame: Frame<'_>, part: Part) -> Result<Json, String> {

@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use caudal_broker_api::RequestContext;
 use caudal_broker_api::errors::{RegistryRefusal, shown};
-use caudal_broker_api::schemas::{LATEST, View};
+use caudal_broker_api::schemas::{LATEST, View, Work};
 use caudal_schema::SchemaId;
 use serde::de::DeserializeOwned;
 
 use crate::error::{Error, Result};
+use crate::limits::TREE_BYTES_MAX;
 
 pub(crate) struct Call {
     pub(crate) context: RequestContext,
@@ -66,7 +67,7 @@ impl Call {
             .collect())
     }
 
-    /// Parses the body and converts it, on the reader pool.
+    /// Parses the body and converts it, on one of the registry's threads.
     pub(crate) async fn parse<B: DeserializeOwned + 'static, T: Send + 'static>(
         &mut self,
         convert: fn(B) -> Result<T>,
@@ -79,19 +80,30 @@ impl Call {
             )
         };
         let parse = move || serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body));
-        self.context.offload(move || convert(parse().map_err(invalid)?)).await?
+        self.context.on_registry_thread(Work::Read, move |_| convert(parse().map_err(invalid)?)).await?
     }
 
-    /// Builds the response on the reader pool. See [`RequestContext::read_schemas`] for `id`.
+    /// The same for a body that becomes a tree of values.
+    pub(crate) async fn parse_small<B: DeserializeOwned + 'static, T: Send + 'static>(
+        &mut self,
+        convert: fn(B) -> Result<T>,
+    ) -> Result<T> {
+        if self.body.len() > TREE_BYTES_MAX {
+            return Err(Error::new(422, format!("invalid request body: it exceeds {TREE_BYTES_MAX} bytes")));
+        }
+        self.parse(convert).await
+    }
+
+    /// Builds the response on one of the registry's threads. See [`RequestContext::read_schemas`] for `id`.
     pub(crate) async fn read<T: ToString>(
         self,
         id: Option<SchemaId>,
         read: impl FnOnce(&Call, &View<'_>) -> Result<T> + Send + 'static,
     ) -> Result<String> {
-        self.read_boxed(id, Box::new(|call, view| Ok(read(call, view)?.to_string()))).await
+        self.read_boxed(Work::Read, id, Box::new(|call, view| Ok(read(call, view)?.to_string()))).await
     }
 
-    async fn read_boxed(self, id: Option<SchemaId>, read: Read) -> Result<String> {
-        self.context.clone().read_schemas(id, move |view| Ok(read(&self, view))).await?
+    pub(crate) async fn read_boxed(self, work: Work, id: Option<SchemaId>, read: Read) -> Result<String> {
+        self.context.clone().read_schemas(work, id, move |view| Ok(read(&self, view))).await?
     }
 }

@@ -5,3 +5,6 @@ pub(crate) const BODY_BYTES_MAX: usize = 3 << 20;
 
 /// A response of `GET /schemas`, which repeats a schema for each of its versions.
 pub(crate) const LIST_BYTES_MAX: usize = 64 << 20;
+
+/// JSON that is parsed into a tree, which takes up to 100 times its size: the largest metadata, with indentation.
+pub(crate) const TREE_BYTES_MAX: usize = 256 << 10;

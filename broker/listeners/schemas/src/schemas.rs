@@ -16,7 +16,7 @@ use crate::limits::LIST_BYTES_MAX;
 pub(crate) fn text(call: &Call, view: &View<'_>, schema: &Stored) -> Result<String> {
     let is_serialized = call.parameters("format").any(|format| format == "serialized");
     let serialized = if is_serialized { view.serialized(schema)? } else { None };
-    Ok(serialized.unwrap_or_else(|| schema.definition.text.clone()))
+    Ok(serialized.unwrap_or_else(|| view.served(schema)))
 }
 
 fn to_json(call: &Call, view: &View<'_>, id: SchemaId) -> Result<Value> {

@@ -76,7 +76,7 @@ fn config_change(body: Map<String, Value>) -> Result<ConfigureSchemasRequest> {
 }
 
 pub(crate) async fn set_config(mut call: Call) -> Result<String> {
-    let change = call.parse(config_change).await?;
+    let change = call.parse_small(config_change).await?;
     let json = config_json("compatibility", &change.compatibility().to_ascii_uppercase(), change.normalize);
     let json = json.ok_or(RegistryRefusal::InvalidLevel { level: String::new() })?;
     configure(&call, change).await?;
@@ -104,8 +104,9 @@ pub(crate) async fn mode(call: Call) -> Result<String> {
 }
 
 pub(crate) async fn set_mode(mut call: Call) -> Result<String> {
-    let mode =
-        call.parse(|body: Value| Ok(body["mode"].as_str().unwrap_or_default().to_ascii_uppercase())).await?;
+    let mode = call
+        .parse_small(|body: Value| Ok(body["mode"].as_str().unwrap_or_default().to_ascii_uppercase()))
+        .await?;
     if mode.is_empty() {
         return Err(RegistryRefusal::InvalidMode { mode }.into());
     }

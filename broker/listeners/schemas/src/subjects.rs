@@ -1,14 +1,16 @@
 //! `/subjects` and `/compatibility`.
 
 use caudal_broker_api::errors::RegistryRefusal;
-use caudal_broker_api::schemas::{LATEST, View};
+use caudal_broker_api::schemas::{LATEST, View, Work};
 use caudal_proto::v1;
 use caudal_schema::SchemaId;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::call::Call;
 use crate::error::Result;
+use crate::limits::TREE_BYTES_MAX;
 use crate::schemas::{self, version_json};
 use crate::settings::is_unset;
 
@@ -18,8 +20,8 @@ struct Submission {
     schema: Option<String>,
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
-    metadata: Option<Value>,
-    rule_set: Value,
+    metadata: Option<Box<RawValue>>,
+    rule_set: Option<Box<RawValue>>,
     id: Option<i32>,
     version: Option<i32>,
 }
@@ -33,7 +35,7 @@ struct Reference {
 
 impl Submission {
     fn into_request(self) -> Result<v1::RegisterSchemaRequest> {
-        if !is_unset(&self.rule_set) {
+        if !tree("ruleSet", self.rule_set)?.is_none_or(|it| is_unset(&it)) {
             let why = "rule sets are not supported: remove ruleSet".to_owned();
             return Err(RegistryRefusal::InvalidSchema { why }.into());
         }
@@ -42,12 +44,24 @@ impl Submission {
             format: self.schema_type.unwrap_or_default(),
             text: self.schema.unwrap_or_default(),
             references: self.references.into_iter().flatten().map(reference).collect(),
-            metadata: self.metadata.map(|it| it.to_string()).unwrap_or_default(),
+            metadata: tree("metadata", self.metadata)?.map(|it| it.to_string()).unwrap_or_default(),
         });
         // Some clients send -1 or 0 in place of no number.
         let [id, version] = [self.id, self.version].map(|number| number.filter(|it| *it > 0));
         Ok(v1::RegisterSchemaRequest { definition, id, version, ..Default::default() })
     }
+}
+
+fn tree(name: &str, json: Option<Box<RawValue>>) -> Result<Option<Value>> {
+    let parse = |json: Box<RawValue>| {
+        let value = Some(json.get())
+            .filter(|text| text.len() <= TREE_BYTES_MAX)
+            .and_then(|text| serde_json::from_str(text).ok());
+        value.ok_or_else(|| RegistryRefusal::InvalidSchema {
+            why: format!("the {name} is too large or too deeply nested"),
+        })
+    };
+    Ok(json.map(parse).transpose()?)
 }
 
 async fn submitted(call: &mut Call) -> Result<v1::RegisterSchemaRequest> {
@@ -71,10 +85,10 @@ pub(crate) async fn register(mut call: Call) -> Result<String> {
 
 pub(crate) async fn lookup(mut call: Call) -> Result<String> {
     let (request, deleted) = (submitted(&mut call).await?, call.flag("deleted"));
-    call.read(None, move |call, view| {
-        version_json(call, view, call.subject(), &view.lookup(&request, deleted)?)
-    })
-    .await
+    let lookup = move |call: &Call, view: &View<'_>| {
+        Ok(version_json(call, view, call.subject(), &view.lookup(&request, deleted)?)?.to_string())
+    };
+    call.read_boxed(Work::Check, None, Box::new(lookup)).await
 }
 
 pub(crate) async fn check(mut call: Call) -> Result<String> {

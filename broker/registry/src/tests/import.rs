@@ -56,6 +56,6 @@ fn the_last_id_and_the_capacity_are_errors() {
             vec![v1::RegisteredSchema { id: *id, definition: definition.clone(), ..Default::default() }];
         registry.import(&v1::ImportSchemasRequest { schemas, ..Default::default() }) == Err(42205)
     });
-    assert_eq!(full, Some(64));
+    assert_eq!(full, Some(80), "an import may use the reserve");
     assert_eq!(registry.delete("s", None, false), Ok(vec![4]));
 }

@@ -28,7 +28,9 @@ pub fn reference() -> String {
     // TOML wants keys without a section before all sections.
     // Release 0.3.0 would reject a [registry] or [remote] section, so those keys are written in full.
     let has_section = |key: &&Key| {
-        key.name.contains('.') && !key.name.starts_with(remote::SECTION) && key.name != registry::LISTEN
+        key.name.contains('.')
+            && !key.name.starts_with(remote::SECTION)
+            && !key.name.starts_with(registry::SECTION)
     };
     for key in keys::all().filter(|key| !has_section(key)) {
         file.push('\n');
@@ -61,6 +63,7 @@ fn entry(file: &mut String, name: &str, key: &Key) {
     // Using a copy of the file must be the same as using no file.
     let is_comment = key.default.is_none()
         || key.name.ends_with(".listen")
+        || key.name.starts_with(registry::SECTION)
         || key.name.starts_with(remote::SECTION)
         || BUDGETS.contains(&key.name)
         || ["security.require", "security.disabled", STALL_TIMEOUT, ALLOW_EMPTY].contains(&key.name);

@@ -43,6 +43,7 @@ fn the_file_that_is_shipped_has_every_key_with_its_documentation() {
             FILE.lines().any(|line| line
                 .trim_start_matches("# ")
                 .trim_start_matches("remote.")
+                .trim_start_matches("registry.")
                 .starts_with(&format!("{name} = "))),
             "{name}"
         );
@@ -187,6 +188,7 @@ fn every_key_reaches_its_place() {
         cluster_seeds: vec![],
         move_bytes_per_second: 1 << 20,
         budgets: Budgets::default(),
+        registry: RegistrySettings::default(),
         remote: Remote {
             cache_bytes: 256 << 20,
             upload_interval: std::time::Duration::from_secs(300),

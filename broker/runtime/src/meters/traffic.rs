@@ -12,6 +12,8 @@ pub struct Traffic {
     fetched_bytes: AtomicU64,
     /// Batches and requests in which schema validation found an invalid record.
     pub validation_failures: AtomicU64,
+    /// The monotonic time from which another of those is logged.
+    pub next_rejection_log_ms: AtomicU64,
 }
 
 /// The values of [`Traffic`] when it was read.
