@@ -1,4 +1,4 @@
-//! `caudal schema`: list, show, register, check, compatibility, delete.
+//! `caudal schema`: list, show, register, check, compatibility, mode, delete.
 
 mod change;
 pub(crate) mod lookup;
@@ -17,6 +17,7 @@ const EXAMPLES: &str = "Examples:
   caudal schema list 'orders*'
   caudal schema show orders-value@1
   caudal schema compatibility orders-value --set full
+  caudal schema mode orders-value --set readonly
   caudal schema delete orders-value@1";
 
 /// Manage Avro, Protobuf and JSON schemas in the built-in registry
@@ -44,6 +45,9 @@ enum Command {
     /// Show or set which changes a subject allows
     #[command(after_help = EXAMPLES)]
     Compatibility(change::LevelArgs),
+    /// Show or set whether a subject accepts changes
+    #[command(after_help = EXAMPLES)]
+    Mode(change::ModeArgs),
     /// Delete a subject or one version; its records stay readable unless the deletion is permanent
     #[command(after_help = EXAMPLES)]
     Delete(change::DeleteArgs),
@@ -51,7 +55,8 @@ enum Command {
 
 /// Runs one of the subcommands.
 pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
-    let registry = &context.connect().await?.schemas();
+    let client = context.connect().await?;
+    let registry = &client.schemas();
     match args.command {
         Command::List(args) => read::list(context, registry, args).await,
         Command::Show(args) => read::show(context, registry, args).await,
@@ -60,6 +65,7 @@ pub(crate) async fn run(context: &Context, args: Args) -> Result<(), Failure> {
             register::check(context, registry, &args.subject, &args.definition().await?).await
         }
         Command::Compatibility(args) => change::level(context, registry, args).await,
-        Command::Delete(args) => change::delete(context, registry, args).await,
+        Command::Mode(args) => change::mode(context, registry, args).await,
+        Command::Delete(args) => change::delete(context, &client, args).await,
     }
 }

@@ -105,6 +105,15 @@ pub(super) async fn register(
         }
         Err(error) => return Err(error.into()),
     };
+    if !created
+        && let Some(latest) =
+            registry.by_subject(subject, None, false).await?.version.filter(|it| it.version > version)
+    {
+        context.note(&format!(
+            "version {0} is still the latest; to withdraw it, run `caudal schema delete {subject}@{0}`",
+            latest.version
+        ));
+    }
     if context.json {
         return context
             .print_json(&json!({ "subject": subject, "version": version, "id": id, "created": created }));

@@ -3,6 +3,7 @@
 mod backup;
 mod commands;
 mod records;
+mod teams;
 mod typed;
 
 use caudal_client::SchemaExport;

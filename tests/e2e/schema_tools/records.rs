@@ -86,17 +86,27 @@ async fn a_record_that_cannot_be_decoded_is_named_and_never_skipped() {
 }
 
 #[test]
-fn a_value_that_two_versions_read_differently_is_reported() {
+fn a_version_that_would_change_old_values_is_rejected_and_an_ambiguous_value_is_reported() {
     let broker = Fixture::new().broker();
-    let add_version = |names: [&str; 2]| {
+    let schema = |names: [&str; 2]| {
         let fields = names.map(|name| json!({ "name": name, "type": "long", "default": 0 }));
-        register(&broker, "s", &json!({ "type": "record", "name": "R", "fields": fields }).to_string());
+        json!({ "type": "record", "name": "R", "fields": fields }).to_string()
     };
-    add_version(["a", "b"]);
+    register(&broker, "s", &schema(["a", "b"]));
     broker.ok("topic create t -c schema.subject=s");
     broker.input("{\"a\":1,\"b\":2}\n").ok("produce t --encode");
-    add_version(["a", "renamed"]);
-    assert_eq!(broker.ok("consume t -e --decode"), "{\"a\":1,\"renamed\":2}\n");
-    add_version(["b", "a"]);
+    register(&broker, "s", &schema(["a", "c"]).replace(r#""name":"c""#, r#""name":"c","aliases":["b"]"#));
+    assert_eq!(broker.ok("consume t -e --decode"), "{\"a\":1,\"c\":2}\n");
+    assert!(
+        broker
+            .input(schema(["c", "a"]))
+            .run("schema register s -")
+            .stdout
+            .contains("takes the position of a")
+    );
+    broker.ok("schema compatibility s --set none");
+    register(&broker, "s", &schema(["c", "a"]));
     broker.run("consume t -e --decode").assert_fails(4, "read it differently");
+    broker.ok("schema delete s@1 --yes");
+    broker.run("schema delete s@1 --yes --permanent").assert_fails(0, "perhaps wrongly, in: t\n");
 }
