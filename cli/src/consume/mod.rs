@@ -88,7 +88,7 @@ pub(crate) struct Args {
     /// Print Avro, Protobuf and JSON Schema records as JSON, using the schema registry
     #[arg(long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
     decode: Option<decode::Parts>,
-    /// Release a record of the queue that cannot be decoded, and exit [default: print it as it is, and accept it]
+    /// Leave a record that cannot be decoded in the queue, and exit [default: print it as it is, and accept it]
     #[arg(long, requires_all = ["queue", "decode"], conflicts_with = "topics")]
     stop_on_decode_error: bool,
     /// Print this text for a null key or value, such as that of a tombstone; JSON always prints null [default: nothing]
