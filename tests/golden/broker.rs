@@ -72,6 +72,7 @@ impl Broker {
                 resting_from: usize::MAX,
                 group_partitions,
                 replica_limit: Default::default(),
+                follower_fetching: false,
             };
             Shard::new(ShardOptions {
                 node,

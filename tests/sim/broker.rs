@@ -47,6 +47,7 @@ pub(crate) struct Profile {
     pub(crate) snapshot_entries: u64,
     /// Whether outputs are hashed, which is most of the cost of an idle broker.
     pub(crate) traced: bool,
+    pub(crate) follower_fetching: bool,
 }
 
 impl Profile {
@@ -163,7 +164,7 @@ fn open_logs(fs: &Arc<dyn Fs>, meta: &MetaLog, shards: u32) -> Vec<Logs> {
 }
 
 fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
-    let Profile { seed, rests, shards, snapshot_entries, .. } = profile;
+    let Profile { seed, rests, shards, snapshot_entries, follower_fetching, .. } = profile;
     Options {
         shard: ShardId(shard as u32),
         shards,
@@ -175,6 +176,7 @@ fn options(shard: usize, identity: &Identity, profile: Profile) -> Options {
         resting_from: if rests { 0 } else { usize::MAX },
         group_partitions: GROUP_PARTITIONS,
         replica_limit: Default::default(),
+        follower_fetching,
     }
 }
 

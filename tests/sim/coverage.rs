@@ -55,6 +55,8 @@ pub(crate) struct Counts {
     pub(crate) joined: u64,
     /// Brokers that were removed.
     pub(crate) removed: u64,
+    /// Records that were read from followers.
+    pub(crate) served_by_followers: u64,
 }
 
 impl AddAssign for Counts {
@@ -82,6 +84,7 @@ impl AddAssign for Counts {
         self.committed += other.committed;
         self.joined += other.joined;
         self.removed += other.removed;
+        self.served_by_followers += other.served_by_followers;
     }
 }
 

@@ -112,7 +112,14 @@ impl World {
             match Broker::start(
                 fs,
                 (memory.clone(), new_id),
-                Profile { seed, rests: self.rests, shards: SHARDS, snapshot_entries: 6, traced: true },
+                Profile {
+                    seed,
+                    rests: self.rests,
+                    shards: SHARDS,
+                    snapshot_entries: 6,
+                    traced: true,
+                    follower_fetching: self.follower_fetching,
+                },
                 &identity,
                 *replaced,
                 self.now.wall_ms,

@@ -12,6 +12,7 @@ mod clocks;
 mod compaction;
 mod coordinators;
 mod coverage;
+mod followers;
 mod frames;
 mod hosts;
 mod import;
@@ -37,7 +38,7 @@ mod writer;
 
 use caudal_harness::suite::{number, size};
 use coverage::Counts;
-use world::{MEMORY_SEEDS, run};
+use world::{FOLLOWER_SEEDS, MEMORY_SEEDS, run};
 
 /// What lives are lived by default.
 struct Plan {
@@ -137,6 +138,14 @@ fn power_cuts_under_memory_topics_give_no_offset_twice() {
         let (count, sum) = live(&Plan { first_seed: MEMORY_SEEDS, seeds, ..plan });
         assert!(sum.early >= count, "{} batches acknowledged early in {count} lives", sum.early);
         assert!(sum.vanished >= count / 5, "{} records lost in {count} lives", sum.vanished);
+    }
+}
+
+#[test]
+fn followers_serve_only_committed_records() {
+    for seeds in FOLLOWER_SEEDS {
+        let (count, sum) = live(&Plan { first_seed: seeds.start, seeds: (4, 40), ..THREE });
+        assert!(sum.served_by_followers >= count * 5 && sum.leaders >= count * 4, "{sum:?} in {count} runs");
     }
 }
 

@@ -62,6 +62,14 @@ fn transactions_are_atomic_on_three_brokers() {
 }
 
 #[test]
+fn transactions_are_atomic_for_readers_of_followers() {
+    run(
+        &Plan { first_seed: crate::world::FOLLOWER_SEEDS[0].start, seeds: (4, 40), ..THREE },
+        &["reads of followers"],
+    );
+}
+
+#[test]
 fn transactions_are_atomic_on_five_brokers() {
     run(&FIVE, &["late messages"]);
 }

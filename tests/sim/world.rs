@@ -1,6 +1,7 @@
 //! The world of one seed: clients, brokers, disks that lie, a network that does not care, and what happens to them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use caudal_broker::ids::{Offset, PartitionId, ReplicaId, TopicId};
 use caudal_broker::node::{Acks, Call, Input, Now, Reply, Ticket};
@@ -27,6 +28,9 @@ const WRITERS: u32 = 6;
 
 /// From this seed on, every life has a memory topic.
 pub(crate) const MEMORY_SEEDS: u64 = 1_000_000;
+
+/// The seeds whose brokers have follower fetching. Half of them are below [`MEMORY_SEEDS`].
+pub(crate) const FOLLOWER_SEEDS: [Range<u64>; 2] = [500_000..MEMORY_SEEDS, 1_500_000..2_000_000];
 
 fn topic() -> TopicId {
     TopicId(uuid::Uuid::from_u128(0xca0d_a100))
@@ -71,6 +75,9 @@ pub(crate) struct World {
     pub(crate) turns: usize,
     /// Idle partitions rest, as they do on a broker with thousands.
     pub(crate) rests: bool,
+    pub(crate) follower_fetching: bool,
+    /// The record that followers have served at each offset.
+    pub(crate) served_by_followers: BTreeMap<(Partition, i64), RecordId>,
     pub(crate) steps: u64,
     /// Tenths of a second that the brokers were given; each may have missed some.
     pub(crate) ticks: u64,
@@ -106,8 +113,12 @@ pub(crate) fn run(seed: u64, hosts: usize, steps: u64) -> Outcome {
     world.found();
     for _ in 0..steps {
         world.step();
+        if world.follower_fetching {
+            world.read_followers();
+        }
     }
     world.heal();
+    world.check_followers();
     world.outcome()
 }
 
@@ -142,6 +153,8 @@ impl World {
             power_cuts,
             turns: if seed % 16 == 15 { 1 } else { usize::MAX },
             rests: seed % 3 == 2,
+            follower_fetching: FOLLOWER_SEEDS.iter().any(|seeds| seeds.contains(&seed)),
+            served_by_followers: BTreeMap::new(),
             steps: 0,
             ticks: 0,
             members: Members::new(seed),

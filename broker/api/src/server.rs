@@ -169,7 +169,14 @@ pub fn starting(life: &Arc<Lifecycle>, tls: &Tls) -> Starting {
 /// The system cannot start a thread.
 pub fn detached() -> std::io::Result<RequestContext> {
     let (uuid, clock) = (uuid::Uuid::nil(), Clock::start());
-    let me = Me { uuid, boot: uuid, peer_address: String::new(), kafka_address: String::new(), level: LEVEL };
+    let me = Me {
+        uuid,
+        boot: uuid,
+        peer_address: String::new(),
+        kafka_address: String::new(),
+        follower_fetching: false,
+        level: LEVEL,
+    };
     let about = About {
         topic_defaults: TopicDefaults::default(),
         budgets: Budgets::default(),

@@ -379,6 +379,7 @@ mod tests {
             snapshot_entries: 100,
             resting_from: usize::MAX,
             group_partitions: 0,
+            follower_fetching: false,
             replica_limit: Default::default(),
         });
         // The log was truncated together with other entries, and may never be that long again.

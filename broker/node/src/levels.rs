@@ -70,6 +70,7 @@ mod tests {
             snapshot_entries: 100,
             resting_from: usize::MAX,
             group_partitions: 0,
+            follower_fetching: false,
             replica_limit: Default::default(),
         });
         let apply = |node: &mut Node, command| {

@@ -108,6 +108,8 @@ pub struct Options {
     pub group_partitions: i32,
     /// How many replicas this broker can hold. The other brokers are assumed to have the same limit.
     pub replica_limit: ReplicaLimit,
+    /// Whether consumers read from followers, which must then learn of each commit at once.
+    pub follower_fetching: bool,
 }
 
 /// The state machine of one shard. It passes each input to the partition that it concerns, and decides what concerns several.
@@ -131,7 +133,12 @@ impl Node {
     pub fn new(options: Options) -> Node {
         let mut node = Node {
             partitions: PartitionMap::default(),
-            shard: ShardState { shards: options.shards, budgets: options.budgets, ..ShardState::default() },
+            shard: ShardState {
+                shards: options.shards,
+                budgets: options.budgets,
+                follower_fetching: options.follower_fetching,
+                ..ShardState::default()
+            },
             control: (options.shard == ShardId(0)).then(Control::default),
             incarnations: 0,
             stopped_at: 0,

@@ -28,6 +28,7 @@ pub(super) struct ShardState {
     /// How many shards this broker has.
     pub(super) shards: u32,
     pub(super) budgets: Budgets,
+    pub(super) follower_fetching: bool,
     /// Ticks since the start.
     pub(super) ticks: u64,
     /// When the last tick came, by the monotonic clock.

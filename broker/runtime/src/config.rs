@@ -63,6 +63,8 @@ pub struct Config {
     pub kafka_advertise: Vec<String>,
     /// `kafka.auto_create_topics`: whether a topic that a Kafka client names is created if it does not exist.
     pub kafka_auto_create_topics: bool,
+    /// `kafka.follower_fetching`: whether consumers with a rack read from a replica in that rack.
+    pub kafka_follower_fetching: bool,
     /// `kafka.initial_rebalance_delay_ms`: how long the first members of a classic group wait for others.
     pub kafka_initial_rebalance_delay_ms: u64,
     /// `kafka.partitions`: partitions of a new topic if the Kafka client names no number.
@@ -265,6 +267,7 @@ impl Draft {
             kafka_by_default: true,
             kafka_advertise: Vec::new(),
             kafka_auto_create_topics: true,
+            kafka_follower_fetching: false,
             kafka_initial_rebalance_delay_ms: 500,
             kafka_partitions: 0,
             kinesis_listen: None,
@@ -372,6 +375,9 @@ impl Draft {
             let why = format!("expected one address for each of the {} in kafka.listen", listen.len());
             let (key, value) = ("kafka.advertise".to_owned(), advertise.join(","));
             return Err(ConfigError::Value { key, value, why });
+        }
+        if config.kafka_follower_fetching && config.node_rack.is_none() {
+            return Err(ConfigError::Incomplete { key: keys::FOLLOWER_FETCHING, missing: "node.rack" });
         }
         if config.peer_listen.ip().is_unspecified() && config.peer_advertise.is_none() {
             return Err(ConfigError::NoPeerAddress { address: config.peer_listen });

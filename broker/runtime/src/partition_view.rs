@@ -111,6 +111,14 @@ impl PartitionView {
         if visibility.committed_only { self.last_stable() } else { self.high_watermark() }
     }
 
+    /// The first offset that a follower may not serve from `reader`; `None` if it serves nothing. Only the leader of a paced topic
+    /// shows uncommitted records, but it keeps its high watermark when it becomes a follower and the topic's settings change.
+    pub fn follower_end(&self, reader: &Reader, visibility: Visibility) -> Option<Offset> {
+        let state = self.state.load();
+        let serves = state.current && state.closed.is_none() && !self.config.load().is_paced();
+        serves.then(|| self.visible_end(visibility).min(reader.committed()))
+    }
+
     /// The first offset that readers may see.
     pub fn log_start(&self) -> Offset {
         Offset(self.log_start.load(Ordering::SeqCst))

@@ -202,6 +202,16 @@ impl Views {
         self.statuses.read().get(&id).cloned()
     }
 
+    /// Whether a broker has a replica of the partition that the leader does not report as behind.
+    pub fn is_in_sync(&self, id: PartitionId, node: NodeId) -> bool {
+        let catalog = self.catalog();
+        let replica =
+            catalog.placement_of(id).and_then(|it| it.replicas.iter().find(|(home, _)| *home == node));
+        replica.is_some_and(|(_, replica)| {
+            self.statuses.read().get(&id).is_none_or(|status| !status.behind.contains(&replica.0))
+        })
+    }
+
     /// Whether a broker is up; this one always is.
     pub fn is_up(&self, node: NodeId) -> bool {
         Some(node) == self.node() || self.up.read().contains(&node)

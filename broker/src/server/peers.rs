@@ -35,7 +35,14 @@ pub(super) fn transport(
 ) -> Arc<Transport> {
     let peer_address = config.peer_address(bound);
     let kafka_address = kafka_address.unwrap_or_default();
-    let me = Me { uuid, boot: Uuid::new_v4(), peer_address, kafka_address, level: LEVEL };
+    let me = Me {
+        uuid,
+        boot: Uuid::new_v4(),
+        peer_address,
+        kafka_address,
+        follower_fetching: config.kafka_follower_fetching,
+        level: LEVEL,
+    };
     Arc::new(Transport::new(Arc::new(Directory::new(me, Arc::clone(tls))), mailboxes, clock))
 }
 

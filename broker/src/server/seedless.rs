@@ -84,7 +84,14 @@ mod tests {
 
     fn at(address: &str) -> Me {
         let (uuid, peer_address) = (Uuid::from_u128(1), address.to_owned());
-        Me { uuid, boot: uuid, peer_address, kafka_address: String::new(), level: 1 }
+        Me {
+            uuid,
+            boot: uuid,
+            peer_address,
+            kafka_address: String::new(),
+            follower_fetching: false,
+            level: 1,
+        }
     }
 
     fn seedless(seeds: &[&str], me: &Me) -> Option<Seedless> {

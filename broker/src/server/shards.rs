@@ -164,6 +164,7 @@ fn options(broker: &Broker, shard: ShardId, shards: usize) -> Options {
         resting_from: RESTING_FROM_REPLICAS,
         group_partitions: GROUP_PARTITIONS,
         replica_limit: broker.replica_limit.clone(),
+        follower_fetching: broker.config.kafka_follower_fetching,
     }
 }
 

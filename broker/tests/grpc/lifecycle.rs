@@ -53,6 +53,7 @@ async fn the_peer_listener_says_who_is_there() {
         boot: Uuid::new_v4(),
         peer_address: String::new(),
         kafka_address: String::new(),
+        follower_fetching: false,
         level: 1,
     };
     let mut connection =

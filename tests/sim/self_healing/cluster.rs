@@ -160,6 +160,7 @@ impl Cluster {
             shards: if seed.is_multiple_of(11) { 2 } else { 1 },
             snapshot_entries: if seed.is_multiple_of(3) { 6 } else { 1000 },
             traced: false,
+            follower_fetching: false,
         };
         let Volume { fs, identity, .. } = &self.hosts[at].volume;
         let memory = Arc::new(LyingFs::new(0));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use caudal_broker::ids::{Offset, PartitionId, Term};
 use caudal_broker::log::ReadError;
-use caudal_broker::node::{Call, Input};
+use caudal_broker::node::{Call, Input, Published};
 use caudal_broker::runtime::shard::ShardInput;
 
 use super::client::{Client, GROUPS, Shared};
@@ -164,10 +164,22 @@ impl Chaos {
         self.cluster.world.input(at, partition, ShardInput::Machine(Input::Call(ticket, call)));
     }
 
-    /// Reads on every broker that considers itself the leader.
+    /// Reads on every broker that considers itself the leader, and with follower fetching on the others too.
     fn read(&mut self) {
         let (cluster, rng) = (&mut self.cluster, &mut self.shared.rng);
         let id = partition_id(rng.below(PARTITIONS as u64) as u32);
+        let followers = if cluster.world.follower_fetching { cluster.world.hosts.len() } else { 0 };
+        for at in 0..followers {
+            let serves = |view: &Published| {
+                !view.ready && view.current && view.closed.is_none() && view.last_stable <= view.committed
+            };
+            // After an error, the consumer returns to the leader.
+            if let Some(view) = cluster.published(at, id).filter(serves)
+                && cluster.read(at, id, view.last_stable.0 - 40).is_ok()
+            {
+                cluster.count("reads of followers");
+            }
+        }
         for at in cluster.leaders(id) {
             let Some(view) = cluster.published(at, id).filter(|view| view.ready) else { continue };
             // After damage a replica may not know that a transaction has ended, until the marker is repaired.

@@ -2,6 +2,7 @@
 
 mod admin;
 mod first_sequences;
+mod followers;
 mod greedy;
 mod idle_partitions;
 mod isolation;

@@ -34,6 +34,7 @@ impl RequestContext {
             quota_wait: Duration::from_millis(limits::QUOTA_FETCH_WAIT_MS),
             ahead: None,
             stops_in_aborted: true,
+            reads_followers: false,
         };
         let results = poll.items.iter().zip(poll.run().await).map(|(item, found)| {
             // Checked after the read: records from after a growth exist only once this broker knows of it.

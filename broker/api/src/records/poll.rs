@@ -14,9 +14,10 @@ use caudal_proto::batch::HEADER_BYTES;
 use tokio::time::sleep;
 
 use super::downloads::Downloads;
+use super::followers;
 use super::partition::PartitionHandle;
 use super::read_ahead::{ReadAhead, Wanted};
-use super::reading::{self, Failure};
+use super::reading::{self, Failure, Readable};
 use super::waiter::Waiter;
 use crate::topics::locate;
 use crate::{RequestContext, limits};
@@ -115,6 +116,8 @@ pub struct Poll<'a> {
     pub ahead: Option<&'a ReadAhead>,
     /// Whether the caller can move its client to the middle of an aborted range. Otherwise the whole range is read, in steps.
     pub stops_in_aborted: bool,
+    /// Whether partitions that this broker follows are read too.
+    pub reads_followers: bool,
 }
 
 impl Poll<'_> {
@@ -301,11 +304,32 @@ impl Poll<'_> {
             return Ok(PollResult::Nothing);
         }
         let partition @ PartitionHandle(view) = item.view.as_ref().map_err(Clone::clone)?;
+        if self.reads_followers && followers::is_follower(self.context, view) {
+            let readable = followers::readable(self.context, view, item.offset, item.epoch, self.visibility)?;
+            let Some(readable) = readable else { return Ok(PollResult::Nothing) };
+            return match self.read_range(item, partition, readable, round, downloads).await {
+                // The leader may have what is damaged or deleted here.
+                Ok(PollResult::Damage) | Err(_) => Err(locate::not_leader(&self.context.views, view.id)),
+                found => found,
+            };
+        }
         let Some(readable) = reading::readable(self.context, view, item.offset, item.epoch, self.visibility)?
         else {
             let serves = reading::serves(&self.context.views, view, &view.state())?;
             return Ok(if serves { PollResult::Nothing } else { PollResult::Leaderless });
         };
+        self.read_range(item, partition, readable, round, downloads).await
+    }
+
+    /// Reads as much of `readable` as the limits allow.
+    async fn read_range(
+        &self,
+        item: &Item,
+        partition @ PartitionHandle(view): &PartitionHandle,
+        readable: Readable,
+        round: &mut Round,
+        downloads: &mut Downloads,
+    ) -> Result<PollResult, Refusal> {
         if round.omitted_bytes >= limits::FETCH_OMITTED_BYTES_MAX {
             return Ok(PollResult::NoRoom);
         }

@@ -142,6 +142,7 @@ impl RequestContext {
             quota_wait: Duration::ZERO,
             ahead: None,
             stops_in_aborted: true,
+            reads_followers: false,
         };
         match poll.run().await.pop() {
             Some(PollResult::Batches(batches)) => {

@@ -6,14 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use caudal_broker_api::errors::Refusal;
 use caudal_broker_api::records::{
-    Item, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility, Waiter,
+    Item, Nearby, Offset, PartitionHandle, Poll, PollResult, Sizes, Visibility, Waiter,
 };
 use caudal_kafka::messages::fetch::{Partition, PartitionResult, Request, Response, TopicResult};
 use caudal_kafka::messages::leader::NodeEndpoint;
 use caudal_kafka::{ErrorCode, Records, RequestHeader};
 use caudal_proto::batch;
 
-use super::{Kafka, codes};
+use super::{Kafka, codes, read_replicas};
 use crate::limits::{FETCH_BYTES_MAX, FETCH_WAIT_MS_MAX, ITEMS_PER_REQUEST_MAX};
 use crate::topic_lookup;
 use crate::transactions::READ_COMMITTED;
@@ -38,7 +38,8 @@ pub(super) async fn fetch(
     if is_replica || partitions > ITEMS_PER_REQUEST_MAX {
         return refused(ErrorCode::INVALID_REQUEST);
     }
-    let asked = FetchCall { kafka, header, request: &request };
+    let asked =
+        FetchCall { kafka, header, request: &request, nearby: kafka.context.nearby(&request.rack_id) };
     if request.session_epoch > 0 {
         return asked.news(waiter).await.unwrap_or_else(refused);
     }
@@ -65,6 +66,8 @@ struct FetchCall<'a> {
     kafka: &'a Kafka,
     header: &'a RequestHeader,
     request: &'a Request,
+    /// Set if the client has a rack, and follower fetching is on.
+    nearby: Option<Nearby>,
 }
 
 impl<'a> FetchCall<'a> {
@@ -134,7 +137,10 @@ impl<'a> FetchCall<'a> {
         Duration::from_millis(wait_ms.min(u64::from(FETCH_WAIT_MS_MAX)))
     }
 
-    fn poll(&self, items: Vec<Item>) -> Poll<'a> {
+    fn poll(&self, mut items: Vec<Item>) -> Poll<'a> {
+        if let Some(Nearby::Others(nodes)) = &self.nearby {
+            read_replicas::redirect(self.kafka, &mut items, nodes);
+        }
         Poll {
             context: &self.kafka.context,
             items,
@@ -147,6 +153,7 @@ impl<'a> FetchCall<'a> {
             quota_wait: Duration::ZERO,
             ahead: Some(&self.kafka.session.ahead),
             stops_in_aborted: self.hides_markers(),
+            reads_followers: matches!(self.nearby, Some(Nearby::Here)),
         }
     }
 
@@ -161,6 +168,11 @@ impl<'a> FetchCall<'a> {
     /// The result for the client, without the partition's number.
     fn result(&self, found: PollResult, item: &Item, endpoints: &mut Vec<NodeEndpoint>) -> PartitionResult {
         let mut result = match found {
+            _ if self.nearby.is_some()
+                && let Some(elsewhere) = read_replicas::result(self.kafka, &found, item) =>
+            {
+                elsewhere
+            }
             PollResult::Gap { next, has_omitted: true } if self.hides_markers() => {
                 result(PollResult::Batches(vec![filler(next, item)]), item)
             }

@@ -28,6 +28,7 @@ mod metadata;
 mod permissions;
 mod produce;
 mod producers;
+mod read_replicas;
 mod redirect;
 mod sasl;
 mod sequence_gaps;

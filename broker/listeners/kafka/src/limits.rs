@@ -94,3 +94,6 @@ pub(crate) const COORDINATOR_WAIT_MS: u64 = 3000;
 
 /// How often it checks meanwhile.
 pub(crate) const COORDINATOR_POLL_MS: u64 = 25;
+
+/// How long a leader serves a consumer that has returned from a follower, before it sends it to a follower again.
+pub(crate) const READ_REPLICA_INTERVAL_MS: u64 = 60_000;

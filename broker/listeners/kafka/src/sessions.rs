@@ -19,6 +19,7 @@ use uuid::Uuid;
 use super::fetch;
 use super::fetch_turns::Turns;
 use super::limits::SESSION_PARTITIONS_MAX;
+use super::read_replicas::Redirected;
 use crate::limits::ITEMS_PER_REQUEST_MAX;
 use crate::topic_lookup;
 
@@ -38,6 +39,7 @@ pub(crate) struct FetchSession {
     pub(super) ahead: ReadAhead,
     /// For fetches without a session.
     pub(super) turns: Turns,
+    pub(super) redirected: Redirected,
 }
 
 impl FetchSession {
@@ -298,7 +300,7 @@ impl Reading {
 
     /// Whether the result is new to the client.
     fn is_news(&mut self, result: &PartitionResult) -> bool {
-        let is_refused = result.error_code != ErrorCode::NONE;
+        let is_refused = result.error_code != ErrorCode::NONE || result.preferred_read_replica >= 0;
         let ends = Some((result.high_watermark, result.last_stable_offset, result.log_start_offset))
             .filter(|_| !is_refused);
         let before = std::mem::replace(&mut self.told, ends);

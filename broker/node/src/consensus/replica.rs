@@ -132,7 +132,7 @@ impl Replica {
             check_quorum: true,
             pre_vote: true,
             batch_append: true,
-            // Brokers that read the catalog wait for the commit. Followers of records are not read from.
+            // Brokers that read the catalog wait for the commit. For records, see `announce_commits`.
             skip_bcast_commit: raft_start.partition != PartitionId::CONTROL,
             max_uncommitted_size: raft::NO_LIMIT,
             max_committed_size_per_ready: 256 * 1024,
@@ -205,6 +205,11 @@ impl Replica {
     /// Sends a message without waiting for a sync.
     pub(super) fn send_at_once(&mut self, message: Message) {
         self.freed.push(message);
+    }
+
+    /// Sets whether a leader sends each new commit index to its followers at once, instead of with its next message.
+    pub fn announce_commits(&mut self, on: bool) {
+        self.raw.skip_bcast_commit(!on);
     }
 
     /// Sets whether the replica refrains from standing for election.

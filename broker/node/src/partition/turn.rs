@@ -47,6 +47,9 @@ impl Partition {
         let has_time = !shard.stopping && shard.uncommitted_bytes <= SHARD_PACED_BYTES_MAX;
         let is_awaited = !live.waiters.nobody_waits_for_commit() || live.participation.waits_for_commit();
         live.replica.set_paced(self.config.is_paced() && has_time && !is_awaited);
+        if shard.follower_fetching && !id.topic.holds_state() {
+            live.replica.announce_commits(!self.config.is_paced());
+        }
         while live.replica.has_ready() {
             let mut ready = live.replica.ready()?;
             if let Some(restart) = ready.restart.take() {

@@ -12,6 +12,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("controller.quorum.", "cluster.seeds"),
     ("zookeeper.", "cluster.seeds"),
     ("broker.rack", "node.rack"),
+    ("replica.selector.class", "kafka.follower_fetching"),
     ("offsets.retention.minutes", "offset_retention"),
     ("num.partitions", "kafka.partitions"),
     ("auto.create.topics.enable", "kafka.auto_create_topics"),

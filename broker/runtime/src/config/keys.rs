@@ -63,6 +63,7 @@ pub(super) const BUDGETS: &[&str] = &[
 
 /// Likewise for release 0.4.0.
 pub(super) const ALLOW_EMPTY: &str = "data.allow_empty";
+pub(super) const FOLLOWER_FETCHING: &str = "kafka.follower_fetching";
 
 /// Its default depends on other keys.
 pub(super) const CONSOLE_MODE: &str = "console.mode";
@@ -171,6 +172,15 @@ const KEYS: &[Key] = &[
             }
             _ => Err("expected an integer greater than 0".to_owned()),
         },
+    },
+    Key {
+        name: FOLLOWER_FETCHING,
+        kind: Kind::Boolean,
+        default: Some("false"),
+        example: "",
+        doc: "Whether a Kafka consumer with client.rack reads from a replica whose node.rack is the same (KIP-392). Set it on \
+              all brokers.",
+        set: |config, text| boolean(text).map(|on| config.kafka_follower_fetching = on),
     },
     Key {
         name: "kafka.initial_rebalance_delay_ms",

@@ -123,6 +123,7 @@ advertise = "[2001:db8::1]:2"
 listen = "127.0.0.1:4"
 advertise = "b1:4"
 auto_create_topics = false
+follower_fetching = true
 initial_rebalance_delay_ms = 3
 partitions = 3
 [http]
@@ -176,6 +177,7 @@ fn every_key_reaches_its_place() {
         kafka_by_default: false,
         kafka_advertise: vec!["b1:4".into()],
         kafka_auto_create_topics: false,
+        kafka_follower_fetching: true,
         kafka_initial_rebalance_delay_ms: 3,
         kafka_partitions: 3,
         kinesis_listen: Some("127.0.0.1:5".parse().unwrap()),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use caudal_broker_base::ids::NodeId;
+use caudal_proto::peer::Hello;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
@@ -27,6 +28,8 @@ pub struct Me {
     pub peer_address: String,
     /// HOST:PORT for Kafka clients; empty without a Kafka listener.
     pub kafka_address: String,
+    /// Whether it serves Kafka consumers of its rack as a follower.
+    pub follower_fetching: bool,
     /// The newest command level that it supports.
     pub level: u32,
 }
@@ -71,10 +74,17 @@ pub struct Directory {
     /// Includes brokers and addresses that are not in the catalog yet.
     membership: ArcSwap<Membership>,
     new_addresses: Mutex<NewAddresses>,
-    /// The other brokers' addresses for Kafka clients, as they reported them last.
-    kafka: Mutex<BTreeMap<NodeId, String>>,
+    /// The other brokers' Kafka listeners, as they reported them last.
+    kafka: Mutex<BTreeMap<NodeId, KafkaListener>>,
     /// The processes of members that have connected to this one, newest first.
     boots: Mutex<VecDeque<Uuid>>,
+}
+
+#[derive(Debug)]
+struct KafkaListener {
+    /// Empty if the broker has no listener.
+    address: String,
+    follower_fetching: bool,
 }
 
 /// Brokers and addresses that the catalog does not have yet.
@@ -123,15 +133,18 @@ impl Directory {
     /// The address of another broker for Kafka clients, as it reports it.
     pub fn kafka_address(&self, node: NodeId) -> Option<String> {
         let known = self.kafka.lock();
-        known.get(&node).filter(|address| !address.is_empty()).cloned()
+        known.get(&node).map(|it| &it.address).filter(|address| !address.is_empty()).cloned()
     }
 
-    /// Stores the address for Kafka clients that a member reports; empty if it has none.
-    pub(super) fn note_kafka_address(&self, node: NodeId, address: &str) {
-        let mut known = self.kafka.lock();
-        if known.get(&node).is_none_or(|before| before != address) {
-            known.insert(node, address.to_owned());
-        }
+    /// Whether another broker serves Kafka consumers as a follower.
+    pub fn has_follower_fetching(&self, node: NodeId) -> bool {
+        self.kafka.lock().get(&node).is_some_and(|it| it.follower_fetching && !it.address.is_empty())
+    }
+
+    /// Stores what a member reports about its Kafka listener.
+    pub(super) fn note_kafka_listener(&self, node: NodeId, hello: &Hello) {
+        let (address, follower_fetching) = (hello.kafka_address.clone(), hello.follower_fetching);
+        self.kafka.lock().insert(node, KafkaListener { address, follower_fetching });
     }
 
     pub(super) fn note_boot(&self, boot: Uuid) {

@@ -217,6 +217,7 @@ pub(super) fn hello(directory: &Directory, purpose: Purpose, class: Class) -> He
         shard: 0,
         shards: 0,
         kafka_address: me.kafka_address.clone(),
+        follower_fetching: me.follower_fetching,
     }
 }
 

@@ -269,7 +269,7 @@ impl Handshakes {
                 let permit = room(&self.members, limits::PEER_CONNECTIONS_MAX)?;
                 let now = transport.now_ms();
                 let lives = transport.liveness.enter(node, boot, class, &hello.peer_address, now)?;
-                transport.directory.note_kafka_address(node, &hello.kafka_address);
+                transport.directory.note_kafka_listener(node, hello);
                 transport.directory.note_boot(boot);
                 Ok(Admitted::Sender(Sender { node, uuid, boot, class, shard, lives }, permit))
             }

@@ -71,7 +71,7 @@ impl Route {
             .and_then(|boot| transport.liveness.enter(*to, boot, *class, address, transport.now_ms()));
         match entered {
             Ok(lives) => {
-                directory.note_kafka_address(*to, &theirs.kafka_address);
+                directory.note_kafka_listener(*to, &theirs);
                 if *class == Class::Control {
                     transport.troubles.over(*to);
                 }

@@ -52,6 +52,7 @@ fn poll_of(context: &RequestContext) -> Poll<'_> {
         quota_wait: Duration::ZERO,
         ahead: None,
         stops_in_aborted: true,
+        reads_followers: false,
     }
 }
 

@@ -33,6 +33,7 @@ pub(super) fn hello(node: i32, boot: u128, class: Class) -> Hello {
         shard: 0,
         shards: 1,
         kafka_address: format!("kafka{node}:9092"),
+        follower_fetching: false,
     }
 }
 

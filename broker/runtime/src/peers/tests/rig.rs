@@ -97,6 +97,7 @@ impl Broker {
             boot: Uuid::new_v4(),
             peer_address: address.to_string(),
             kafka_address: String::new(),
+            follower_fetching: false,
             level: 1,
         };
         let mailboxes: Arc<[Mailbox]> = (0..shards).map(|_| Mailbox::default()).collect();
