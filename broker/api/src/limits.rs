@@ -383,3 +383,6 @@ pub const SPLIT_BATCH_BYTES: usize = 1024 * 1024;
 
 /// The same in records.
 pub const SPLIT_BATCH_RECORDS: usize = 4096;
+
+/// How long a request about the end of partitions waits for the commit of records that are already acknowledged.
+pub const ACKNOWLEDGED_WAIT_MS: u64 = 2_000;

@@ -27,6 +27,7 @@ mod stored;
 mod timestamps;
 mod topics;
 mod transactions;
+mod weak_acks;
 mod wide_requests;
 
 use caudal_harness::port::Port;

@@ -17,7 +17,7 @@ use crate::RequestContext;
 use crate::access::Needs;
 use crate::errors::{Failed, check_count, invalid, mismatched_reply};
 use crate::limits::GROUP_OFFSETS_PER_REQUEST_MAX;
-use crate::records::cluster_offsets;
+use crate::records::{PartitionHandle, cluster_offsets};
 
 /// Committed offsets, by partition.
 type Committed = BTreeMap<PartitionId, i64>;
@@ -43,6 +43,8 @@ impl RequestContext {
         let chosen = choose(self, &asked, &before, other.as_ref())?;
         let places = chosen.iter().map(|id| Ok((*id, place(to)?))).collect::<Result<Vec<_>, Refusal>>()?;
         let mut partitions = Vec::with_capacity(places.len());
+        let local = places.iter().filter_map(|(id, _)| self.views.partition(*id)).map(PartitionHandle);
+        self.wait_for_acknowledged(local.collect::<Vec<_>>()).await;
         for ((id, _), found) in places.iter().zip(cluster_offsets::find(self, &places).await) {
             let (topic_id, topic) = responses::topic(&self.views, id.topic);
             let found = found

@@ -38,6 +38,13 @@ impl RequestContext {
             (view.state().replicas.len() > 1 && check_ready(self, &view).is_ok()).then_some(view.id)
         });
         let not_led = self.shards.not_led(shared.collect()).await;
+        let near_end = request.items.iter().filter_map(|item| {
+            let view = locate::locate(self, item.topic.as_ref(), item.partition).ok()?;
+            let needs_end = matches!(item.at?, At::TimestampMs(_))
+                || item.at == Some(At::Anchor(v1::OffsetAnchor::End.into()));
+            (needs_end && !not_led.contains_key(&view.id)).then_some(PartitionHandle(view))
+        });
+        self.wait_for_acknowledged(near_end.collect::<Vec<_>>()).await;
         let lookups = request.items.iter().filter_map(|item| {
             let at = item.at.filter(|at| !matches!(at, At::Anchor(_)))?;
             Some((locate::locate(self, item.topic.as_ref(), item.partition).ok()?, at))

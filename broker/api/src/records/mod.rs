@@ -1,5 +1,6 @@
 //! Writes and reads record batches, in partitions that this broker leads.
 
+mod acknowledged;
 mod append;
 mod appender;
 pub(crate) mod batches;

@@ -78,6 +78,7 @@ async fn trim_one(
         return Ok(response.results.pop().ok_or(Refusal::UnknownOutcome)?);
     }
     let view = locate::view(&context.views, id)?;
+    context.wait_for_acknowledged([PartitionHandle(Arc::clone(&view))]).await;
     let before = match before {
         Before::BeforeOffset(offset) => Offset(offset),
         Before::BeforeTimestampMs(timestamp) => by_time(context, &view, timestamp).await?,

@@ -87,6 +87,7 @@ pub(crate) async fn delete_records(
             async move {
                 let start = async {
                     let view = topic_lookup::view(&context, &found, partition.partition_index)?;
+                    context.wait_for_acknowledged([view.clone()]).await;
                     context.check_leader(&view)?;
                     let before = match partition.offset {
                         ALL => view.high_watermark(),
