@@ -89,7 +89,7 @@ pub use topic::{PartitionPlacement, Topic};
 pub use topic_config::validation::{SCHEMA_SUBJECT, SubjectStrategy, Validation, ValidationLevel};
 pub use topic_config::{
     Accepts, ConfigSource, ConfigValue, Durability, Effect, IMPORT_SOURCE, KEYS as TOPIC_KEYS, Tiering,
-    TopicConfig, TopicKey, Values as TopicValues, check as check_topic_value,
+    TopicConfig, TopicKey, Values as TopicValues, check as check_topic_value, removed_by_kafka,
     resolve as resolve_topic_values,
 };
 pub use topic_defaults::TopicDefaults;

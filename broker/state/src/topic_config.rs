@@ -124,12 +124,24 @@ pub type Values = BTreeMap<String, ConfigValue>;
 /// The table's entry for a key. Errors: [`Refusal::UnknownConfig`] with the most similar key.
 pub(super) fn key(name: &str) -> Result<&'static TopicKey, Refusal> {
     KEYS.iter().find(|key| key.name == name).ok_or_else(|| {
-        let near = nearest(name, KEYS.iter().map(|key| key.name));
-        Refusal::UnknownConfig {
-            key: cut(name),
-            hint: near.map_or(String::new(), |near| format!("; did you mean {near:?}?")),
-        }
+        let near =
+            || nearest(name, KEYS.iter().map(|key| key.name)).map(|near| format!("; did you mean {near:?}?"));
+        let removed = removed_by_kafka(name).map(|advice| format!("; Kafka 4 has removed it too: {advice}"));
+        Refusal::UnknownConfig { key: cut(name), hint: removed.or_else(near).unwrap_or_default() }
     })
+}
+
+/// What to do instead of setting a topic setting of Kafka 3 that Kafka 4 has removed.
+pub fn removed_by_kafka(name: &str) -> Option<&'static str> {
+    match name {
+        "message.format.version" | "message.downconversion.enable" => {
+            Some("omit it, because records are always stored and served in format v2")
+        }
+        "message.timestamp.difference.max.ms" => {
+            Some("use message.timestamp.before.max.ms and message.timestamp.after.max.ms instead")
+        }
+        _ => None,
+    }
 }
 
 /// Checks one key and its value. Returns the value in the table's spelling. Errors: [`Refusal::UnknownConfig`],

@@ -1,8 +1,10 @@
 //! Unusual requests of group members get the responses that Kafka gives.
 
+use caudal_harness::Fixture;
 use caudal_kafka::ErrorCode;
 use caudal_kafka::messages::{
-    consumer_group_describe, consumer_group_heartbeat, describe_groups, join_group, list_groups, sync_group,
+    consumer_group_describe, consumer_group_heartbeat, describe_groups, join_group, leave_group, list_groups,
+    sync_group,
 };
 use caudal_tests::kafka::client::Client;
 
@@ -93,4 +95,26 @@ async fn a_null_field_of_a_subscription_keeps_its_value() {
 async fn an_invalid_topic_name_in_a_subscription_is_ignored() {
     let (_stage, mut client) = start().await;
     assert_eq!(subscribe(&mut client, &mut 0, Some(&["not valid", "t"]), None).await, "t|");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_member_joins_although_its_rebalance_timeout_is_below_the_initial_delay() {
+    let broker = Fixture::new().listener("kafka").setting("kafka.initial_rebalance_delay_ms=2500").broker();
+    let mut client = Client::connect(&broker).await;
+    let join = join_group::Request { rebalance_timeout_ms: 1000, ..Identity::new("", None).join() };
+    let response = client.ask(3, &join).await;
+    assert_eq!((response.error_code, response.generation_id), (ErrorCode::NONE, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nobody_is_a_member_of_an_unknown_group() {
+    let (_stage, mut client) = start().await;
+    for member in
+        [Identity::new("nobody", None), Identity::new("", Some("instance")), Identity::new("", None)]
+    {
+        assert_eq!(member.leave(&mut client).await, ErrorCode::UNKNOWN_MEMBER_ID);
+        let old =
+            leave_group::Request { group_id: "g".into(), member_id: member.id.into(), ..Default::default() };
+        assert_eq!(client.ask(1, &old).await.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
+    }
 }

@@ -9,6 +9,7 @@ mod commits;
 mod compaction;
 mod consumer_groups;
 mod costs;
+mod declared;
 mod fetch_limits;
 mod first_sequences;
 mod gaps;

@@ -123,9 +123,13 @@ fn equivalent(name: &str, value: &str) -> String {
         "retention.ms" | "retention.bytes" if is_negative => "-1".to_owned(),
         DELETE_RETENTION | "segment.ms" if is_negative => i64::MAX.to_string(),
         "compression.type" if value == "none" => "uncompressed".to_owned(),
-        DIRTY_RATIO => value.parse::<f64>().map_or_else(|_| value.to_owned(), |ratio| ratio.to_string()),
         _ => value.replace(' ', ""),
     }
+}
+
+/// Whether two values of a setting mean the same. Brokers before release 0.5 store a ratio of `1.0` as `1`.
+pub(super) fn is_same(name: &str, one: &str, other: &str) -> bool {
+    one == other || (name == DIRTY_RATIO && one.parse::<f64>().is_ok_and(|ratio| other.parse() == Ok(ratio)))
 }
 
 /// The replication factor of a copy: the source's, rounded up to 1, 3 or 5, and then down to what `brokers` can hold.
@@ -150,6 +154,12 @@ mod tests {
 
     fn values(settings: &Settings) -> Vec<String> {
         settings.values.iter().map(|(name, value)| format!("{name}={value}")).collect()
+    }
+
+    #[test]
+    fn a_ratio_keeps_its_spelling_and_is_compared_as_a_number() {
+        assert_eq!(equivalent(DIRTY_RATIO, "1.0"), "1.0");
+        assert!(is_same(DIRTY_RATIO, "1.0", "1") && !is_same(DIRTY_RATIO, "1.0", "0.1"));
     }
 
     #[test]

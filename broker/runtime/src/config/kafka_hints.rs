@@ -1,5 +1,7 @@
 //! What to use instead of the common settings of a Kafka broker.
 
+use caudal_broker_state::removed_by_kafka;
+
 /// Kafka's settings and their counterparts. A name that ends in a dot is a prefix; the first match wins.
 const REPLACED: &[(&str, &str)] = &[
     ("log.dir", "data.dir"),
@@ -8,6 +10,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("listeners", "kafka.listen"),
     ("advertised.listeners", "kafka.advertise"),
     ("controller.listener.names", "peer.listen"),
+    ("control.plane.listener.name", "peer.listen"),
     ("inter.broker.listener.name", "peer.listen"),
     ("controller.quorum.", "cluster.seeds"),
     ("zookeeper.", "cluster.seeds"),
@@ -42,10 +45,20 @@ const REPLACED: &[(&str, &str)] = &[
 
 const AUTOMATIC_ID: &str = "remove it, because the cluster assigns node ids automatically";
 
+const NO_JMX: &str = "remove it, because metrics are served to Prometheus at http.listen";
+
 /// Kafka's settings that have no counterpart.
 const UNNEEDED: &[(&str, &str)] = &[
     ("broker.id", AUTOMATIC_ID),
     ("node.id", AUTOMATIC_ID),
+    ("broker.id.generation.enable", AUTOMATIC_ID),
+    ("reserved.broker.max.id", AUTOMATIC_ID),
+    ("inter.broker.protocol.version", "remove it, because `caudal cluster upgrade` activates new formats"),
+    ("offsets.commit.required.acks", "remove it, because offsets are always committed on a majority"),
+    ("auto.include.jmx.reporter", NO_JMX),
+    ("metrics.jmx.", NO_JMX),
+    ("password.encoder.", "remove it, because Caudal stores only hashes of passwords"),
+    ("delegation.token.", "remove it, because delegation tokens are not supported"),
     ("process.roles", "remove it, because the brokers elect the controller among themselves"),
     ("default.replication.factor", "remove it, and set the replication factor when you create a topic"),
     ("offsets.topic.", "remove it, because the broker manages its internal topics"),
@@ -58,7 +71,8 @@ pub(super) fn hint(key: &str) -> Option<String> {
         let matches = |name: &str| key == name || (name.ends_with('.') && key.starts_with(name));
         table.iter().find(|(name, _)| matches(name)).map(|(_, text)| *text)
     };
-    find(REPLACED).map(|ours| format!("use {ours} instead")).or_else(|| find(UNNEEDED).map(str::to_owned))
+    let advice = || find(UNNEEDED).or_else(|| removed_by_kafka(key.strip_prefix("log.")?)).map(str::to_owned);
+    find(REPLACED).map(|ours| format!("use {ours} instead")).or_else(advice)
 }
 
 #[cfg(test)]
@@ -79,6 +93,10 @@ mod tests {
             ("log.retention.bytes", "use topic.retention.bytes instead"),
             ("zookeeper.connect", "use cluster.seeds instead"),
             ("broker.id", AUTOMATIC_ID),
+            (
+                "log.message.format.version",
+                "omit it, because records are always stored and served in format v2",
+            ),
         ] {
             let expected = format!("{key:?} is a Kafka broker setting that Caudal does not have: {hint}");
             let from_flag = Config::parse(None, &[format!("{key}=x")]);

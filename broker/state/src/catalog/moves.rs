@@ -184,7 +184,11 @@ impl Catalog {
     pub(super) fn check_targets(&self, there: &[(NodeId, ReplicaId)], to: &[NodeId]) -> Result<(), Refusal> {
         let refuse = |why: String| Err(Refusal::InvalidArgument { field: "to".into(), why });
         if !REPLICA_COUNTS.iter().any(|count| *count as usize == to.len()) {
-            return refuse(format!("invalid replication factor {}: it must be 1, 3 or 5", to.len()));
+            let mut why = format!("invalid replication factor {}: it must be 1, 3 or 5", to.len());
+            if let asked @ (2 | 4) = to.len() {
+                why += &format!("; a Kafka client that requests {asked} gets {0}, so declare {0}", asked + 1);
+            }
+            return refuse(why);
         }
         for (at, node) in to.iter().enumerate() {
             if to[..at].contains(node) {

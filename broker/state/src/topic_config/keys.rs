@@ -88,7 +88,10 @@ impl Accepts {
             }
             Accepts::Ratio => match value.parse::<f64>() {
                 Ok(ratio) if (0.0..=1.0).contains(&ratio) => {
-                    Ok((ratio.to_string(), (ratio * 1e6).round() as i64))
+                    // Tools such as Terraform compare the text with what they have declared.
+                    let text =
+                        if value.len() <= RATIO_BYTES_MAX { value.to_owned() } else { ratio.to_string() };
+                    Ok((text, (ratio * 1e6).round() as i64))
                 }
                 _ => Err("expected a number from 0 to 1".to_owned()),
             },
@@ -126,6 +129,8 @@ pub(crate) const FOLLOWER_THROTTLED: &str = "follower.replication.throttled.repl
 pub const IMPORT_SOURCE: &str = "import.source";
 pub(super) const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
 pub(super) const PACED: &str = "paced";
+/// The longest ratio that is stored as it was written.
+const RATIO_BYTES_MAX: usize = 32;
 const IMMEDIATE: &str = "immediate";
 const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";

@@ -17,6 +17,9 @@ use crate::limits::BEGINNINGS_MAX;
 /// How long a group's start is remembered, so that later members need not ask the coordinator.
 const KNOWN_MS: u64 = 60_000;
 
+/// A member joins before the delay only if this much of its timeouts is left afterwards.
+const MARGIN_MS: u64 = 3_000;
+
 /// Groups that members have joined recently, and when their first members may go on, in ms of the broker's clock.
 #[derive(Debug, Default)]
 pub(crate) struct Beginnings(Mutex<BTreeMap<GroupName, u64>>);
@@ -46,11 +49,17 @@ pub(super) async fn wait(kafka: &Kafka, joiner: &mut Joiner) {
         None if has_members(kafka, group).await => kafka.beginnings.begin(group, now_ms),
         None => kafka.beginnings.begin(group, now_ms + kafka.settings.initial_rebalance_delay_ms),
     };
-    if due > now_ms {
+    // The coordinator removes a member that is silent for one of these times, and the client gives up soon after the first.
+    let timeout_ms = u64::from(joiner.joining.rebalance_timeout_ms.min(joiner.joining.session_timeout_ms));
+    let delay_ms = due.saturating_sub(now_ms).min(timeout_ms);
+    if delay_ms == 0 {
+        return;
+    }
+    if delay_ms + MARGIN_MS <= timeout_ms {
         // If it is refused, it will be refused again when it really joins.
         let _ = joiner.join(kafka).await;
-        sleep(Duration::from_millis(due - now_ms)).await;
     }
+    sleep(Duration::from_millis(delay_ms)).await;
 }
 
 /// Whether the group has members; `true` also if that cannot be found out.

@@ -276,12 +276,16 @@ pub(crate) async fn leave(
 }
 
 async fn leave_one(kafka: &Kafka, group: &GroupName, member: &str, instance: Option<&str>) -> ErrorCode {
+    let code = |refusal: &Refusal| match codes::is_no_consumer_group(refusal) {
+        true => ErrorCode::UNKNOWN_MEMBER_ID,
+        false => codes::group(refusal),
+    };
     let mut member: Arc<str> = member.into();
     if member.is_empty() {
         // An administrator names only the instance.
         let members = match kafka.context.member_ids(group).await {
             Ok(members) => members,
-            Err(refusal) => return codes::group(&refusal),
+            Err(refusal) => return code(&refusal),
         };
         let named = members.into_iter().find(|(_, known)| instance.is_some() && known.as_deref() == instance);
         let Some((named, _)) = named else { return ErrorCode::UNKNOWN_MEMBER_ID };
@@ -289,7 +293,7 @@ async fn leave_one(kafka: &Kafka, group: &GroupName, member: &str, instance: Opt
     }
     match kafka.context.leave_group_as(group, member, instance.map(Arc::from), false).await {
         Ok(()) => ErrorCode::NONE,
-        Err(refusal) => codes::group(&refusal),
+        Err(refusal) => code(&refusal),
     }
 }
 
